@@ -8,6 +8,7 @@ FOR ?=
 TESTFLAGS ?=
 # The longest come first, so that they are at work while others wait.
 PACKAGES ?= ./rollingtest ./cli ./...
+SCENARIOS = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -l '^func TestScenario' -- '*_test.go'))))
 
 # The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
@@ -28,7 +29,7 @@ CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter
 LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race soak lint fmt fuzz lab docs generate verify cover bench e2e demo clean
+.PHONY: help build test scenarios race soak lint fmt fuzz lab docs generate verify cover bench e2e demo clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -37,7 +38,10 @@ build: ## build the binary ./pxrun
 	$(PLAIN) $(GO) build -ldflags '$(LDFLAGS)' -o pxrun .
 
 test: ## run all tests that are quick
-	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m $(PACKAGES)
+	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -skip '^TestScenario' $(PACKAGES)
+
+scenarios: ## run the long scenarios of the command line on the lab
+	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -run '^TestScenario' $(SCENARIOS)
 
 race: ## run the quick tests of what has goroutines, with the race detector
 	$(RACE) $(GO) $(TEST) -race -short $(MANY) -timeout 15m -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)

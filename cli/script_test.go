@@ -44,13 +44,19 @@ func hasten(args []string) []string {
 }
 
 // TestScripts runs the built command line. Scripts in testdata/script name what they show; see README.md there.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "testdata/script") }
+
+// TestScenarios runs the scripts that wait long for their labs: `make scenarios`.
+func TestScenarios(t *testing.T) { runScripts(t, "testdata/scenario") }
+
+func runScripts(t *testing.T, dir string) {
+	t.Helper()
 	examples, err := filepath.Abs("../examples")
 	if err != nil {
 		t.Fatal(err)
 	}
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script", RequireExplicitExec: true, RequireUniqueNames: true, UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
+		Dir: dir, RequireExplicitExec: true, RequireUniqueNames: true, UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
 		Setup: func(env *testscript.Env) error {
 			state := filepath.Join(env.WorkDir, ".state")
 			home := filepath.Join(env.WorkDir, ".home")
