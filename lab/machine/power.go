@@ -162,6 +162,7 @@ func (m *Machine) Shutdown(reboot bool) {
 	defer m.mu.Unlock()
 	m.wg.Go(func() {
 		m.stopUnits(context.Background())
+		m.unmountLocks()
 		if m.clock.Sleep(context.Background(), m.opt.ShutdownTime) != nil {
 			return
 		}
@@ -170,6 +171,16 @@ func (m *Machine) Shutdown(reboot bool) {
 			m.PowerOn()
 		}
 	})
+}
+
+// unmountLocks leaves /run/lock empty while open sessions still run commands. In Debian 13 it is a mount unit that conflicts with
+// umount.target (systemd 257, run-lock.mount); in Debian 12 it stays mounted.
+func (m *Machine) unmountLocks() {
+	if m.opt.Codename == "bookworm" {
+		return
+	}
+	_ = m.FS.RemoveAll("/run/lock")
+	_ = m.FS.MkdirAll("/run/lock", 0o755)
 }
 
 // Reboot is Shutdown(true).
