@@ -132,6 +132,9 @@ func (p *Plan) Same(now *Plan) error {
 	if p.Digest() == now.Digest() {
 		return nil
 	}
+	if now = now.alignedWith(p); p.Digest() == now.Digest() {
+		return nil
+	}
 	stale := &StaleError{}
 	differ := func(format string, args ...any) {
 		stale.Differences = append(stale.Differences, fmt.Sprintf(format, args...))
@@ -152,6 +155,9 @@ func (p *Plan) Same(now *Plan) error {
 		if !slices.Contains(before, l) {
 			differ("now: %s", l)
 		}
+	}
+	if len(stale.Differences) == 0 {
+		stale.Differences = p.changedDetails(now)
 	}
 	if len(stale.Differences) == 0 {
 		differ("what stands behind the changes is different")

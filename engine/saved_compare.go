@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// alignedWith copies p, and takes from a saved plan what may differ between versions of pxrun without being part of an approval: how
+// undos are run and tracked, the wording of why a change is a forecast, and the absence of tasks that change nothing. The saved digest covers
+// these, and cannot be computed again from a redacted file. The copy is only for comparing.
+func (p *Plan) alignedWith(saved *Plan) *Plan {
+	aligned, known := *p, saved.changesByKey()
+	aligned.digest, aligned.Tasks = "", nil
+	for _, t := range p.Tasks {
+		if t.changesNothing() && !slices.ContainsFunc(saved.Tasks, func(s TaskPlan) bool { return s.Step == t.Step }) {
+			continue
+		}
+		t.Hosts = slices.Clone(t.Hosts)
+		for i := range t.Hosts {
+			h := &t.Hosts[i]
+			h.Changes = slices.Clone(h.Changes)
+			for j, c := range h.Changes {
+				h.Changes[j] = alignChange(c, known[changeKey{t.Step, h.Host, h.Item, c.ID}])
+			}
+		}
+		aligned.Tasks = append(aligned.Tasks, t)
+	}
+	return &aligned
+}
+
+func alignChange(c, saved module.Change) module.Change {
+	if c.Predicted != "" && saved.Predicted != "" {
+		c.Predicted = saved.Predicted
+	}
+	if c.Undo != nil && saved.Undo != nil {
+		undo := *saved.Undo
+		undo.Host, undo.Summary = c.Undo.Host, c.Undo.Summary
+		c.Undo = &undo
+	}
+	c.Undoes = saved.Undoes
+	return c
+}
+
+func (t TaskPlan) changesNothing() bool {
+	return t.Deferred == "" && !slices.ContainsFunc(t.Hosts, func(h HostPlan) bool {
+		h.Changes = acts(h.Changes)
+		return h.status() != event.OK && h.status() != event.Skipped
+	})
+}
+
+type changeKey struct{ step, host, item, id string }
+
+func (p *Plan) changesByKey() map[changeKey]module.Change {
+	all := map[changeKey]module.Change{}
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			for _, c := range acts(h.Changes) {
+				all[changeKey{t.Step, h.Host, h.Item, c.ID}] = c
+			}
+		}
+	}
+	return all
+}
+
+// changedDetails names the changes that differ in more than their summaries show. It prints no values: they may be secret.
+func (p *Plan) changedDetails(now *Plan) (lines []string) {
+	saved := p.changesByKey()
+	for key, c := range now.changesByKey() {
+		if was, ok := saved[key]; ok && changeDigest(was) != changeDigest(c) {
+			lines = append(lines, fmt.Sprintf("%s on %s: %s: %s", key.step, c.Host, c.Summary, changedDetail(was, c)))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func changedDetail(was, now module.Change) string {
+	differ := func(a, b any) bool {
+		return changeDigest(module.Change{Before: a}) != changeDigest(module.Change{Before: b})
+	}
+	switch {
+	case differ(was.Before, now.Before):
+		return "it starts from another state"
+	case differ(was.After, now.After):
+		return "it has another result"
+	case was.Risk != now.Risk:
+		return "it has another risk"
+	case differ(was.Undo, now.Undo):
+		return "it is reverted differently"
+	}
+	return "it is carried out differently"
+}
