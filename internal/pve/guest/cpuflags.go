@@ -7,15 +7,19 @@ const qemuFlagsFile = "/usr/share/kvm/recognized-CPUID-flags-x86_64"
 
 // hostOnlyFlags are flags of /proc/cpuinfo that KVM does not pass on: power and thermal management, tracing, resource control, and
 // those that the kernel makes up. They differ between identical processors with firmware settings and kernel versions.
+// Source: Linux 6.12, arch/x86/kvm (kvm_set_cpu_caps, vmx_set_cpu_caps, svm_set_cpu_caps), with the names of cpufeatures.h. KVM offers intel_pt
+// only with CONFIG_BROKEN, and constant_tsc as invtsc, which a VM must ask for. invpcid_single and ibpb_exit_to_user are shown by other versions.
 var hostOnlyFlags = flagSet(`
+	acc_power irperf proc_feedback ptsc
 	acpi aperfmperf cpb cppc dtherm epb est hfi hw_pstate hwp hwp_act_window hwp_epp hwp_notify hwp_pkg_req ida monitor mwaitx pbe pln pts rapl tm tm2
-	amd_ppin bts ds_cpl dtes64 dts ibs intel_ppin intel_pt pebs sdbg
+	amd_lbr_pmc_freeze amd_lbr_v2 amd_ppin bpext brs bts ds_cpl ibs intel_ppin intel_pt pebs perfctr_llc perfctr_nb sdbg
 	cat_l2 cat_l3 cdp_l2 cdp_l3 cqm cqm_llc cqm_mbm_local cqm_mbm_total cqm_occup_llc mba rdt_a
-	dca ht pconfig sme smx tme xtpr
+	avic dca extapic ht pconfig skinit smca sme smx svm_lock tdx_host_platform tme wdt x2avic xtpr
+	amd_dcm nonstop_tsc_s3 tsc_reliable
 	art constant_tsc cpuid cpuid_fault extd_apicid ibpb_exit_to_user invpcid_single nonstop_tsc nopl pti rep_good split_lock_detect tsc_known_freq xtopology`)
 
 // renamedFlags are flags of /proc/cpuinfo that QEMU passes on under another name, such as spec-ctrl for ibrs.
-var renamedFlags = flagSet("ibrs ibrs_enhanced ibt tsc_deadline_timer user_shstk ept ept_ad vpid")
+var renamedFlags = flagSet("ibrs ibrs_enhanced ibt tsc_deadline_timer user_shstk ept ept_ad vpid tpr_shadow flexpriority dts arch_perfmon")
 
 // flagKey is the same for the kernel's and QEMU's spelling of a flag: sse4_1 and sse4.1, avx512_vnni and avx512vnni.
 var flagKey = strings.NewReplacer("_", "", "-", "", ".", "").Replace
