@@ -45,3 +45,17 @@ func TestCorosyncIsStoppedOnlyWhereTheWatchdogWatches(t *testing.T) {
 		})
 	}
 }
+
+func TestLRMInStateMaintenanceHoldsTheWatchdogWhileItKeepsServices(t *testing.T) {
+	now := time.Unix(1_732_292_083, 0)
+	refusal := func(mode, serviceOn string) bool {
+		w := &world{State: &ha.State{Now: now, LRMs: map[string]ha.LRM{"pve3": {State: "maintenance", Mode: mode, Time: now}}}}
+		w.Resources = []ha.Resource{{SID: "vm:100", State: "started"}}
+		w.Manager = &ha.Manager{Services: map[string]ha.Service{"vm:100": {Node: serviceOn, State: "started"}}}
+		dog := watchState{device: true, armed: true, units: map[string]pve.Unit{"watchdog-mux": {Load: "loaded", Active: "active", Sub: "running"}}}
+		return w.fencesItself("pve3", dog, nil) != nil
+	}
+	require.False(t, refusal("active", "pve3"))
+	require.True(t, refusal("active", "pve1"))
+	require.True(t, refusal("maintenance", "pve3"), "its services are about to leave")
+}

@@ -163,12 +163,14 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 		Override: "mend the watchdog (module watchdog), or cut the power with a fence block",
 	}
 	lrm, known := w.LRMs[node]
+	// After a maintenance, an LRM stays in that state for as long as it has services, and holds its watchdog (pve-ha-manager 5.2.0, LRM.pm, work).
+	returned := lrm.State == "maintenance" && lrm.Mode == "active" && len(w.startedOn(node)) > 0
 	switch refusal := dog.refusal(node); {
 	case err != nil:
 		r.Saw = "its watchdog could not be read: " + err.Error()
 	case refusal != nil:
 		r.Saw = refusal.Saw
-	case !known || lrm.State != "active":
+	case !known || lrm.State != "active" && !returned:
 		r.Saw = fmt.Sprintf("its LRM is in state %q, in which it holds no watchdog", lrm.State)
 	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
 		r.Saw = "its LRM has not written for " + w.Now.Sub(lrm.Time).Round(time.Second).String()
