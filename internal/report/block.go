@@ -44,7 +44,10 @@ func (t transcript) turn(e event.Event) []string {
 		}
 		return t.remark(e, dim, "approved by "+b.By)
 	case module.Moved:
-		text := fmt.Sprintf("%s: %s → %s, %s", b.Guest, b.From, b.To, b.Way)
+		text := fmt.Sprintf("%s: %s → %s", b.Guest, b.From, b.To)
+		if b.Way != "" { // a move that was refused has none
+			text += ", " + b.Way
+		}
 		if b.Error != "" {
 			return t.remark(event.Event{}, caution, text+": "+b.Error)
 		}

@@ -41,6 +41,7 @@ func TestTurnsOfARollingBlock(t *testing.T) {
 		{Step: "weekly/evacuate", Body: event.StepStarted{Index: 1, Module: "drain", Hosts: []string{"pve1", "pve2", "pve3"}}}, // only pve2 is drained now: no word of the others
 		{Host: "pve2", Body: module.Moved{Guest: "vm 100 (web)", From: "pve2", To: "pve1", Way: "live", Took: 9 * time.Second}},
 		{Host: "pve2", Body: module.Moved{Guest: "vm 101", From: "pve2", To: "pve1", Way: "live", Error: "aborted"}},
+		{Host: "pve2", Body: module.Moved{Guest: "vm 102", From: "pve2", To: "pve1", Error: "it is locked"}},
 		{Host: "pve2", Body: event.NodeDone{Block: "nodes", Status: event.OK, Duration: 12 * time.Minute}},
 		{Host: "pve3", Body: event.NodeDone{Block: "nodes", Status: event.Skipped, Reason: "nothing to do"}},
 		{Host: "pve1", Body: event.Paused{Block: "nodes", Reason: "an approval is needed before pve1", Answer: "pxrun approve 01RUN"}},
