@@ -150,6 +150,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if errors.Is(r.stopped(), ErrInterrupted) && r.interrupts() == 1 {
 		r.undoWhatIsSafe(work)
 	}
+	r.reportEarlyEnd(work)
 	return r.blocked()
 }
 

@@ -17,7 +17,7 @@ const maxPasses = 5
 // errInvalidated ends a pass whose remaining changes must be planned again: see module.Change.Invalidates.
 var errInvalidated = errors.New("the remaining changes are out of date")
 
-// converge makes changes and proves them. Changes that come from planning again need the same approval and checks as the first.
+// converge makes changes and proves them. Changes that come from planning again need the same checks as the first, and approval unless implied.
 // unbounded is ctx without the task's timeout.
 func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *target, hp *HostPlan, changes []module.Change, o *outcome) error {
 	n := look.n
@@ -52,7 +52,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if pass == maxPasses {
 			return fmt.Errorf("new work keeps turning up after %d passes: %s", pass, changes[len(changes)-1].Summary)
 		}
-		if err := n.unapproved(hp, changes); err != nil {
+		if err := n.unapproved(hp, slices.DeleteFunc(slices.Clone(changes), implied)); err != nil {
 			return err
 		}
 		if err := n.pass(ctx, look, c, changes); err != nil {
@@ -69,6 +69,8 @@ func (n *node) unapproved(hp *HostPlan, changes []module.Change) error {
 	}
 	return hp.refuse(changes)
 }
+
+func implied(c module.Change) bool { return c.Implied }
 
 func provable(c module.Change) bool { return !c.Imperative }
 

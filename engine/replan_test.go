@@ -21,6 +21,7 @@ func TestPlanningAgain(t *testing.T) {
 	}{
 		"new work is done":      {plans: map[string]string{"": "a", "a": "b"}, made: "ab"},
 		"but not unapproved":    {plans: map[string]string{"": "a", "a": "b"}, exact: true, made: "a", err: "was not planned: b"},
+		"unless it is implied":  {plans: map[string]string{"": "a", "a": "i"}, exact: true, made: "ai"},
 		"nor twice":             {plans: map[string]string{"": "a", "a": "a"}, made: "a", err: "its state is what it was before"},
 		"nor without end":       {plans: map[string]string{"": "a", "a": "b", "ab": "c", "abc": "d", "abcd": "e", "abcde": "f"}, made: "abcde", err: "keeps turning up"},
 		"the rest is replaced":  {plans: map[string]string{"": "!a", "!": "b"}, made: "!b"},
@@ -33,7 +34,7 @@ func TestPlanningAgain(t *testing.T) {
 					for _, letter := range test.plans[made] {
 						id := string(letter)
 						changes = append(changes, module.Change{
-							ID: id, Host: "a", Summary: id, Action: module.Update, Invalidates: func() bool { return id == "!" },
+							ID: id, Host: "a", Summary: id, Action: module.Update, Implied: id == "i", Invalidates: func() bool { return id == "!" },
 							Apply: func(context.Context, module.Target) error { made += id; return nil },
 						})
 					}

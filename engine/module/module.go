@@ -136,6 +136,8 @@ type Change struct {
 	// Invalidates, if set, is called after Apply has succeeded. It reports whether the outcome differs from what the following changes
 	// assumed: they are then planned again. It is not for changes in a Group.
 	Invalidates func() bool `json:"-"`
+	// Implied says that approving the task covers this change if it turns up while the task runs: see Spec.Replans.
+	Implied bool `json:"-"`
 	// Apply makes the change and waits until it can be seen.
 	Apply func(ctx context.Context, t Target) error `json:"-"`
 }
@@ -217,6 +219,9 @@ type Job struct {
 	Command transport.Command // Output receives lines as they are followed
 	// Timeout bounds the wait. The unit is left running when it is reached; the error says so.
 	Timeout time.Duration
+	// ByName says that Name alone identifies the work. A running job is then followed even if it has another command, as one
+	// started by another version of pxrun may.
+	ByName bool
 }
 
 // Condition is a named wait with an end.

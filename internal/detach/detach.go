@@ -55,7 +55,7 @@ const (
 //
 // What is found on the node decides:
 //   - the job is running, whoever started it: it is followed;
-//   - another command runs under the job's name: that is an error;
+//   - another command runs under the job's name: that is an error, unless the job is ByName;
 //   - it ended well and nobody of the same run has seen it: that is the result. The caller proves its effect anyway;
 //   - it ended badly before, or belongs to another run: that result is of the past, and the job is started anew.
 func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j module.Job) (transport.Result, error) {
@@ -178,7 +178,7 @@ if [ -d "$1" ]; then
 	[ -r "$1/job" ] && read -r hash run nonce <"$1/job"
 	[ -s "$1/rc" ] && read -r rc <"$1/rc"
 	if [ -z "$rc" ] && running "$1" "$2"; then
-		if [ "$hash" = "$3" ]; then echo "found $run $nonce"; else echo "other $run -"; fi
+		if [ "$hash" = "$3" ]; then echo "found $run $nonce"; else echo "other $run $nonce"; fi
 		exit 0
 	fi
 	if [ -n "$rc" ] && [ "$hash" = "$3" ] && [ "$run" = "$4" ]; then
@@ -246,7 +246,10 @@ func (j *job) start(ctx context.Context, c transport.Conn) (begun, error) {
 	case "found":
 		b.found = b.nonce != j.nonce
 	case "other":
-		return begun{}, fmt.Errorf("another command of run %s is still running under this name: look with `systemctl status %s`", b.run, j.unit)
+		if !j.ByName {
+			return begun{}, fmt.Errorf("another command of run %s is still running under this name: look with `systemctl status %s`", b.run, j.unit)
+		}
+		b.found = true
 	default:
 		return begun{}, fmt.Errorf("the node answered %q", res.Out())
 	}

@@ -170,14 +170,14 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 			return nil, false, err
 		}
 	}
-	old, err := readLedger(ctx, t, node)
+	old, closed, err := readLedgers(ctx, t, node)
 	if err != nil {
 		return nil, false, err
 	}
 	if !slices.Contains(w.Names(), node) {
 		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "it is no member of the cluster", Want: "a member", Look: "pvecm nodes"}}
 	}
-	e := emptying{node: node, args: args, w: w, old: old, workers: workersOf(w, args)}
+	e := emptying{node: node, args: args, w: w, old: old, closed: closed, workers: workersOf(w, args)}
 	if refusals := e.taken(); len(refusals) > 0 {
 		return nil, false, refusals
 	}

@@ -162,7 +162,7 @@ func shutDownUnit(node string, g guest.Guest) string { return detach.Unit(node, 
 
 // powerDown runs the shutdown of a guest apart from the connection: a guest goes down once it was asked to, whoever still waits for that.
 func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest, c transport.Command) error {
-	r, err := t.Detach(ctx, e.node, module.Job{Name: shutDownJob(g), Command: c, Timeout: c.Timeout})
+	r, err := t.Detach(ctx, e.node, module.Job{Name: shutDownJob(g), Command: c, Timeout: c.Timeout, ByName: true})
 	if err == nil && r.Exit != 0 {
 		err = fmt.Errorf("%s: shut down %s: %s", e.node, g, lastLine(r))
 	}

@@ -35,6 +35,8 @@ type evacuation struct {
 	tries   moves.Attempts
 	failed  []string          // guests with a failed attempt since locks were last read
 	arrived map[string]string // where guests went
+
+	migrated []haMigration
 }
 
 // The limits of the HA manager's rounds: a command is taken up within ten seconds, the LRM follows within ten, and a new master takes two
@@ -51,11 +53,16 @@ const (
 func (f *evacuation) run(ctx context.Context, t module.Target) error {
 	f.here, f.started, f.tries, f.arrived = map[string]bool{}, map[string]time.Time{}, moves.Attempts{}, map[string]string{}
 	since := nodeTime(ctx, t, f.actor) / 1000
-	if err := f.thaw(ctx, t); err != nil {
-		return f.explain(ctx, t, since, err)
+	s, err := f.read(ctx, t)
+	if err == nil && slices.Contains(s.Manager.Maintenance, f.node) && len(f.frozenOn(s)) > 0 {
+		if err := f.thaw(ctx, t, s); err != nil {
+			return f.explain(ctx, t, since, err)
+		}
+		s, err = f.read(ctx, t)
 	}
+	defer func() { recordFreezes(ctx, t, f.migrated) }()
 	// A cluster whose HA manager has not run yet has nothing here.
-	if s, err := f.read(ctx, t); err == nil {
+	if err == nil {
 		f.begun = s.Now
 		for sid, svc := range s.Manager.Services {
 			f.here[sid] = svc.Node == f.node
@@ -66,7 +73,7 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
-	err := t.WaitFor(ctx, module.Condition{Name: "the HA manager has " + f.node + " in maintenance", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
+	err = t.WaitFor(ctx, module.Condition{Name: "the HA manager has " + f.node + " in maintenance", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
 		s, err := f.read(ctx, t)
 		if err != nil {
 			return err
@@ -140,11 +147,7 @@ func (f *evacuation) maintenance(ctx context.Context, t module.Target, what stri
 
 // thaw lets services go on that were frozen when the node's LRM ended. The HA manager does that only once the LRM is active, which it is not in
 // maintenance: such a service would stay on the node for good. So a maintenance that is in place is ended, and begun anew.
-func (f *evacuation) thaw(ctx context.Context, t module.Target) error {
-	s, err := f.read(ctx, t)
-	if err != nil || !slices.Contains(s.Manager.Maintenance, f.node) || len(f.frozenOn(s)) == 0 {
-		return nil //nolint:nilerr // what cannot be read is told where it is waited for
-	}
+func (f *evacuation) thaw(ctx context.Context, t module.Target, s *ha.State) error {
 	t.Log(f.node, "its maintenance is ended for a moment: "+strings.Join(f.frozenOn(s), ", ")+" cannot leave otherwise, frozen since its LRM ended")
 	if err := f.maintenance(ctx, t, "disable"); err != nil {
 		return err
@@ -297,8 +300,8 @@ func (f *evacuation) follow(ctx context.Context, t module.Target, s *ha.State, s
 		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: svc.Node, Way: "ha", Why: "drain", Took: took})
 		if strings.HasPrefix(sid, "ct:") {
 			t.Record(svc.Node, module.Downtime{Guest: f.name(s, sid), How: "restarted", Took: took})
-		} else if frozen := f.frozen(ctx, t, sid); frozen > 0 {
-			t.Record(svc.Node, module.Downtime{Guest: f.name(s, sid), How: "live", Took: frozen})
+		} else {
+			f.migrated = append(f.migrated, haMigration{sid: sid, guest: f.name(s, sid), from: f.node, to: svc.Node})
 		}
 	}
 }
@@ -311,24 +314,6 @@ func (f *evacuation) name(s *ha.State, sid string) string {
 		}
 	}
 	return kind + " " + id
-}
-
-// frozen is how long a machine stood still at the end of its last live move, by the log of the task on the node that it left.
-func (f *evacuation) frozen(ctx context.Context, t module.Target, sid string) time.Duration {
-	conn, err := t.Conn(ctx, f.node)
-	if err != nil {
-		return 0
-	}
-	const script = `id=$(grep -E ":qmigrate:$1:" /var/log/pve/tasks/index | tail -n 1 | cut -d' ' -f1)
-[ -n "$id" ] || exit 0
-start=$(echo "$id" | cut -d: -f5)
-grep -o 'downtime [0-9]* ms' "/var/log/pve/tasks/${start#"${start%?}"}/$id" | tail -n 1 | tr -cd 0-9`
-	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: []string{strings.TrimPrefix(sid, "vm:")}, Timeout: 20 * time.Second})
-	if err != nil {
-		return 0
-	}
-	ms, _ := strconv.Atoi(r.Out())
-	return time.Duration(ms) * time.Millisecond
 }
 
 // limit is how long the HA manager may take: what the moves take after each other by as many as go at once, twice, and its rounds.

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // haIgnored is the HA state of a guest that stays on a drained node (docs/adr/0023). The HA manager would force a machine off after 60 s,
@@ -31,13 +32,29 @@ const haStateScript = `ha_state() {
 }
 `
 
+// haManagerScript defines ha_manager, which repeats ha-manager while the HA configuration is locked. Each attempt waits 10 s, and the lock of
+// a killed process expires after 120 s (pve-cluster 9, Cluster.pm, cfs_lock; memdb.c, CFS_LOCK_TIMEOUT).
+const haManagerScript = `ha_manager() {
+	tries=0
+	until said=$(ha-manager "$@" 2>&1); do
+		tries=$((tries + 1))
+		case $said in *"got lock request timeout"*) [ "$tries" -ge 14 ] || continue;; esac
+		printf '%s\n' "$said" >&2
+		return 1
+	done
+}
+`
+
+// haManagerLimit bounds one call of ha_manager.
+const haManagerLimit = 4 * time.Minute
+
 // restoreHAScript sets a resource ($1) back to a state ($2), unless it was changed or removed in the meantime.
-const restoreHAScript = quorateScript + haStateScript + `now=$(ha_state "$1") || exit 1
+const restoreHAScript = quorateScript + haStateScript + haManagerScript + `now=$(ha_state "$1") || exit 1
 [ "$now" = ignored ] || exit 0
-ha-manager set "$1" --state "$2"`
+ha_manager set "$1" --state "$2"`
 
 func restoreHACommand(sid, state string) transport.Command {
-	return transport.Command{Script: restoreHAScript, Argv: []string{sid, state}, Mutates: true, Timeout: time.Minute}
+	return transport.Command{Script: restoreHAScript, Argv: []string{sid, state}, Mutates: true, Timeout: haManagerLimit}
 }
 
 func ignoreID(node, sid string) string { return node + "/ha/" + sid }
@@ -53,9 +70,10 @@ func (e emptying) ignore(g guest.Guest) module.Change {
 			Anywhere: true, Apart: true, ByHand: "ha-manager set " + sid + " --state " + state,
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return runOn(ctx, t, e.node, "suspend HA for "+g.String(), transport.Command{
-				Argv: []string{"ha-manager", "set", sid, "--state", haIgnored}, Mutates: true, Timeout: time.Minute,
+			_, err := members.Run(ctx, t, e.node, "suspend HA for "+g.String(), transport.Command{
+				Argv: []string{"ha-manager", "set", sid, "--state", haIgnored}, Timeout: time.Minute,
 			})
+			return err
 		},
 	}
 }

@@ -24,13 +24,15 @@ type emptying struct {
 	w       *world
 	old     *ledger // what an earlier attempt has written; nil if there was none
 	workers int
+	// closed is the ledger of the node's last drain, if that is over.
+	closed *ledger
 	// keepStopped are guests that a restart of the node must not start.
 	keepStopped []guest.Guest
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.
 func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change {
-	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: []ledgerGuest{}}
+	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: e.stranded(t.Run())}
 	if e.old != nil {
 		l = *e.old
 		if l.Run != t.Run() {
@@ -64,6 +66,9 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		switch {
 		case g.ByHA() && g.Managed.State != "started" && g.Managed.Service.State != "error":
 			d.Fate, following = fateHA, true // the HA manager is stopping it already
+			if was, _ := e.old.find(d.SID); was.Fate == fateStopped {
+				d = was // an older version of pxrun asked for that, and release must start it
+			}
 		case p.Fate == rolling.Stays:
 			d.Fate, d.To = fateLeft, ""
 		case p.Fate == rolling.StopsIt:
@@ -76,7 +81,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			moving = append(moving, e.move(g, p, t.Block() != nil))
 		}
 		// A service in state error is not active, and its state cannot be set.
-		if (d.Fate == fateLeft || d.Fate == fateStopped) && g.ByHA() && g.Managed.Service.State != "error" {
+		if (d.Fate == fateLeft || d.Fate == fateStopped) && g.Managed.State == "started" && g.Managed.Service.State != "error" {
 			ignored[d.SID], following = g.Managed.State, true
 			early = append(early, e.ignore(g))
 		}
@@ -169,7 +174,7 @@ func (e emptying) taken() module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-const leaveScript = quorateScript + `node=$1
+const leaveScript = quorateScript + haManagerScript + `node=$1
 look() { status=$(tr -d ' \n' </etc/pve/ha/manager_status) || exit 1; }
 has() { printf '%s\n' "$status" | grep -q "$1"; }
 asked() {
@@ -180,7 +185,7 @@ asked() {
 up() { grep -q "\"$node\": *{.*\"online\": *1" /etc/pve/.members; }
 lingers() { has "\"$node\":\"maintenance\"" || grep -qs '"mode" *: *"maintenance"' "/etc/pve/nodes/$node/lrm_status"; }
 moving() { printf '%s\n' "$status" | tr '}' '\n' | grep -E '"state":"(migrate|relocate)"' | grep -qE "\"(target|maintenance_node)\":\"$node\""; }
-if asked; then ha-manager crm-command node-maintenance disable "$node" || exit 1; fi
+if asked; then ha_manager crm-command node-maintenance disable "$node" || exit 1; fi
 i=0
 while asked || { lingers && up; }; do
 	i=$((i+1))
@@ -204,7 +209,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	}
 	if enter {
 		c.Undo = &module.Undo{Host: actor, Summary: "end the maintenance of " + e.node, Command: transport.Command{
-			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 9 * time.Minute,
+			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 12 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
 	} else {
 		c.ID = e.node + "/maintenance/follow"
@@ -217,6 +222,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 		}
 	}
 	c.Summary += listed("stopped for the move", restarted)
+	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.unlocked}
 	c.Apply = f.run
 	if more {
@@ -243,6 +249,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 	if p.Way == guest.Restart {
 		c.Risk = module.RiskDisruptive
 	}
+	c.Implied = p.Way == guest.Live
 	if inBlock || e.args.BringHome != string(rolling.ReturnNever) {
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("bring %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
@@ -297,7 +304,7 @@ const endedScript = `ended() {
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
-const bringBackScript = endedScript + quorateScript + haStateScript + `kind=qemu; [ "$1" = pct ] && kind=lxc
+const bringBackScript = endedScript + quorateScript + haStateScript + olderScript + `kind=qemu; [ "$1" = pct ] && kind=lxc
 conf=$([ "$kind" = lxc ] && echo lxc || echo qemu-server)
 ended "pxrun-back-$2" || exit 1
 grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
@@ -310,6 +317,10 @@ case $kind in lxc) sid="ct:$id";; *) sid="vm:$id";; esac
 managed=$(ha_state "$sid") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "` + module.UndoCaveat + `$id is under HA now, and stays on $from"; exit 0; }
 timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
+if [ "$kind" = qemu ]; then
+	why=$(older "$to" "$from") || { echo "the versions of $to and $from cannot be read: $id stays on $from" >&2; exit 1; }
+	[ -z "$why" ] || { echo "` + module.UndoCaveat + `$id stays on $from: $why, and live migrations go to newer versions only"; exit 0; }
+fi
 log=/run/pxrun-back-$id.log
 systemd-run --quiet --collect --wait --unit="pxrun-back-$id" /bin/sh -c 'log=$1; shift; exec "$@" >"$log" 2>&1' sh "$log" pvesh create "/nodes/$from/$kind/$id/migrate" --target "$to" "$@"
 cat "$log"; rm -f "$log"

@@ -38,6 +38,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return module.Course{}, err
 	}
 	p := rolling.Prove(s)
+	p.ReleaseOnly = clean
 	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
 	if p.Retry {
 		c.Retry = drainRetry

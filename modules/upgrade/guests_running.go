@@ -31,7 +31,7 @@ type guestsRunningOut struct {
 }
 
 func guestsRunning() module.Module {
-	return module.Define(module.Spec{
+	return lossReporter{module.Define(module.Spec{
 		Name: "guests_running", Summary: "See that the guests run that ran when the run began, and start those again that it had stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
@@ -63,7 +63,7 @@ func guestsRunning() module.Module {
 			}
 			return out, err
 		},
-	})
+	})}
 }
 
 // guestsLater stands for the look that is due when all nodes are through.
@@ -163,7 +163,7 @@ func (c comparison) report(t module.Target) {
 			continue // it went down with its node as planned
 		}
 		for _, o := range h.outages {
-			t.Warn(o.node, fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, o.most))
+			t.Warn(o.node, o.describe(g))
 			t.Record(o.node, module.Downtime{Guest: g.String(), How: "stopped", Took: o.most})
 		}
 	}

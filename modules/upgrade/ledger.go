@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -92,25 +93,38 @@ func (l ledger) with(guests []ledgerGuest) ledger {
 
 // readLedger reads the ledger of a node; nil if there is none.
 func readLedger(ctx context.Context, t module.Target, node string) (*ledger, error) {
+	open, _, err := readLedgers(ctx, t, node)
+	return open, err
+}
+
+// readLedgers reads the ledger of a node or, if there is none, the one that was closed last.
+func readLedgers(ctx context.Context, t module.Target, node string) (open, closed *ledger, err error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: `[ -e "$1" ] || exit 0; cat "$1"`, Argv: []string{ledgerFile}, Timeout: 20 * time.Second})
+	const script = `if [ -e "$1" ]; then cat "$1"; elif [ -e "$2" ]; then echo closed; cat "$2"; fi`
+	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: []string{ledgerFile, ranFile}, Timeout: 20 * time.Second})
 	if err != nil {
-		return nil, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
-	}
-	if r.Exit != 0 {
-		return nil, fmt.Errorf("%s: read %s: %s", node, ledgerFile, string(r.Stderr))
-	}
-	if len(r.Stdout) == 0 {
-		return nil, nil
+		return nil, nil, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
 	}
 	var l ledger
-	if err := json.Unmarshal(r.Stdout, &l); err != nil {
-		return nil, fmt.Errorf("%s: %s makes no sense: %w\n  look: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+	if text, ok := bytes.CutPrefix(r.Stdout, []byte("closed\n")); ok {
+		if json.Unmarshal(text, &l) == nil { // a damaged one must not keep the node from being drained
+			closed = &l
+		}
+		return nil, closed, nil
 	}
-	return &l, nil
+	if r.Exit != 0 {
+		return nil, nil, fmt.Errorf("%s: read %s: %s", node, ledgerFile, string(r.Stderr))
+	}
+	if len(r.Stdout) == 0 {
+		return nil, nil, nil
+	}
+	if err := json.Unmarshal(r.Stdout, &l); err != nil {
+		return nil, nil, fmt.Errorf("%s: %s makes no sense: %w\n  look: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+	}
+	return &l, nil, nil
 }
 
 // takeOver makes a run the ledger's current one.

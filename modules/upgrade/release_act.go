@@ -82,6 +82,8 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 				t.Record(f.node, module.Moved{Guest: v.name(s, sid), From: from[sid], To: f.node, Way: "ha", Why: "return", Took: s.Now.Sub(set)})
 				if strings.HasPrefix(sid, "ct:") {
 					t.Record(f.node, module.Downtime{Guest: v.name(s, sid), How: "restarted", Took: s.Now.Sub(set)})
+				} else {
+					v.migrated = append(v.migrated, haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node})
 				}
 				delete(from, sid)
 			}
@@ -100,6 +102,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 		}
 		return nil
 	}})
+	recordFreezes(ctx, t, v.migrated)
 	switch {
 	case ctx.Err() != nil:
 		return err

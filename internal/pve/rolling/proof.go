@@ -11,6 +11,8 @@ type Proof struct {
 	// Order are the nodes in the order in which they go, Skipped those on which nothing is to be done.
 	Order   []string  `json:"order"`
 	Skipped []Skipped `json:"skipped,omitempty"`
+	// ReleaseOnly are nodes that an earlier run has left out of service with nothing else to do. They go before Order.
+	ReleaseOnly []string `json:"release_only,omitempty"`
 	// Next are those that may begin right now beside the ones that are away; Why says why none may.
 	Next   []string `json:"next"`
 	Why    string   `json:"why,omitempty"`

@@ -46,11 +46,14 @@ func headings(names ...string) (out []Column) {
 func (p Proof) Summary() []string {
 	var out []string
 	switch {
-	case len(p.Order) == 0 && len(p.Skipped) > 0:
+	case len(p.Order)+len(p.ReleaseOnly) == 0 && len(p.Skipped) > 0:
 		out = append(out, "Nothing is to be done on any node.")
 	case len(p.Order) > 0:
 		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "round"), about(p.Seconds),
 			count(p.Moves, "move"), count(p.Stops, "stop")+" of guests"))
+	}
+	if len(p.ReleaseOnly) > 0 {
+		out = append(out, "Put back in service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
 	}
 	if p.Again > 0 {
 		out = append(out, fmt.Sprintf("%s of guests that had moved before: the nodes that were through had no room for them then, or there was none yet.", count(p.Again, "move")))
@@ -101,6 +104,9 @@ func (p Proof) Overview() Table {
 		{"round", true}, {"node", false}, {"what is done", false}, {"guests out", true}, {"longest move", true}, {"stops", true},
 		{"least memory left", false}, {"votes", true}, {"Ceph", false}, {"about", true}, {"why now", false},
 	}}
+	for _, node := range p.ReleaseOnly {
+		t.add("", "-", node, "release", "0", "-", "-", "-", "-", "-", "-", "it is still out of service")
+	}
 	for k, r := range p.Rounds {
 		for _, s := range r.Steps {
 			mark := ""

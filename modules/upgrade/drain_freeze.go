@@ -1,0 +1,52 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// haMigration is a VM that the HA manager has migrated.
+type haMigration struct{ sid, guest, from, to string }
+
+// freezeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.
+const freezeScript = `for sid in "$@"; do
+	id=$(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index 2>/dev/null | grep ":qmigrate:${sid#vm:}:" | tail -n 1 | cut -d' ' -f1)
+	start=$(echo "$id" | cut -d: -f5)
+	ms=$(grep -so 'downtime [0-9]* ms' "/var/log/pve/tasks/${start#"${start%?}"}/$id" | tail -n 1 | tr -cd 0-9)
+	echo "${ms:-0}"
+done`
+
+// recordFreezes reports the downtime of migrations, in one round trip per source node. What cannot be read is left out.
+func recordFreezes(ctx context.Context, t module.Target, migrations []haMigration) {
+	bySource := map[string][]haMigration{}
+	for _, m := range migrations {
+		bySource[m.from] = append(bySource[m.from], m)
+	}
+	for _, node := range slices.Sorted(maps.Keys(bySource)) {
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			continue
+		}
+		c := transport.Command{Script: freezeScript, Timeout: 20 * time.Second}
+		for _, m := range bySource[node] {
+			c.Argv = append(c.Argv, m.sid)
+		}
+		r, err := conn.Run(ctx, c)
+		answers := strings.Fields(r.Out())
+		if err != nil || len(answers) != len(c.Argv) {
+			continue
+		}
+		for i, m := range bySource[node] {
+			if ms, _ := strconv.Atoi(answers[i]); ms > 0 {
+				t.Record(m.to, module.Downtime{Guest: m.guest, How: "live", Took: time.Duration(ms) * time.Millisecond})
+			}
+		}
+	}
+}

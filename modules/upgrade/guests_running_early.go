@@ -1,0 +1,51 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+)
+
+// lossReporter makes guests_running a module.EarlyEndReporter: the failure of a node usually ends the run too.
+type lossReporter struct{ module.Module }
+
+// ReportEarlyEnd names the guests that went down with a node.
+func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
+	if len(historiesOf(t)) == 0 {
+		return
+	}
+	w, err := look(ctx, t, "", nil)
+	if err != nil {
+		t.Warn("", "whether all guests still run is not known: the cluster cannot be read (look: pxrun status)")
+		return
+	}
+	histories := historiesOf(t)
+	ran := sync.OnceValue(func() *ledger { b := readBaseline(ctx, t); return &b.ledger })
+	for _, g := range w.Guests {
+		h := histories[g.ID]
+		if h == nil {
+			continue
+		}
+		for _, o := range h.outages {
+			if d, _ := ran().find(g.SID()); d.Fate != fateLeft {
+				t.Warn(o.node, o.describe(g))
+			}
+		}
+		switch n := w.Nodes[h.node]; {
+		case h.running && !w.Online(h.node) && (n == nil || n.Err != nil):
+			t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
+		case h.lostWithNode:
+			if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
+				t.Warn(h.node, fmt.Sprintf("%s went down with %s and does not run (look: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
+				t.Record(h.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
+			}
+		}
+	}
+}
+
+func (o outage) describe(g guest.Guest) string {
+	return fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, o.most)
+}
