@@ -1,6 +1,7 @@
 package sshx
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -142,13 +143,16 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 	if err != nil {
 		return nil, h.unreachable(phaseHostKey, err, "correct the file or the inventory")
 	}
+	if err := h.askKnownHosts(ctx, keys, nil); err != nil {
+		return nil, h.explain(ctx, &keySourceError{err}, keys, nil)
+	}
 	offers, err := h.dialer.offers(ctx, h.ep, h.question(), h.pause)
 	if err != nil {
 		return nil, h.unreachable(phaseAuthenticate, err, "correct identity_file in the inventory")
 	}
 	try := &login{ctx: ctx, ep: h.ep, offers: offers, ask: h.question()}
 	cut := context.AfterFunc(ctx, func() { _ = wire.Close() })
-	conn, channels, requests, err := ssh.NewClientConn(wire, h.ep.target(), h.clientConfig(keys, try))
+	conn, channels, requests, err := ssh.NewClientConn(wire, h.ep.target(), h.clientConfig(ctx, keys, try))
 	if !cut() && err == nil {
 		_ = conn.Close() // the limit struck at the last moment
 		err = context.Cause(ctx)
@@ -166,7 +170,7 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 }
 
 // clientConfig prefers what is cheap: curve25519 and AES-GCM cost a fraction of the alternatives on both sides.
-func (h *handshake) clientConfig(keys *hostKeyCheck, try *login) *ssh.ClientConfig {
+func (h *handshake) clientConfig(ctx context.Context, keys *hostKeyCheck, try *login) *ssh.ClientConfig {
 	return &ssh.ClientConfig{
 		Config: ssh.Config{
 			KeyExchanges: []string{
@@ -183,15 +187,36 @@ func (h *handshake) clientConfig(keys *hostKeyCheck, try *login) *ssh.ClientConf
 		Auth:              try.methods(),
 		HostKeyAlgorithms: keys.algorithms(),
 		ClientVersion:     "SSH-2.0-pxrun",
-		HostKeyCallback: func(name string, remote net.Addr, key ssh.PublicKey) error {
-			if err := keys.check(name, remote, key); err != nil {
-				return err
-			}
-			h.trusted.Store(true)
-			return nil
-		},
+		HostKeyCallback:   h.verifier(ctx, keys),
 	}
 }
+
+// verifier checks the host key of the first key exchange. Later ones, which outlive ctx, must show the same key, as in ssh.
+func (h *handshake) verifier(ctx context.Context, keys *hostKeyCheck) ssh.HostKeyCallback {
+	return func(name string, remote net.Addr, key ssh.PublicKey) error {
+		if h.trusted.Load() {
+			if !bytes.Equal(plainKey(key).Marshal(), keys.shown.Marshal()) {
+				return errors.New("the host key changed during the connection")
+			}
+			return nil
+		}
+		if err := h.checkRevocation(ctx, keys, key); err != nil {
+			return err
+		}
+		if err := h.askKnownHosts(ctx, keys, key); err != nil {
+			return &keySourceError{err}
+		}
+		if err := keys.check(name, remote, key); err != nil {
+			return err
+		}
+		h.trusted.Store(true)
+		keys.files = nil // the connection keeps this callback
+		return nil
+	}
+}
+
+// keySourceError is a RevokedHostKeys or KnownHostsCommand that gave no answer. As in ssh, no key is accepted then.
+type keySourceError struct{ error }
 
 func (h *handshake) unreachable(phase string, cause error, hint string) error {
 	return &transport.UnreachableError{Host: h.ep.name, Phase: phase, Cause: cause, Hint: hint}
@@ -222,6 +247,9 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	}
 	if bad, ok := errors.AsType[*HostKeyError](err); ok {
 		return h.unreachable(phaseHostKey, bad, keys.hint(bad))
+	}
+	if source, ok := errors.AsType[*keySourceError](err); ok {
+		return h.unreachable(phaseHostKey, source.error, "fix that setting of ssh_config; use_ssh_config = false ignores the file")
 	}
 	text := strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")
 	switch {

@@ -37,6 +37,8 @@ type endpoint struct {
 	knownHosts  []string
 	globalHosts []string // the machine's files of known hosts
 	ownTrust    bool     // the inventory named knownHosts, so globalHosts can only revoke
+	revokedKeys []string // the files of RevokedHostKeys
+	keysCommand *knownHostsCommand
 
 	proxy    string     // the ProxyCommand; jump hosts come before it
 	jump     []jumpHost // hops on the way, the one that is dialled first in front
@@ -90,6 +92,9 @@ func resolve(h inventory.Host, cfg Config, config hostConfig) (endpoint, error) 
 		jump: config.first("proxyjump"), home: cfg.Home, environ: cfg.Environ,
 	}
 	ep.setKeys(h, cfg, config.settings, t)
+	if ep.keysCommand, err = newKnownHostsCommand(config.line("knownhostscommand"), t); err != nil {
+		return ep, err
+	}
 	if ep.jump, err = hops(h, cfg.Site, config.settings, t); err != nil || len(ep.jump) > 0 {
 		return ep, err
 	}
@@ -157,6 +162,7 @@ func (ep *endpoint) setKeys(h inventory.Host, cfg Config, config settings, t tok
 	if len(ep.certificates) == 0 {
 		ep.certificates = expand(config.all("certificatefile"))
 	}
+	ep.revokedKeys = expand(config.all("revokedhostkeys"))
 	ep.knownHosts = expand(h.SSH.KnownHosts)
 	if ep.ownTrust = len(ep.knownHosts) > 0; !ep.ownTrust {
 		ep.knownHosts = expand(config.all("userknownhostsfile"))

@@ -52,7 +52,8 @@ type hostKeyCheck struct {
 	ep        endpoint
 	name      string // "host:port" as known_hosts is asked
 	known     known
-	otherName string // "host:port" of the host's name, if its address has no known key
+	otherName string // "host:port" of the host's name, whose keys count if its address has none
+	files     []hostLine
 	other     known
 	pinned    ssh.PublicKey
 	accept    func(name string, key ssh.PublicKey) error // writes a new key down; nil under strict
@@ -71,26 +72,48 @@ func (d *Dialer) hostKeys(ep endpoint) (*hostKeyCheck, error) {
 			return nil, fmt.Errorf("host_key %q is no public key: %w", ep.pinned, err)
 		}
 		c.pinned = key
-		return c, nil
 	}
 	lines, err := d.known.lines(append(append([]string{}, d.cfg.ExtraKnownHosts...), ep.knownHosts...))
-	if err != nil {
+	if err != nil && c.pinned == nil {
 		return nil, err
 	}
-	lines = append(lines, d.globalLines(ep)...)
-	c.known = find(lines, c.name)
-	if ep.keyName == "" && ep.namedHost != "" && !strings.EqualFold(ep.namedHost, ep.address) && len(c.known.keys) == 0 {
+	if ep.keyName == "" && ep.namedHost != "" && !strings.EqualFold(ep.namedHost, ep.address) {
 		// "ssh pve1" records the key under that name only, while the site gives an address.
 		c.otherName = net.JoinHostPort(ep.namedHost, strconv.Itoa(ep.port))
-		c.other = find(lines, c.otherName)
-		c.known.portless = slices.Concat(c.known.portless, c.other.keys, c.other.portless)
-		c.known.revoked = append(c.known.revoked, c.other.revoked...)
 	}
+	c.files = append(lines, d.globalLines(ep)...)
+	c.lookUp(nil)
 	if ep.policy == inventory.HostKeysAcceptNew && len(ep.knownHosts) > 0 {
 		file := ep.knownHosts[0]
 		c.accept = func(name string, key ssh.PublicKey) error { return d.accept(file, name, key) }
 	}
 	return c, nil
+}
+
+// lookUp finds the host in the files and in the output of KnownHostsCommand.
+func (c *hostKeyCheck) lookUp(printed []hostLine) {
+	lines := append(slices.Clip(c.files), c.ep.admitted(printed)...)
+	if c.pinned != nil {
+		lines = revocations(lines)
+	}
+	c.known = find(lines, c.name)
+	if c.otherName == "" {
+		return
+	}
+	if len(c.known.keys) > 0 {
+		lines = revocations(lines)
+	}
+	c.other = find(lines, c.otherName)
+	c.known.portless = slices.Concat(c.known.portless, c.other.keys, c.other.portless)
+	c.known.revoked = append(c.known.revoked, c.other.revoked...)
+}
+
+// admitted are those of the lines from outside the site that count.
+func (ep endpoint) admitted(lines []hostLine) []hostLine {
+	if ep.ownTrust {
+		return revocations(lines)
+	}
+	return lines
 }
 
 // globalLines reads the machine's files of known hosts. As in ssh, one that cannot be read is skipped: on a Proxmox VE node
@@ -104,7 +127,7 @@ func (d *Dialer) globalLines(ep endpoint) []hostLine {
 		}
 		all = append(all, lines...)
 	}
-	return slices.DeleteFunc(all, func(l hostLine) bool { return ep.ownTrust && l.marker != markerRevoked })
+	return ep.admitted(all)
 }
 
 // algorithms lists the host key algorithms in the order of preference.
@@ -119,20 +142,17 @@ func (c *hostKeyCheck) algorithms() []string {
 
 // check is the callback of the handshake. The server has proved by then that it holds the key.
 func (c *hostKeyCheck) check(_ string, remote net.Addr, key ssh.PublicKey) error {
-	plain := key
+	plain := plainKey(key)
 	cert, certified := key.(*ssh.Certificate)
-	if certified {
-		plain = cert.Key
-	}
 	c.shown = plain
 	switch {
+	case has(c.known.revoked, plain) || certified && has(c.known.revoked, cert.SignatureKey):
+		return c.refuse("revoked", plain, places(c.known.revoked))
 	case c.pinned != nil:
 		if string(c.pinned.Marshal()) == string(plain.Marshal()) {
 			return nil
 		}
 		return c.refuse("not as pinned", plain, []KnownHostKey{{c.pinned.Type(), ssh.FingerprintSHA256(c.pinned), "host_key in the inventory"}})
-	case has(c.known.revoked, plain) || certified && has(c.known.revoked, cert.SignatureKey):
-		return c.refuse("revoked", plain, places(c.known.revoked))
 	case has(c.known.keys, plain) || has(c.known.portless, plain):
 		return nil
 	case certified && checkCertificate(c.otherName, c.other, remote, cert) == nil:
@@ -146,6 +166,14 @@ func (c *hostKeyCheck) check(_ string, remote net.Addr, key ssh.PublicKey) error
 	default:
 		return c.refuse("unknown", plain, nil)
 	}
+}
+
+// plainKey is a key without its certificate.
+func plainKey(key ssh.PublicKey) ssh.PublicKey {
+	if cert, ok := key.(*ssh.Certificate); ok {
+		return cert.Key
+	}
+	return key
 }
 
 // checkCertificate lets x/crypto judge validity and principals of a certificate from a known authority.
@@ -186,6 +214,9 @@ func (c *hostKeyCheck) hint(e *HostKeyError) string {
 	case "changed":
 		name := knownhosts.Normalize(c.name)
 		file, _, _ := strings.Cut(e.Known[0].Place, ":")
+		if file == commandSource {
+			return "either the host was reinstalled or the connection is intercepted. If it is the host, update its key where KnownHostsCommand looks it up"
+		}
 		return fmt.Sprintf("either the host was set up anew or someone stands between; find out which. If it is the host, remove the old key: ssh-keygen -f %s -R %s", quote(file), quote(name))
 	case "revoked":
 		return "the key must not be used any more: make new host keys on the host (ssh-keygen -A after removing the old ones)"

@@ -65,6 +65,7 @@ func TestWhereHostKeysAreLookedUp(t *testing.T) {
 		"known to the machine":         {global: right},
 		"revoked by the machine":       {user: right, global: "@revoked " + right, refusal: "revoked"},
 		"revoked without the port":     {user: right, global: "@revoked 127.0.0.1 " + publicLine(s.hostKey.PublicKey()), refusal: "revoked"},
+		"revoked by name":              {user: right + "@revoked " + entry("pve1", s.hostKey), refusal: "revoked"},
 		"site file is not extended":    {siteFile: true, global: right, refusal: "not known"},
 		"site file is revoked":         {siteFile: true, user: right, global: "@revoked " + right, refusal: "revoked"},
 		"known by name":                {user: entry("pve1", s.hostKey)},

@@ -153,7 +153,8 @@ func splitWords(text string) []string {
 // followed are the directives that have an effect here.
 var followed = []string{
 	"hostname", "user", "port", "identityfile", "identitiesonly", "identityagent", "certificatefile", "proxyjump", "proxycommand",
-	"proxyusefdpass", "hostkeyalias", "userknownhostsfile", "globalknownhostsfile", "stricthostkeychecking",
+	"proxyusefdpass", "hostkeyalias", "userknownhostsfile", "globalknownhostsfile", "stricthostkeychecking", "knownhostscommand",
+	"revokedhostkeys",
 }
 
 // accumulates reports whether every line of a directive counts, rather than the first.

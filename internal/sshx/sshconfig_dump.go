@@ -39,8 +39,9 @@ func (out dump) settings(own *reading) settings {
 			values = own.settings.all(keyword) // hidden by the command line, and without effect
 		case keyword == "identityfile" && areDefaultIdentities(values) && !slices.Equal(values, own.settings.all(keyword)):
 			continue
-		case values == nil && out["proxyjump"] == nil && out["proxycommand"] == nil && isNone(own.settings.first(keyword)):
-			s.add(own.settings.line(keyword)) // a proxy "none" is not printed
+		case values == nil && strings.HasPrefix(keyword, "proxy") && (out["proxyjump"] != nil || out["proxycommand"] != nil):
+		case values == nil && isNone(own.settings.first(keyword)):
+			s.add(own.settings.line(keyword)) // "none" is not printed
 		}
 		for _, value := range values {
 			i := slices.IndexFunc(own.candidates, func(d directive) bool { return d.keyword == keyword && printsAs(d, value, t) })
@@ -64,7 +65,7 @@ func printsAs(d directive, value string, t tokens) bool {
 		return strings.EqualFold(expandHostName(word, t.original), value)
 	case "hostkeyalias":
 		return strings.EqualFold(word, value)
-	case "proxycommand":
+	case "proxycommand", "knownhostscommand":
 		return d.rest == value
 	case "proxyjump":
 		bare := strings.NewReplacer("ssh://", "", "[", "", "]", "")
@@ -117,6 +118,9 @@ func printedDirective(keyword, value string) directive {
 	d := directive{name: keyword, keyword: keyword, rest: value, args: []string{value}, place: "ssh -G", trusted: true}
 	if strings.HasSuffix(keyword, "knownhostsfile") {
 		d.args = strings.Fields(value)
+	}
+	if words := splitWords(value); keyword == "knownhostscommand" && len(words) > 0 {
+		d.args = words
 	}
 	return d
 }

@@ -73,6 +73,8 @@ func TestOwnReadingAgreesWithOpenSSH(t *testing.T) {
 		"agent by variable":   {"IdentityAgent $KEYS", "", `agent="/keys"`},
 		"known hosts":         {"UserKnownHostsFile \"~/a b\" %d/c\nGlobalKnownHostsFile none", "", `known=["~/a b" "~/c"] global=[]`},
 		"every token":         {"HostKeyAlias Key\nUserKnownHostsFile /%k-%%-%h-%p-%C-%i-%L-%l-%n-%r-%u", "", `known=["/key-%-box-22-`},
+		"host key sources":    {"RevokedHostKeys /r\nKnownHostsCommand /bin/keys '%H x' %p", "", "me@box"},
+		"no key sources":      {"RevokedHostKeys none\nKnownHostsCommand none\nProxyJump a", "KnownHostsCommand /bin/keys", `jump="a"`},
 		"accept new":          {"StrictHostKeyChecking accept-new", "", "policy=accept_new"},
 		"command before jump": {"Host box\nHostName inner\nProxyCommand relay '%h' %p %n $X\nProxyJump a", "", `jump="" proxy="relay 'inner' 22 box $X"`},
 		"jump before command": {"ProxyJump a,%r@127.0.0.1:2\nProxyCommand relay", "", `jump="a,me@127.0.0.1:2" proxy=""`},
@@ -148,7 +150,7 @@ func TestConfigThatSSHRejectsIsStillRead(t *testing.T) {
 }
 
 func TestUnsafeCommandsOfTheConfigAreRefused(t *testing.T) {
-	for _, config := range []string{"ProxyCommand echo %h", `Match exec "echo %h"`} {
+	for _, config := range []string{"ProxyCommand echo %h", "KnownHostsCommand /bin/echo %H", `Match exec "echo %h"`} {
 		for _, program := range []string{"", openSSH(t)} {
 			cfg := homeWith(t, config)
 			cfg.SSHProgram = program

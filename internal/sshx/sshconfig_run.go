@@ -50,11 +50,16 @@ func writeIncludes(paths []string) (string, error) {
 	for _, path := range paths {
 		fmt.Fprintf(&text, "Include %q\n", path)
 	}
-	f, err := os.CreateTemp("", "pxrun-ssh-config-")
+	return writeTemporary(text.Bytes())
+}
+
+// writeTemporary writes a file that the caller removes.
+func writeTemporary(data []byte) (string, error) {
+	f, err := os.CreateTemp("", "pxrun-ssh-")
 	if err != nil {
 		return "", err
 	}
-	_, err = text.WriteTo(f)
+	_, err = f.Write(data)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(f.Name()))
 	}
@@ -76,7 +81,7 @@ func (c *clientConfig) matchExec(ctx context.Context, line directive, command st
 	return true, nil
 }
 
-// run returns the output of a local program.
+// run returns the output of a local program, also of one that fails.
 func (c *clientConfig) run(ctx context.Context, program string, args ...string) (string, error) {
 	select {
 	case c.processes <- struct{}{}:
@@ -93,7 +98,7 @@ func (c *clientConfig) run(ctx context.Context, program string, args ...string) 
 	case ctx.Err() != nil:
 		return "", context.Cause(ctx)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // Match exec may leave a daemon that holds the pipes
-		return "", fmt.Errorf("%w: %s", err, lastLines(string(bytes.ReplaceAll(stderr.Bytes(), []byte("\r"), nil)), 2))
+		return stdout.String(), fmt.Errorf("%w: %s", err, lastLines(string(bytes.ReplaceAll(stderr.Bytes(), []byte("\r"), nil)), 2))
 	}
 	return stdout.String(), nil
 }
