@@ -181,7 +181,7 @@ func (e *Engine) Hold(ctx context.Context, site *inventory.Site, hosts []string)
 			continue
 		}
 		lease, err := e.await(ctx, func() (Lease, error) {
-			return e.acquire(ctx, e.cfg.Command, g, e.connect(site, &ahead), func(string) bool { return true })
+			return e.acquire(ctx, e.cfg.Command, g, e.connect(site, &ahead), func(*transport.UnreachableError) bool { return true })
 		})
 		if away, ok := errors.AsType[*transport.UnreachableError](err); ok && len(g.hosts) == 1 && e.links.exclude(away) {
 			continue

@@ -70,7 +70,7 @@ func (s *Series) unlock(going context.Context, r *run) (retake func() error) {
 	s.release = nil
 	clear(s.leases)
 	return func() error {
-		lease, err := s.hold(going, r.b.leased())
+		lease, err := s.hold(going, r.b)
 		if err != nil {
 			return err
 		}

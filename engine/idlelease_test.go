@@ -91,3 +91,39 @@ func TestAHostWithoutARootShellIsLeftOutIfItsTasksContinue(t *testing.T) {
 		require.Equal(t, want, w.notes(), "b has no lease, so it is not changed even if it would answer")
 	}
 }
+
+func TestASeriesGoesOnWithoutAHostThatHasNoRootShell(t *testing.T) {
+	x := kv{Key: "x", Value: "1"}
+	continues := func(t *engine.Task) { t.OnFailure = engine.Continue }
+	for name, tt := range map[string]struct {
+		step       engine.Step
+		standalone bool
+		want       []string
+	}{
+		"task on another node": {task("one", x, on("a")), false, []string{"set a x=1"}},
+		"task that continues":  {task("one", x, continues), false, []string{"set a x=1"}},
+		"without a cluster":    {task("one", x, continues), true, []string{"set a x=1"}},
+		"task that needs it":   {task("one", x), false, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld("a", "b")
+			rb := w.runbook()
+			if tt.standalone {
+				rb.Site.Hosts[0].Cluster, rb.Site.Hosts[1].Cluster = "", ""
+			}
+			l := &contested{refuse: func(hosts []inventory.Host) error {
+				if hosts[len(hosts)-1].Name != "b" {
+					return nil
+				}
+				return &transport.UnreachableError{Host: "b", Phase: "become", Cause: errors.New("sudo refused")}
+			}}
+			s := w.engine(t, func(c *engine.Config) { c.Locker = l }).Begin(t.Context(), rb)
+			_, _ = s.Do(t.Context(), []engine.Step{tt.step}, approve)
+			_, err := s.Do(t.Context(), []engine.Step{task("two", x, on("b"))}, approve)
+			require.ErrorContains(t, err, "sudo refused")
+			_, err = s.End(t.Context(), err)
+			require.Error(t, err)
+			require.Equal(t, tt.want, w.notes())
+		})
+	}
+}

@@ -11,13 +11,13 @@ import (
 
 // acquire takes the lease of a group. A host may accept the login and then run no command: sudo refuses, or its shell is nologin. If the run can
 // do without it, it is left out like one that does not answer.
-func (e *Engine) acquire(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(host string) bool) (Lease, error) {
+func (e *Engine) acquire(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(*transport.UnreachableError) bool) (Lease, error) {
 	for hosts := g.hosts; ; {
 		lease, err := e.cfg.Locker.Acquire(ctx, e.owner(runbook), g.cluster, hosts, connect)
 		if _, locked := errors.AsType[*LockedError](err); err == nil || locked || ctx.Err() != nil {
 			return lease, err
 		}
-		away := slices.DeleteFunc(unreachableIn(err), func(u *transport.UnreachableError) bool { return !dispensable(u.Host) })
+		away := slices.DeleteFunc(unreachableIn(err), func(u *transport.UnreachableError) bool { return !dispensable(u) })
 		rest := slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
 			return slices.ContainsFunc(away, func(u *transport.UnreachableError) bool { return u.Host == h.Name })
 		})
@@ -61,7 +61,8 @@ func (l *links) exclude(why *transport.UnreachableError) bool {
 }
 
 // dispensable reports whether a host has tasks, and all of them go on without it.
-func (b *book) dispensable(host string) bool {
+func (b *book) dispensable(away *transport.UnreachableError) bool {
+	host := away.Host
 	return slices.Contains(b.hosts, host) && !slices.ContainsFunc(b.nodes, func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()

@@ -237,7 +237,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 		}
 		s.users.Add(1)
 		defer s.users.Add(-1)
-		lease, err := s.hold(going, r.b.leased())
+		lease, err := s.hold(going, r.b)
 		if err != nil {
 			return TaskResult{}, err
 		}

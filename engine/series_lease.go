@@ -2,8 +2,11 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
+
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // confirmer proves that a lease is held: see Lease.
@@ -26,20 +29,20 @@ func (l heldLeases) Confirm(ctx context.Context, host string) error {
 	return nil
 }
 
-// hold takes the leases that hosts need and that the series has not yet. They are kept until its end. Hosts that cannot be
+// hold takes the leases that a book needs and that the series has not yet. They are kept until its end. Hosts that cannot be
 // reached are left out: nobody can work on them.
-func (s *Series) hold(going context.Context, hosts []string) (confirmer, error) {
+func (s *Series) hold(going context.Context, b *book) (confirmer, error) {
 	mine := heldLeases{}
 	if s.e.cfg.Locker == nil {
 		return mine, nil
 	}
 	s.holding.Lock()
 	defer s.holding.Unlock()
-	for _, g := range groups(s.rb.Site, hosts) {
+	for _, g := range groups(s.rb.Site, b.leased()) {
 		lease := s.leases[g.hosts[0].Name]
 		if lease == nil {
 			var err error
-			if lease, err = s.acquire(going, g); err != nil {
+			if lease, err = s.acquire(going, g, b); err != nil {
 				return nil, err
 			}
 		}
@@ -53,21 +56,33 @@ func (s *Series) hold(going context.Context, hosts []string) (confirmer, error) 
 }
 
 // acquire takes the lease of a group; nil if none of its hosts can be reached.
-func (s *Series) acquire(going context.Context, g leaseGroup) (Lease, error) {
+func (s *Series) acquire(going context.Context, g leaseGroup, b *book) (Lease, error) {
 	there := s.e.reachable(going, s.rb.Site, []leaseGroup{{g.cluster, slices.Clone(g.hosts)}})[0]
 	if len(there.hosts) == 0 {
 		return nil, nil
 	}
 	var ahead atomic.Pointer[func(string) ([]command, int)]
+	dispensable := func(away *transport.UnreachableError) bool {
+		return runsNothing(away) && (!slices.Contains(b.leased(), away.Host) || b.dispensable(away))
+	}
 	lease, err := s.e.await(going, func() (Lease, error) {
-		return s.e.cfg.Locker.Acquire(s.work, s.e.owner(s.rb.Name), there.cluster, there.hosts, s.e.connect(s.rb.Site, &ahead))
+		return s.e.acquire(s.work, s.rb.Name, there, s.e.connect(s.rb.Site, &ahead), dispensable)
 	})
+	if away, ok := errors.AsType[*transport.UnreachableError](err); ok && len(there.hosts) == 1 && dispensable(away) && s.e.links.exclude(away) {
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
 	s.e.links.forget(everyHost) // what was read before the lease may have been changed by whoever held it
 	s.release = append(s.release, s.e.keep(context.WithoutCancel(s.work), lease, func(lost error) { s.stop.stop(lost) }))
 	return lease, nil
+}
+
+// runsNothing reports whether a host accepts the login but gives no shell. Only such a host is excluded for the rest of a series:
+// a script may wait for one that is down.
+func runsNothing(away *transport.UnreachableError) bool {
+	return away.Phase == "become" || away.Phase == "shell"
 }
 
 // giveBack gives back all leases, and those that a killed process of the same run may have left: nobody else will before they run out.
@@ -81,7 +96,7 @@ func (s *Series) giveBack() {
 			if len(g.hosts) == 0 {
 				continue
 			}
-			lease, err := s.e.cfg.Locker.Acquire(s.work, s.e.owner(s.rb.Name), g.cluster, g.hosts, s.e.connect(s.rb.Site, &ahead))
+			lease, err := s.e.acquire(s.work, s.rb.Name, g, s.e.connect(s.rb.Site, &ahead), runsNothing)
 			if err == nil { // else it is not this run's any more
 				s.release = append(s.release, s.e.keep(context.WithoutCancel(s.work), lease, func(error) {}))
 			}
