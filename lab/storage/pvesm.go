@@ -210,6 +210,9 @@ func (n *Node) die(ctx context.Context, p *machine.Proc, err error) int {
 
 func (n *Node) create(ctx context.Context, p *machine.Proc, kindName, id string, values map[string]string) error {
 	values = maps.Clone(values)
+	if err := n.knows(values); err != nil {
+		return err
+	}
 	secrets, err := n.secrets(p, values)
 	if err != nil {
 		return err
@@ -263,6 +266,9 @@ func (n *Node) update(ctx context.Context, p *machine.Proc, id string, values ma
 	remove, digest := list(values["delete"]), values["digest"]
 	delete(values, "delete")
 	delete(values, "digest")
+	if err := n.knows(values); err != nil {
+		return err
+	}
 	secrets, err := n.secrets(p, values)
 	if err != nil {
 		return err
@@ -348,4 +354,14 @@ func (n *Node) remove(ctx context.Context, p *machine.Proc, args []string) int {
 		return n.die(ctx, p, fmt.Errorf("delete storage failed: %w", err))
 	}
 	return 0
+}
+
+// knows rejects the options that Proxmox VE 8 lacks.
+func (n *Node) knows(values map[string]string) error {
+	for _, key := range []string{"snapshot-as-volume-chain", "saferemove-stepsize"} {
+		if _, given := values[key]; given && n.old {
+			return fmt.Errorf("unknown option: %s", key)
+		}
+	}
+	return nil
 }

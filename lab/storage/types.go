@@ -32,7 +32,7 @@ var kinds = map[string]kind{
 	"cifs":    newKind("path* server* share* subdir username password domain smbversion options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl", "images", true),
 	"cephfs":  newKind("path* monhost subdir options username fuse keyring fs-name"+files, "backup import iso snippets vztmpl none", "backup", true),
 	"rbd":     newKind("monhost pool namespace username krbd keyring bwlimit data-pool", "images rootdir", "images", true),
-	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit snapshot-as-volume-chain^", "images rootdir", "images", false),
+	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit saferemove-stepsize snapshot-as-volume-chain", "images rootdir", "images", false),
 	"lvmthin": newKind("vgname* thinpool* bwlimit", "images rootdir", "images rootdir", false),
 	"zfspool": newKind("pool* blocksize sparse bwlimit mountpoint", "images rootdir", "images rootdir", false),
 	"iscsi":   newKind("portal* target* bwlimit", "images none", "images", true),

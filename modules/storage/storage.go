@@ -128,6 +128,10 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		return nil, module.Refusals{refusal}
 	}
 	actor := w.Actor(a.Nodes)
+	diffs := storage.Compare(have, a.wanted(), a.Remove)
+	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
+		return nil, refusals
+	}
 	if !there {
 		return w.planCreation(a, actor), nil
 	}

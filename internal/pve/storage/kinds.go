@@ -24,13 +24,13 @@ var fileOptions = []string{"content-dirs", "max-protected-backups", "prune-backu
 
 var files = []string{"backup", "images", "import", "iso", "none", "rootdir", "snippets", "vztmpl"}
 
-// kinds is the table of types that pxrun knows.
+// kinds is the table of types that pxrun knows (libpve-storage-perl 8.3.8, 9.0.13 and 9.1.7, options of each plugin).
 var kinds = map[string]Kind{
 	"dir":     {Required: []string{"path"}, Fixed: []string{"path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images", "rootdir"}, More: append([]string{"shared", "is_mountpoint"}, fileOptions...)},
 	"nfs":     {Required: []string{"server", "export"}, Fixed: []string{"server", "export", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, Server: "server", More: append([]string{"options"}, fileOptions...)},
 	"cifs":    {Required: []string{"server", "share"}, Fixed: []string{"server", "share", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, Server: "server", More: append([]string{"subdir", "username", "password", "domain", "smbversion", "options"}, fileOptions...)},
 	"iscsi":   {Required: []string{"portal", "target"}, Fixed: []string{"portal", "target"}, Content: []string{"images", "none"}, Normal: []string{"images"}, Shared: true, Server: "portal", More: []string{"bwlimit"}},
-	"lvm":     {Required: []string{"vgname"}, Fixed: []string{"vgname", "base", "snapshot-as-volume-chain"}, Content: []string{"images", "rootdir"}, Normal: []string{"images"}, More: []string{"shared", "saferemove", "saferemove_throughput", "tagged_only", "bwlimit"}},
+	"lvm":     {Required: []string{"vgname"}, Fixed: []string{"vgname", "base"}, Content: []string{"images", "rootdir"}, Normal: []string{"images"}, More: []string{"shared", "saferemove", "saferemove_throughput", "tagged_only", "bwlimit", "saferemove-stepsize", "snapshot-as-volume-chain"}},
 	"lvmthin": {Required: []string{"vgname", "thinpool"}, Fixed: []string{"vgname", "thinpool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"bwlimit"}},
 	"zfspool": {Required: []string{"pool"}, Fixed: []string{"pool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"blocksize", "sparse", "bwlimit", "mountpoint"}},
 	"rbd":     {Content: []string{"images", "rootdir"}, Normal: []string{"images"}, Shared: true, More: []string{"monhost", "pool", "namespace", "username", "krbd", "keyring", "bwlimit", "data-pool"}},

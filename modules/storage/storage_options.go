@@ -1,0 +1,66 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+const volumeChain = "snapshot-as-volume-chain"
+
+// versionedOptions came or went between libpve-storage-perl 8.3.8 and 9.1.7. pvesm judges all others.
+var versionedOptions = map[string]struct {
+	version   string
+	successor string // of an option that this version dropped
+}{
+	volumeChain:           {version: "9.0.5"},
+	"saferemove-stepsize": {version: "9.0.14"},
+	"maxfiles":            {version: "9.0.9", successor: "prune_backups"},
+}
+
+// checkVersions refuses to set options that pvesm on the acting node does not know.
+func (w *world) checkVersions(id, actor string, diffs []storage.Difference) module.Refusals {
+	i := slices.IndexFunc(w.States, func(s pve.NodeState) bool { return s.Host == actor })
+	if i < 0 {
+		return nil
+	}
+	var out module.Refusals
+	installed := w.States[i].Packages
+	for _, d := range diffs {
+		o, listed := versionedOptions[d.Option]
+		f := pve.Feature{Package: "libpve-storage-perl", Since: o.version}
+		want, override := f.Want(), "leave the option out until the upgrade"
+		known := f.In(installed)
+		if o.successor != "" {
+			known, want, override = !known, "an option of this version", "use "+o.successor
+		}
+		if listed && !known && d.Want != "" && installed[f.Package] != "" {
+			out = append(out, &module.Refusal{
+				Host: actor, Gate: gateOf(id), Saw: fmt.Sprintf("%s has no option %s", f.Saw(installed), d.Option), Want: want, Look: f.Look(), Override: override,
+			})
+		}
+	}
+	return out
+}
+
+// checkChains refuses to turn volume chains off under qcow2 volumes on LVM. libpve-storage-perl 9.1.7 refuses that too
+// (LVMPlugin.pm, on_update_hook_full); 9.0.13 does not.
+func (w *world) checkChains(have config.Section, diffs []storage.Difference) module.Refusals {
+	if have.Type != "lvm" || !have.Is(volumeChain) || !slices.ContainsFunc(diffs, func(d storage.Difference) bool { return d.Option == volumeChain }) {
+		return nil
+	}
+	for _, drive := range w.Drives {
+		if drive.Storage() == have.ID && strings.HasSuffix(drive.Volume, ".qcow2") {
+			return module.Refusals{{
+				Gate: gateOf(have.ID), Saw: fmt.Sprintf("%s needs %s", drive, volumeChain), Want: "no qcow2 volume on the storage",
+				Look: "pvesm list " + have.ID, Override: "move those disks to another storage first",
+			}}
+		}
+	}
+	return nil
+}
