@@ -186,7 +186,11 @@ func (w *world) installChange(host string, s software) module.Change {
 		c.Before = map[string]any{"state": ceph.InstallFlag + " was left behind by an installation that was cut off"}
 	}
 	if s.Repository != "manual" && (pve.RepoWish{Product: "ceph-" + s.Version, Kind: n.Repository}).Mirrored(n.Sources) {
-		w.warn(host, `Ceph's repository is a mirror, which pveceph replaces with Proxmox's own; repository = "manual" keeps it`)
+		remedy := `repository = "manual" keeps it`
+		if !ceph.ManualRepository.In(w.states[host].Packages) {
+			remedy = "to keep it, install Ceph's packages with apt first"
+		}
+		w.warn(host, "Ceph's repository is a mirror, which pveceph replaces with Proxmox's own; %s", remedy)
 	}
 	if s.Repository == "enterprise" && !n.Subscription {
 		w.warn(host, "the enterprise repository is wanted and there is no subscription: the download will be refused (401)")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,4 +19,13 @@ func TestThePlanWarnsBeforeAMirrorIsReplaced(t *testing.T) {
 	_, err = tgt.Plan(cephInstall(), `repository = "no-subscription"`)
 	require.NoError(t, err)
 	require.Contains(t, strings.Join(tgt.Warnings(), ""), `repository = "manual" keeps it`)
+}
+
+func TestTheMirrorWarningAdvisesNoOptionThatTheNodeLacks(t *testing.T) {
+	t.Parallel()
+	tgt := labkit.New(t, 1, func(s *lab.Spec) { s.Hosts[0].PVE = "8.4.1" })
+	tgt.Must("pve1", "echo deb http://mirror.example/ceph-squid bookworm no-subscription >/etc/apt/sources.list.d/ceph.list")
+	_, err := tgt.Plan(cephInstall(), `repository = "no-subscription"`)
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(tgt.Warnings(), ""), "with apt first")
 }
