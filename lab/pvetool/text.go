@@ -1,8 +1,9 @@
 package pvetool
 
 import (
+	"encoding/hex"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -20,20 +21,14 @@ func EncodeText(text string) string {
 	return b.String()
 }
 
+var escaped = regexp.MustCompile(`%[[:xdigit:]]{2}`)
+
 // DecodeText reverses EncodeText.
 func DecodeText(text string) string {
-	var b strings.Builder
-	for i := 0; i < len(text); i++ {
-		if text[i] == '%' && i+2 < len(text) {
-			if n, err := strconv.ParseUint(text[i+1:i+3], 16, 8); err == nil {
-				b.WriteByte(byte(n))
-				i += 2
-				continue
-			}
-		}
-		b.WriteByte(text[i])
-	}
-	return b.String()
+	return escaped.ReplaceAllStringFunc(text, func(code string) string {
+		b, _ := hex.DecodeString(code[1:]) // the pattern admits hex digits only
+		return string(b)
+	})
 }
 
 // Unencoded is what Perl writes for a text without an encoding: Latin-1 if all characters fit, otherwise UTF-8.
