@@ -2,7 +2,7 @@ package pve
 
 import (
 	"fmt"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +13,7 @@ import (
 // The kinds of what a removed node leaves behind in /etc/pve (reference §3.9).
 const (
 	LeftFolder      = "folder"      // nodes/<name>
+	LeftFiles       = "files"       // what is in that folder, while the HA master needs its lrm_status
 	LeftKey         = "key"         // a line in priv/authorized_keys
 	LeftKnownHost   = "known host"  // a line in priv/known_hosts
 	LeftGroup       = "HA group"    // its name in a group
@@ -40,7 +41,8 @@ type Leftover struct {
 
 // LeftoversScript reads, on one member, everything that may name a node: $1.
 var LeftoversScript = frame.Script(
-	frame.Read{Name: "folder", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -d "/etc/pve/nodes/$1" ]; then echo there; ls "/etc/pve/nodes/$1/qemu-server" "/etc/pve/nodes/$1/lxc" 2>/dev/null; fi' sh "$1"`},
+	frame.Read{Name: "folder", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -d "/etc/pve/nodes/$1" ]; then echo there; ls "/etc/pve/nodes/$1/qemu-server" "/etc/pve/nodes/$1/lxc" 2>/dev/null || :; fi' sh "$1"`},
+	frame.Read{Name: "files", Seconds: readSeconds, Pmxcfs: true, Command: `ls "/etc/pve/nodes/$1"`},
 	frame.Read{Name: "hostkey", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'cat "/etc/pve/nodes/$1/ssh_known_hosts"' sh "$1"`},
 	frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/priv/authorized_keys`},
 	frame.Read{Name: "known", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/priv/known_hosts`},
@@ -84,8 +86,11 @@ func ParseLeftovers(node string, addrs []string, out []byte) ([]Leftover, error)
 		left = append(left, Leftover{Kind: LeftKnownHost, Saw: fmt.Sprintf("%s about %s in /etc/pve/priv/known_hosts", counted(len(known), "line"), node), Lines: known})
 	}
 	for _, l := range folderOf(node, text("folder")) {
-		if l.Keep == "" {
-			l.Keep = heldByHAMaster(node, text("manager"), parseUnixTime(firstLine(text("now"))))
+		if why := heldByHAMaster(node, text("manager"), parseUnixTime(firstLine(text("now")))); l.Keep == "" && why != "" {
+			if slices.ContainsFunc(strings.Fields(string(text("files"))), func(name string) bool { return name != "lrm_status" }) {
+				left = append(left, Leftover{Kind: LeftFiles, ID: node, Saw: "certificates and settings in " + l.Saw})
+			}
+			l.Saw, l.Keep = l.Saw+"/lrm_status", why
 		}
 		left = append(left, l)
 	}
@@ -148,25 +153,23 @@ func namedInJobs(node string, replication, jobs []byte) []Leftover {
 	return left
 }
 
-var cephSection = regexp.MustCompile(`^\s*\[(\w+)\.([^\]]+)\]`)
-
 // namedInCeph finds daemons and monitors' addresses of the node in ceph.conf. What to do about them is Ceph's matter.
 func namedInCeph(node string, addrs []string, text []byte) []Leftover {
 	var left []Leftover
-	for line := range strings.Lines(string(text)) {
-		if m := cephSection.FindStringSubmatch(line); m != nil && m[2] == node {
-			left = append(left, Leftover{
-				Kind: LeftCeph, ID: m[1] + "." + m[2], Saw: fmt.Sprintf("ceph.conf has the section [%s.%s]", m[1], m[2]),
-				Keep: fmt.Sprintf("if the daemon is gone from Ceph's maps (ceph %s dump), remove the section", m[1]),
-			})
+	conf := config.ParseCeph(text)
+	for _, host := range conf.MonHosts() {
+		short, _, _ := strings.Cut(host, ".")
+		named := IsLinkName(host) && short == node
+		if named || slices.Contains(addrs, host) || host == conf["mon."+node]["public_addr"] {
+			left = append(left, Leftover{Kind: LeftCeph, ID: "mon_host", Saw: fmt.Sprintf("ceph.conf lists %s as a monitor", host), Keep: "pveceph mon destroy " + node + " on a living node with Ceph"})
 		}
-		key, value, found := strings.Cut(line, "=")
-		if found && strings.ReplaceAll(strings.TrimSpace(key), "_", " ") == "mon host" {
-			for _, addr := range addrs {
-				if slices.Contains(config.SplitList(strings.TrimSpace(value)), addr) {
-					left = append(left, Leftover{Kind: LeftCeph, ID: "mon_host", Saw: fmt.Sprintf("ceph.conf lists %s as a monitor", addr), Keep: "pveceph mon destroy " + node + " on a living node with Ceph"})
-				}
-			}
+	}
+	for _, section := range slices.Sorted(maps.Keys(conf)) {
+		if kind, id, _ := strings.Cut(section, "."); id == node || conf[section]["host"] == node {
+			left = append(left, Leftover{
+				Kind: LeftCeph, ID: section, Saw: fmt.Sprintf("ceph.conf has the section [%s]", section),
+				Keep: fmt.Sprintf("if the daemon is gone from Ceph's maps (ceph %s dump), remove the section", strings.Replace(kind, "mds", "fs", 1)),
+			})
 		}
 	}
 	return left

@@ -8,7 +8,7 @@ import (
 // masterSilence is the age of manager_status from which no HA master is active. A successor needs up to two minutes.
 const masterSilence = 5 * time.Minute
 
-// heldByHAMaster says why the folder of a removed node must stay for now; "" if it may go.
+// heldByHAMaster says why the lrm_status of a removed node must stay for now; "" if it may go.
 //
 // The master reads nodes/NAME/lrm_status of every node that it lists, every ten seconds, and logs an error if it is missing.
 // It forgets a removed node an hour after it was last online. A node in maintenance is the exception: it is listed for as

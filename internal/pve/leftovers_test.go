@@ -83,3 +83,23 @@ func FuzzLeftovers(f *testing.F) {
 		}
 	})
 }
+
+func TestEverySpellingOfAMonitorIsALeftover(t *testing.T) {
+	for conf, want := range map[string]int{
+		"mon-host = 10.0.1.4":                                     1,
+		"mon  host=\"10.0.1.4:6789\"":                             1,
+		"mon_host = 10.0.1.1 \\\n 10.0.1.4":                       1,
+		"mon_host = [v2:10.0.1.4:3300/0,v1:10.0.1.4:6789/0]":      1,
+		"mon_host = [v2:[fd00::4]:3300]":                          1,
+		"mon_host = [fd00::4]:6789":                               1,
+		"mon_host = fd00::1 fd00::4":                              1,
+		"mon_host = pve4.example.org":                             1,
+		"mon_host = 10.0.3.4\n[mon.pve4]\npublic addr = 10.0.3.4": 2,
+		"[mds.second]\nhost = pve4":                               1,
+		"mon_host = 10.0.1.41 pve41 # 10.0.1.4":                   0,
+	} {
+		left, err := ParseLeftovers("pve4", []string{"10.0.1.4", "fd00::4"}, frames(map[string]string{"ceph": "[global]\n" + conf}))
+		require.NoError(t, err)
+		require.Len(t, left, want, conf)
+	}
+}

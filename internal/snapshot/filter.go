@@ -138,7 +138,7 @@ func keepSettings(text string, keys []string) string {
 	for line := range strings.Lines(text) {
 		bare := strings.TrimSpace(line)
 		key, value, isKey := strings.Cut(bare, "=")
-		key = strings.NewReplacer(" ", "_", "-", "_").Replace(strings.TrimSpace(key))
+		key = config.CephKey(key)
 		switch {
 		case strings.HasPrefix(bare, "[") && strings.HasSuffix(bare, "]"):
 			b.WriteString(bare + "\n")

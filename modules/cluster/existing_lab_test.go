@@ -142,6 +142,7 @@ func TestLabFolderStaysWhileTheHAMasterReadsIt(t *testing.T) {
 		const clean, folder = removePve4 + "\nclean = true", "remove /etc/pve/nodes/pve4"
 		require.NotContains(t, target.Converge(nodeRemove(), clean), folder)
 		require.Contains(t, target.warned(), "the HA master still reads")
+		target.on("pve1", `test "$(ls /etc/pve/nodes/pve4)" = lrm_status`)
 
 		require.NoError(t, target.Sleep(t.Context(), 65*time.Minute))
 		require.Equal(t, []string{folder}, target.Converge(nodeRemove(), clean))

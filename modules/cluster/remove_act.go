@@ -144,9 +144,12 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 	case pve.LeftKnownHost:
 		c.Action, c.Summary = module.Delete, fmt.Sprintf("forget the host keys of %s", node)
 		drop("/etc/pve/priv/known_hosts")
+	case pve.LeftFiles:
+		c.Action, c.Summary, c.Risk = module.Delete, "remove all but lrm_status from /etc/pve/nodes/"+node, module.RiskDestructive
+		c.Apply = func(ctx context.Context, t module.Target) error { return dropFolder(ctx, t, actor, node, "lrm_status") }
 	default:
 		c.Action, c.Summary, c.Risk = module.Delete, "remove /etc/pve/nodes/"+node, module.RiskDestructive
-		c.Apply = func(ctx context.Context, t module.Target) error { return dropFolder(ctx, t, actor, node) }
+		c.Apply = func(ctx context.Context, t module.Target) error { return dropFolder(ctx, t, actor, node, "") }
 	}
 	return c
 }
@@ -192,17 +195,20 @@ func dropLines(ctx context.Context, t module.Target, host, path string, lines []
 	return nil
 }
 
-// folderScript removes the folder of a node that is no member and holds no guest's configuration.
+// folderScript removes the folder of a node that is no member and holds no guest's configuration; with $2, all in it but that file.
 const folderScript = `# remove the folder of a node
 if grep -qE "^ *name: $1 *$" /etc/pve/corosync.conf; then echo "$1 is a member" >&2; exit 1; fi
 for f in "/etc/pve/nodes/$1/qemu-server/"*.conf "/etc/pve/nodes/$1/lxc/"*.conf; do
 	if [ -e "$f" ]; then echo "$f is the configuration of a guest" >&2; exit 1; fi
 done
-rm -rf -- "/etc/pve/nodes/$1"
+[ -n "$2" ] || exec rm -rf -- "/etc/pve/nodes/$1"
+for f in "/etc/pve/nodes/$1/"*; do
+	[ "${f##*/}" = "$2" ] || rm -rf -- "$f" || exit 1
+done
 `
 
-func dropFolder(ctx context.Context, t module.Target, host, node string) error {
-	if _, err := act(ctx, t, host, transport.Command{Script: folderScript, Argv: []string{node}, Mutates: true}); err != nil {
+func dropFolder(ctx context.Context, t module.Target, host, node, keep string) error {
+	if _, err := act(ctx, t, host, transport.Command{Script: folderScript, Argv: []string{node, keep}, Mutates: true}); err != nil {
 		return fmt.Errorf("%s: remove /etc/pve/nodes/%s: %w", host, node, err)
 	}
 	return nil

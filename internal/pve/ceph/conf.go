@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Conf is /etc/pve/ceph.conf.
@@ -15,52 +17,18 @@ type Conf struct {
 	// Size and MinSize are those of new pools; 0 if the file names none.
 	Size, MinSize int
 
-	sections map[string]map[string]string
+	sections config.Ceph
 }
 
-// ParseConf reads the file. Keys may be written with blanks, dashes or underscores. What is no setting is passed over.
+// ParseConf reads the file.
 func ParseConf(text []byte) *Conf {
-	c := &Conf{sections: map[string]map[string]string{}}
-	section := "global"
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(cutComment(line))
-		if name, ok := strings.CutPrefix(line, "["); ok {
-			if name, ok = strings.CutSuffix(name, "]"); ok {
-				section = strings.TrimSpace(name)
-				c.section(section)
-			}
-			continue
-		}
-		key, value, ok := strings.Cut(line, "=")
-		if !ok || strings.TrimSpace(key) == "" {
-			continue
-		}
-		key = strings.NewReplacer(" ", "_", "-", "_").Replace(strings.TrimSpace(key))
-		c.section(section)[key] = strings.TrimSpace(value)
-	}
+	c := &Conf{sections: config.ParseCeph(text)}
 	global := c.sections["global"]
 	c.FSID, c.PublicNetwork, c.ClusterNetwork = global["fsid"], global["public_network"], global["cluster_network"]
-	c.MonHosts = strings.FieldsFunc(global["mon_host"], func(r rune) bool { return r == ' ' || r == ',' || r == ';' || r == '\t' })
+	c.MonHosts = c.sections.MonHosts()
 	c.Size, _ = strconv.Atoi(global["osd_pool_default_size"])
 	c.MinSize, _ = strconv.Atoi(global["osd_pool_default_min_size"])
 	return c
-}
-
-// cutComment takes a comment off a line. A character of it that is meant is escaped by a backslash.
-func cutComment(line string) string {
-	for i := range len(line) {
-		if (line[i] == '#' || line[i] == ';') && (i == 0 || line[i-1] != '\\') {
-			return line[:i]
-		}
-	}
-	return line
-}
-
-func (c *Conf) section(name string) map[string]string {
-	if c.sections[name] == nil {
-		c.sections[name] = map[string]string{}
-	}
-	return c.sections[name]
 }
 
 // Inited reports whether pveceph init has been run: the cluster has an id.
