@@ -12,7 +12,7 @@ const masterSilence = 5 * time.Minute
 //
 // The master reads nodes/NAME/lrm_status of every node that it lists, every ten seconds, and logs an error if it is missing.
 // It forgets a removed node an hour after it was last online. A node in maintenance is the exception: it is listed for as
-// long as that file says so, and only removing the file ends it (pve-ha-manager 5.2.0, NodeStatus.pm, update).
+// long as that file says so, and only removing the file ends it (pve-ha-manager 4.0.7 and 5.2.0, NodeStatus.pm, update).
 func heldByHAMaster(node string, managerStatus []byte, now time.Time) string {
 	if len(managerStatus) == 0 {
 		return ""

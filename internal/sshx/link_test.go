@@ -28,7 +28,6 @@ func (c losingConn) OpenChannel(string, []byte) (ssh.Channel, <-chan *ssh.Reques
 func (losingConn) Wait() error  { return io.ErrUnexpectedEOF }
 func (losingConn) Close() error { return nil }
 
-// A wait for the lost request is a deadlock, which fails the bubble.
 func TestLostSessionRequestBlocksNeitherCommandNorClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := losingConn{requests: make(chan *ssh.Request), over: t.Context().Done()}

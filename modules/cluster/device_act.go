@@ -102,7 +102,7 @@ func (r *deviceRun) off(ctx context.Context, t module.Target, host string) error
 func daemonFailed(s pve.NodeState) bool { return s.Units["corosync-qdevice"].Active == "failed" }
 
 // resetDaemon clears the failed state of corosync-qdevice. pvecm qdevice remove takes its configuration away before it stops it
-// on one node after the other (pve-cluster 9.1.6, CLI/pvecm.pm); meanwhile systemd restarts it until it gives up.
+// on one node after the other (pve-cluster 8.1.3 and 9.1.6, CLI/pvecm.pm); meanwhile systemd restarts it until it gives up.
 func resetDaemon(ctx context.Context, t module.Target, host string) error {
 	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"systemctl", "reset-failed", "corosync-qdevice"}, Mutates: true}); err != nil {
 		return fmt.Errorf("%s: reset the failed state of corosync-qdevice: %w", host, err)

@@ -11,7 +11,7 @@ import (
 const sshPort = 22
 
 // checkPort judges a failed login from a node to the arbiter. Missing keys are added later; a connection that cannot be made
-// stops the plan before packages are installed. pvecm qdevice setup has no option for the port (pve-cluster 9.1.6,
+// stops the plan before packages are installed. pvecm qdevice setup has no option for the port (pve-cluster 8.1.3 and 9.1.6,
 // CLI/pvecm.pm), so only root's ssh configuration on the node can name another.
 func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 	host, _ := t.Site().Host(v.arbiter.Host)

@@ -93,7 +93,7 @@ func command(verb []string, options map[string]string, remove []string, secrets 
 }
 
 // secretsForPvesm are the secrets in the form that makes pvesm store them unchanged. It decodes a CIFS password and writes
-// it as Latin-1 if it can (pve-storage 9.1.7, CIFSPlugin.pm, cifs_set_credentials), so each byte is sent as a character.
+// it as Latin-1 if it can (pve-storage 8.3.8 to 9.1.7, CIFSPlugin.pm, cifs_set_credentials), so each byte is sent as a character.
 func (a *storageArgs) secretsForPvesm() map[string]secret.String {
 	secrets := a.secrets()
 	if password, ok := secrets["password"]; ok && a.Type == "cifs" {
