@@ -73,6 +73,13 @@ func TestUpgradeOfEachRelease(t *testing.T) {
 			require.Contains(t, out, "cannot access '/var/run/reboot-required'", "Proxmox's packages do not make it")
 			require.True(t, strings.HasSuffix(out, c.old+"\n"), out)
 			require.Empty(t, l.Updates()[0].Packages)
+
+			const versions = "dpkg-query -W | grep -v '^proxmox-kernel-[0-9]'"
+			_, fresh := upgradable(t, c.manager, nil)
+			want, _ := fresh(versions)
+			out, _ = sh(versions)
+			require.Contains(t, want, "qemu-server")
+			require.Equal(t, want, out, "as in a new installation")
 		})
 	}
 }

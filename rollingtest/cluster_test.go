@@ -2,7 +2,6 @@ package rollingtest_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -58,13 +57,6 @@ const (
 	subscription     = "pve1c-0123456789"
 )
 
-// upgradedVersions are those that the updates bring to 9.1. A node that is upgraded already has them; a new installation has newer ones.
-var upgradedVersions = map[string]string{
-	"libpve-access-control": "9.0.5", "libpve-cluster-perl": "9.1.3", "libpve-common-perl": "9.1.4", "libpve-storage-perl": "9.1.2",
-	"pve-cluster": "9.1.3", "pve-container": "6.1.5", "pve-docs": "9.1.4", "pve-firewall": "6.0.5", "pve-ha-manager": "5.2.1",
-	"pve-qemu-kvm": "10.1.2-6", "qemu-server": "9.1.9", "zfsutils-linux": "2.3.4-pve2",
-}
-
 func (s shape) next() string {
 	if s.pve == eight {
 		return eightNext
@@ -94,7 +86,7 @@ func (s shape) spec(seed uint64) lab.Spec {
 			Links: []string{fmt.Sprintf("10.0.1.%d", i), fmt.Sprintf("10.0.2.%d", i), fmt.Sprintf("10.0.3.%d", i)}, MemoryMiB: 32 << 10,
 		}
 		if i > s.behind() {
-			h.PVE, h.Updates, h.Versions = s.next(), nil, maps.Clone(upgradedVersions)
+			h.PVE, h.Updates = s.next(), nil
 		}
 		if s.arbiter {
 			h.Packages = []string{"corosync-qdevice"}

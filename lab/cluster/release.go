@@ -67,7 +67,6 @@ func ReleaseOf(version string) (Release, error) {
 			{"qemu-server", "9.1.6"},
 			{"zfsutils-linux", "2.3.4-pve1"},
 		}
-		r.applyHistory()
 	case 8:
 		r.Codename, r.Debian, r.Kernel, r.Hash = "bookworm", "12", "6.8.12-9-pve", "2a5fa54a8503f96d"
 		r.Packages = []Package{
@@ -94,5 +93,6 @@ func ReleaseOf(version string) (Release, error) {
 	default:
 		return r, fmt.Errorf("PVE version %q is neither 8 nor 9", version)
 	}
+	r.applyHistory()
 	return r, nil
 }

@@ -19,6 +19,12 @@ var before91 = milestone{"9.0.0", "6.14.8-2", map[string]string{
 	"pve-container": "6.0.9", "pve-docs": "9.0.8", "pve-firewall": "6.0.3", "pve-ha-manager": "5.0.4", "pve-qemu-kvm": "10.0.2-4", "qemu-server": "9.0.16",
 }}
 
+// late84 is what the updates of Proxmox VE 8.4 have brought.
+var late84 = milestone{"8.4.14", "6.8.12-13", map[string]string{
+	"pve-cluster": "8.1.2", "libpve-cluster-perl": "8.1.2", "libpve-common-perl": "8.3.4", "libpve-storage-perl": "8.3.8", "libpve-access-control": "8.2.4", "zfsutils-linux": "2.2.8-pve1",
+	"pve-container": "5.3.3", "pve-docs": "8.4.1", "pve-firewall": "5.1.2", "pve-ha-manager": "4.0.8", "pve-qemu-kvm": "9.2.0-7", "qemu-server": "8.4.5",
+}}
+
 // after91 are the later milestones, oldest first. Those of 9.2 come from the packages' changelogs, the dependencies of
 // pve-manager, and published output of pveversion. Of 9.3 only pve-manager and the kernel are known: its other packages
 // are the newest that were seen with 9.2, so they are lower bounds.
@@ -26,6 +32,7 @@ var after91 = []milestone{
 	{"9.2.0", "7.0.2-6", map[string]string{
 		"pve-cluster": "9.1.5", "libpve-cluster-perl": "9.1.5", "libpve-common-perl": "9.1.12", "libpve-storage-perl": "9.1.5", "libpve-access-control": "9.1.1",
 		"pve-container": "6.1.10", "pve-docs": "9.2.2", "pve-ha-manager": "5.2.4", "pve-qemu-kvm": "11.0.0-4", "qemu-server": "9.1.15", "zfsutils-linux": "2.4.2-pve1",
+		"pve-firewall": "6.0.5", // assumed: between those of 9.1 and 9.3
 	}},
 	{"9.2.6", "7.0.6-2", map[string]string{
 		"pve-cluster": "9.1.6", "libpve-cluster-perl": "9.1.6", "libpve-common-perl": "9.1.21", "libpve-storage-perl": "9.1.7", "pve-ha-manager": "5.2.5", "qemu-server": "9.2.1",
@@ -37,12 +44,15 @@ var after91 = []milestone{
 	}},
 }
 
-// applyHistory turns the packages of 9.1 into those of the release's own version.
+// applyHistory turns the packages of 8.4.0 or 9.1 into those of the release's own version.
 func (r *Release) applyHistory() {
-	if !r.Has("pve-manager", "9.1.0") {
+	later := after91
+	if r.Major() == 8 {
+		later = []milestone{late84}
+	} else if !r.Has("pve-manager", "9.1.0") {
 		r.apply(before91)
 	}
-	for _, m := range after91 {
+	for _, m := range later {
 		if r.Has("pve-manager", m.manager) {
 			r.apply(m)
 		}

@@ -3,6 +3,7 @@ package updates
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,6 +28,9 @@ func (n *Node) FillESP() (undo func() error, err error) {
 		if err := n.Machine.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644); err != nil {
 			return nil, err
 		}
+	}
+	if _, err := n.FillBoot(math.MaxInt64); err != nil { // kernels have their real sizes only on such a /boot
+		return nil, err
 	}
 	n.espFull.Store(true)
 	return func() error { n.espFull.Store(false); return nil }, nil

@@ -36,14 +36,21 @@ func (p *partition) Usage() (used, limit int64) {
 	list, _ := p.ReadDir("/") // its root is always there
 	used = p.reserved.Load()
 	for _, entry := range list {
-		switch {
-		case strings.HasPrefix(entry.Name, "initrd.img-"):
-			used += initramfsSize
-		case strings.HasPrefix(entry.Name, "vmlinuz-"):
-			used += imageSize
-		}
+		size, _ := p.Size(entry.Name)
+		used += size
 	}
 	return used, p.size
+}
+
+// Size is what a kernel's file takes on a real node.
+func (p *partition) Size(name string) (int64, bool) {
+	switch name = strings.TrimPrefix(name, "/"); {
+	case strings.HasPrefix(name, "initrd.img-"):
+		return initramfsSize, true
+	case strings.HasPrefix(name, "vmlinuz-"):
+		return imageSize, true
+	}
+	return 0, false
 }
 
 // FillBoot gives the host a /boot of its own with so many bytes free, and returns how to make room in it again. The partition

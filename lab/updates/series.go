@@ -8,33 +8,49 @@ import (
 	"github.com/pxrun/pxrun/lab/cluster"
 )
 
-// since92 returns a set for a node that was installed with Proxmox VE 9.2 or later: what the lab's next minor release has.
-// Where that has nothing newer, a set that is asked for by name gets an invented next revision. The result is nil for
-// older nodes and for sets that do not depend on the release.
-func (n *Node) since92(word string) []version {
-	if n.Node == nil || !n.Node.Release().Has("proxmox-kernel-7.0", "7.0") {
-		return nil
-	}
-	now := n.Node.Release()
+// nextRelease returns the installed packages, except the kernel, that are newer in a new installation of the next release.
+func (n *Node) nextRelease() []version {
 	next, err := cluster.ReleaseOf(n.manager())
 	if err != nil {
 		return nil // upgraded to a major release that the lab does not have
 	}
-	kernel := next.KernelPackage().Name
-	named := map[string][]string{
-		"release": {kernel}, "kernel": {kernel}, "qemu": {"pve-qemu-kvm", "qemu-server"}, "corosync": {"corosync", "libcorosync-common4", "libknet1t64"},
-	}[word]
 	var out []version
 	for _, p := range next.Packages {
-		switch {
-		case slices.Contains(named, p.Name):
-			if now.Has(p.Name, p.Version) {
-				p.Version = nextRevision(p.Version)
-			}
-		case word != "release" || now.Has(p.Name, p.Version):
+		if p != next.KernelPackage() && !n.Node.Release().Has(p.Name, p.Version) {
+			out = append(out, version{p.Name, p.Version})
+		}
+	}
+	return out
+}
+
+// lastKernel91 is the newest kernel of the series that 9.1 is installed with and 9.2 is not.
+var lastKernel91 = version{"proxmox-kernel-6.17", "6.17.4-1"}
+
+// nextKernel returns a newer kernel of the installed series: the lab has no proxmox-default-kernel that would bring another one.
+func (n *Node) nextKernel() []version {
+	name := n.Node.Release().KernelPackage().Name
+	if name == lastKernel91.name {
+		return []version{lastKernel91}
+	}
+	return n.nextVersions(name)
+}
+
+// nextVersions returns packages as the next release has them. Where that has nothing newer, a next revision is invented.
+func (n *Node) nextVersions(names ...string) []version {
+	now := n.Node.Release()
+	next, _ := cluster.ReleaseOf(n.manager()) // an unknown release has no packages
+	var out []version
+	for _, p := range now.Packages {
+		if !slices.Contains(names, p.Name) {
 			continue
 		}
-		out = append(out, version{p.Name, p.Version})
+		v := version{p.Name, nextRevision(p.Version)}
+		for _, q := range next.Packages {
+			if q.Name == p.Name && !now.Has(q.Name, q.Version) {
+				v.version = q.Version
+			}
+		}
+		out = append(out, v)
 	}
 	return out
 }

@@ -3,7 +3,6 @@ package updates
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,45 +12,20 @@ import (
 
 type version struct{ name, version string }
 
-// releases are what the next minor release of each major brings, besides pve-manager and proxmox-ve.
-var releases = map[int][]version{
-	9: {
-		{"libpve-access-control", "9.0.5"}, {"libpve-cluster-perl", "9.1.3"}, {"libpve-common-perl", "9.1.4"}, {"libpve-storage-perl", "9.1.2"},
-		{"pve-cluster", "9.1.3"}, {"pve-container", "6.1.5"}, {"pve-docs", "9.1.4"}, {"pve-firewall", "6.0.5"}, {"pve-ha-manager", "5.2.1"},
-		{"pve-qemu-kvm", "10.1.2-6"}, {"qemu-server", "9.1.9"}, {"zfsutils-linux", "2.3.4-pve2"},
-	},
-	8: {
-		{"libpve-access-control", "8.2.4"}, {"libpve-cluster-perl", "8.1.2"}, {"libpve-common-perl", "8.3.4"}, {"libpve-storage-perl", "8.3.8"},
-		{"pve-cluster", "8.1.2"}, {"pve-container", "5.3.3"}, {"pve-docs", "8.4.1"}, {"pve-firewall", "5.1.2"}, {"pve-ha-manager", "4.0.8"},
-		{"pve-qemu-kvm", "9.2.0-7"}, {"qemu-server", "8.4.5"}, {"zfsutils-linux", "2.2.8-pve1"},
-	},
-}
-
 // set are the packages of a word.
 func (n *Node) set(word string) []version {
-	if newer := n.since92(word); newer != nil {
-		return newer
-	}
 	major := n.major()
 	switch word {
 	case "release":
-		manager := n.manager()
-		minor := manager[:strings.LastIndexByte(manager, '.')] + ".0"
-		return slices.Concat([]version{{"pve-manager", manager}, {"proxmox-ve", minor}}, releases[major], n.set("kernel"))
+		return append(n.nextRelease(), n.nextKernel()...)
 	case "kernel":
-		if major == 8 {
-			return []version{{"proxmox-kernel-6.8", "6.8.12-13"}}
-		}
-		return []version{{"proxmox-kernel-6.17", "6.17.4-1"}}
+		return n.nextKernel()
 	case "qemu":
-		var out []version
-		for _, v := range releases[major] {
-			if v.name == "pve-qemu-kvm" || v.name == "qemu-server" {
-				out = append(out, v)
-			}
-		}
-		return out
+		return n.nextVersions("pve-qemu-kvm", "qemu-server")
 	case "corosync":
+		if n.Node.Release().Has("proxmox-kernel-7.0", "7.0") {
+			return n.nextVersions("corosync", "libcorosync-common4", "libknet1t64")
+		}
 		if major == 8 {
 			return []version{{"corosync", "3.1.9-pve2"}, {"libcorosync-common4", "3.1.9-pve2"}, {"libknet1", "1.31-pve1"}}
 		}
