@@ -133,15 +133,16 @@ func (c *cluster) Guests(ctx context.Context) ([]map[string]lua.Value, error) {
 
 // guests asks the first node that answers and is quorate; what a node without quorum remembers may be long past.
 func (c *cluster) guests(ctx context.Context) ([]guest.Guest, error) {
+	ask := c.ask
+	if c.live {
+		ask = c.askLive
+	}
 	var last error
 	for _, node := range c.wanted.Nodes {
-		site, err := c.ask(ctx, node)
+		site, err := ask(ctx, node)
 		if err != nil {
 			last = err
 			continue
-		}
-		if c.live {
-			c.refreshStatus(ctx, site)
 		}
 		return site.Guests, nil
 	}

@@ -2,35 +2,59 @@ package scripts
 
 import (
 	"context"
-	"slices"
 
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/sourcegraph/conc/iter"
+	"github.com/sourcegraph/conc"
 )
 
-// refreshStatus asks the nodes, all at once, which guests run. The cluster's own list lags by up to ten seconds, so a script
-// would not see what it has just started or stopped. Guests of a node that cannot be asked keep the cluster's status.
-func (c *cluster) refreshStatus(ctx context.Context, site *guest.Site) {
-	placed := map[string][]*guest.Guest{}
-	for i, g := range site.Guests {
-		placed[g.Node] = append(placed[g.Node], &site.Guests[i])
-	}
-	nodes := slices.DeleteFunc(slices.Clone(c.wanted.Nodes), func(node string) bool { return len(placed[node]) == 0 || !site.Online(node) })
-	iter.Iterator[string]{MaxGoroutines: len(nodes)}.ForEach(nodes, func(node *string) {
-		conn, err := c.connect(ctx, *node)
-		if err != nil {
-			return
-		}
-		running, err := guest.ReadRunning(ctx, *node, conn)
-		if err != nil {
-			return
-		}
-		for _, g := range placed[*node] {
-			if _, runs := running[g.ID]; !runs {
-				g.Status = "stopped"
-			} else if g.Status == "" || g.Status == "unknown" || g.Status == "stopped" { // "paused" and the like say more than the process does
-				g.Status = "running"
+// runningRead is the question to a node which guests run on it. The answer is there when done is closed.
+type runningRead struct {
+	done    chan struct{}
+	running map[int]guest.Kind
+	err     error
+}
+
+// askLive is ask, and in the same round trip asks all nodes which guests run. The cluster's own list lags by up to ten seconds, so a
+// script would not see what it has just started or stopped. Guests of a node that cannot be asked keep the cluster's status.
+func (c *cluster) askLive(ctx context.Context, node string) (*guest.Site, error) {
+	var readers conc.WaitGroup
+	defer readers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // nodes that are offline or empty are not waited for
+	reads := map[string]*runningRead{}
+	for _, name := range c.wanted.Nodes {
+		r := &runningRead{done: make(chan struct{})}
+		reads[name] = r
+		readers.Go(func() {
+			defer close(r.done)
+			conn, err := c.connect(ctx, name)
+			if r.err = err; err == nil {
+				r.running, r.err = guest.ReadRunning(ctx, name, conn)
 			}
+		})
+	}
+	site, err := c.ask(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	for i, g := range site.Guests {
+		if r := reads[g.Node]; r != nil && site.Online(g.Node) {
+			site.Guests[i].Status = r.status(g)
 		}
-	})
+	}
+	return site, nil
+}
+
+// status waits for the answer and corrects the cluster's status of a guest by it.
+func (r *runningRead) status(g guest.Guest) string {
+	<-r.done
+	switch _, runs := r.running[g.ID]; {
+	case r.err != nil:
+		return g.Status
+	case !runs:
+		return "stopped"
+	case g.Status == "" || g.Status == "unknown" || g.Status == "stopped":
+		return "running"
+	}
+	return g.Status // "paused" and the like say more than the process does
 }
