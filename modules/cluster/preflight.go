@@ -187,7 +187,7 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 			t.Warn(p.host, text)
 			continue
 		}
-		override := fmt.Sprintf("ignore = [%q] in the preflight task, when you are sure", p.check)
+		override := fmt.Sprintf("ignore = [%q], when you are sure", p.check)
 		if p.cure != "" {
 			override = p.cure + "; or " + override
 		}

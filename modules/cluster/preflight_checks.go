@@ -256,14 +256,14 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 	for _, m := range members {
 		add := func(p problem) { p.host = m.Host; p.check = checkCluster; found = append(found, p) }
 		if !m.Writable && !resuming {
-			add(problem{saw: "the cluster is not quorate here", want: "quorum before anything joins", look: "pvecm status"})
+			add(problem{saw: "the cluster is not quorate here", want: "a quorate cluster", look: "pvecm status"})
 		}
 		if m.Conf.Version != conf.Version {
 			add(problem{saw: fmt.Sprintf("version %d of the cluster's configuration, and %d elsewhere", m.Conf.Version, conf.Version), want: "one version everywhere", look: "grep config_version /etc/pve/corosync.conf"})
 		}
 		for _, name := range m.Unseen(members, conf) {
 			if !pending[name] {
-				add(problem{saw: "does not see " + name + " online", want: "every member online before anything joins", look: "cat /etc/pve/.members"})
+				add(problem{saw: "does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members"})
 			}
 		}
 	}
