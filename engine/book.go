@@ -35,7 +35,7 @@ type node struct {
 	calls map[callKey]*call
 
 	encoded *encoded // the outputs that were last made a value
-	told    []string // warnings that are about no host
+	told    []string // warnings given, each with its host
 }
 
 // warned reports whether the task has given a warning before, and notes it.

@@ -127,9 +127,9 @@ func (t *target) Log(host, line string) {
 	}
 }
 
-// Warn reports something that the user should know. What is about no host is said once, though each host's turn may find it.
+// Warn reports something that the user should know. It is said once, however often the task is planned.
 func (t *target) Warn(host, text string) {
-	if host == "" && t.n.warned(text) {
+	if t.n.warned(host + "\n" + text) {
 		return
 	}
 	t.e.tell(context.Background(), t.n.task.Path, host, event.Warning{Text: text})

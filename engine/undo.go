@@ -21,6 +21,8 @@ type pendingUndo struct {
 	begun int
 	// on is the host that the change is about; the undo may run on another one.
 	on string
+	// prepares is module.Change.Prepares.
+	prepares bool
 }
 
 // inherited are the temporary changes that were in place before this process.
@@ -48,7 +50,7 @@ func (r *run) begun(n *node, c module.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.moment++
-	if n.block != nil && !n.yields() {
+	if n.block != nil && !n.yields() && !c.Prepares {
 		if r.worked == nil {
 			r.worked = map[string]bool{}
 		}
@@ -64,7 +66,7 @@ func (r *run) begun(n *node, c module.Change) {
 	r.pending = slices.DeleteFunc(r.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
 		return p.begun == 0 && p.Run == r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
 	})
-	r.pending = append(r.pending, pendingUndo{begun: r.moment, on: c.Host, Pending: event.Pending{
+	r.pending = append(r.pending, pendingUndo{begun: r.moment, on: c.Host, prepares: c.Prepares, Pending: event.Pending{
 		Run: r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: r.e.cfg.Clock.Now(), Undo: *c.Undo,
 	}})
 }
@@ -223,7 +225,7 @@ func (r *run) announceBack(ctx context.Context, p pendingUndo, told map[string]b
 // was, whatever was moved off it. Call it with mu held.
 func (r *run) onlyMadeWay(p pendingUndo) bool {
 	n := r.b.byPath(p.Step)
-	return n != nil && n.block != nil && n.spec.Serves && !r.worked[p.on]
+	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && !r.worked[p.on]
 }
 
 // giveUp takes back what the tasks that make way have set for a host on which nothing else was begun: it is as it was, and goes on
@@ -244,7 +246,7 @@ func (r *run) giveUp(ctx context.Context, b *Rolling, host string) (asItWas bool
 	failing, told := false, map[string]bool{}
 	for _, p := range slices.Backward(all) {
 		n := r.b.byPath(p.Step)
-		if failing && !p.Undo.Apart || p.begun == 0 || p.on != host || n == nil || n.block != b || !n.spec.Serves {
+		if failing && !p.Undo.Apart || p.begun == 0 || p.on != host || n == nil || n.block != b || !n.spec.Serves && !p.prepares {
 			continue
 		}
 		r.e.links.forget(everyHost)

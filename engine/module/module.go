@@ -125,6 +125,9 @@ type Change struct {
 	Slots map[string]int `json:"-"`
 	// Undo, if set, is registered in the journal before Apply is called: the change is temporary.
 	Undo *Undo `json:"undo,omitempty"`
+	// Prepares marks a change with an Undo that only prepares the next one. If a rolling block fails on the host before any other
+	// work was begun, it is reverted and the host returns to service.
+	Prepares bool `json:"-"`
 	// Undoes names temporary changes, by their IDs, that this one takes back for good ("pve3/maintenance"). Once it is
 	// made and proved, their registered undos on the same host are crossed off the journal.
 	Undoes []string `json:"undoes,omitempty"`
