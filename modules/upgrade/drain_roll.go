@@ -156,6 +156,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
+	w.keepVersions(s.Nodes)
 	alike(s.Nodes)
 	if err := w.addEarlierDrains(ctx, t, &s, asked); err != nil {
 		return s, err
@@ -164,6 +165,15 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
 	}
 	return s, nil
+}
+
+// keepVersions fills in the present versions where it is known that the upgrade does not change them.
+func (w *world) keepVersions(nodes []rolling.Node) {
+	for i, n := range nodes {
+		if now, work := w.Nodes[n.Name], &nodes[i].Work; now != nil && work.Packages > 0 && !work.Unsure {
+			work.QEMU, work.Manager = cmp.Or(work.QEMU, now.QEMU), cmp.Or(work.Manager, now.Manager)
+		}
+	}
 }
 
 // alike fills in the versions that a node will have and that are not known, where those of another are: their repositories are the same.
@@ -222,11 +232,14 @@ func siteOf(h inventory.Host) string {
 func workOf(h module.RollHost) rolling.Work {
 	w := rolling.Work{Reboot: rolling.No}
 	if h.Unknown != "" {
-		w.Reboot, w.Why = rolling.Perhaps, h.Unknown
+		w.Reboot, w.Unsure = rolling.Perhaps, !h.CleanUp
+		w.Why, _, _ = strings.Cut(h.Unknown, "\n") // it goes into a table
 	}
 	for _, c := range h.Work {
 		switch {
-		case c.Module == "upgrade" && c.Action != module.Reboot:
+		case c.Module == "upgrade" && c.ID != c.Host+"/"+Job: // holds and repairs bring no versions
+			w.Packages = max(w.Packages, 1)
+		case c.Module == "upgrade":
 			after, _ := c.After.(map[string]any)
 			for name, version := range after {
 				switch to, _ := version.(string); name {
@@ -240,7 +253,7 @@ func workOf(h module.RollHost) rolling.Work {
 				}
 			}
 			w.Packages = max(w.Packages, 1)
-			w.Unsure = w.Unsure || c.Predicted != ""
+			w.Unsure = w.Unsure || c.Predicted != "" && c.Predicted != afterDownload
 		case c.Action == module.Reboot && c.Predicted != "":
 			w.Reboot = rolling.Perhaps // when it is known is said once, below the tables
 		case c.Action == module.Reboot:

@@ -62,6 +62,9 @@ func TestPackagesRefusedOnceTheListsAreFetched(t *testing.T) {
 				err := planAndApply(tgt, c.by, "")
 				require.ErrorContains(t, err, c.want)
 				require.True(t, isUntouched(err))
+				if fault == "esp-full" {
+					require.ErrorContains(t, err, "95 MiB for the new kernel", "the present one takes 87")
+				}
 			})
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/sourcegraph/conc"
 )
 
 //go:embed reboot.md
@@ -264,7 +265,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 	if d.pin {
 		changes = append(changes, module.Change{
 			ID: host + "/pin", Host: host, Action: module.Update, Summary: fmt.Sprintf("pin kernel %s for the next start of %s, %s for those after it", next, host, s.Running),
-			Undo: unpinUndo(host),
+			Undo: unpinUndo(host), Prepares: true,
 			Apply: func(ctx context.Context, t module.Target) error {
 				return pinKernels(ctx, t, host, s.BootID, s.Running, next)
 			},
@@ -297,8 +298,11 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 
 // gateOptionsOf are what the gates let pass for a restart.
 func gateOptionsOf(ctx context.Context, t module.Target, host string, args rebootArgs) gateOptions {
+	o := gateOptions{Gate: "restart " + host, Empty: true, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore}
+	var others conc.WaitGroup
+	others.Go(func() { o = inBlock(ctx, t, host, o) })
 	noout, left := fromLedger(ctx, t, host)
-	return inBlock(ctx, t, host, gateOptions{
-		Gate: "restart " + host, Empty: true, Stay: append(left, args.Guests...), Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore, Noout: noout,
-	})
+	others.Wait()
+	o.Noout, o.Stay = noout, append(left, args.Guests...)
+	return o
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -43,4 +44,22 @@ func TestTimesAreReckonedFromTheLinksThatGuestsGoOver(t *testing.T) {
 	require.EqualValues(t, 1<<20, w.speeds(drainArgs{Bwlimit: 1024}).Each)
 	w.MigrationLimit, w.Nodes = 0, nil
 	require.Zero(t, w.speeds(drainArgs{}), "what is usual")
+}
+
+func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
+	upgrade := func(id, predicted string, after map[string]any) rolling.Work {
+		return workOf(module.RollHost{Work: []module.Planned{{Module: "upgrade", Change: module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, After: after}}}})
+	}
+	nodes := []rolling.Node{
+		{Name: "pve1", Work: upgrade(Job, afterDownload, map[string]any{"libc6": "2"})},
+		{Name: "pve1", Work: upgrade("configure", "", map[string]any{"pve-qemu-kvm": "installed"})},
+		{Name: "pve2", Work: workOf(module.RollHost{Unknown: "refused\n  saw: no kernel"})},
+	}
+	w := &world{Site: &guest.Site{Nodes: map[string]*guest.Node{"pve1": {QEMU: "10.0.2-1"}}}}
+	w.keepVersions(nodes)
+	alike(nodes)
+	for _, n := range nodes {
+		require.Equal(t, "10.0.2-1", n.Work.QEMU)
+		require.NotContains(t, n.Work.String(), "\n")
+	}
 }

@@ -26,7 +26,7 @@ type upgradeArgs struct {
 	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. What makes a Proxmox VE node is never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"How many MiB have to be free at /, beside what is still to be downloaded."`
-	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs this much, but at most 100, on each EFI system partition of proxmox-boot-tool."`
+	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Ignore      []string           `hcl:"ignore,optional" doc:"Gates that do not count: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
 }
@@ -148,6 +148,9 @@ func together(t module.Target, host string) module.Refusals {
 	}}
 }
 
+// afterDownload marks an upgrade that rests on an earlier task although its versions are known.
+const afterDownload = "the packages are downloaded first"
+
 // upgradeChange is the upgrade as far as it is known.
 func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.Change {
 	host := t.Host().Name
@@ -172,12 +175,14 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)
 	}
 	switch {
-	case plannedBy(t, "packages_download", "repository") != "" || refreshPlanned(t, host):
+	case plannedBy(t, "repository") != "" || refreshPlanned(t, host):
 		c.Predicted = "the package lists will be newer by then"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: what is left to do is known when that is mended"
+	case plannedBy(t, "packages_download") != "":
+		c.Predicted = afterDownload
 	}
 	if c.Predicted != "" && s.Upgrade.Nothing() {
 		c.Summary = "upgrade packages: whatever the repositories offer by then"
@@ -261,17 +266,13 @@ func act(ctx context.Context, t module.Target, host string, c transport.Command)
 
 func readUpgrade(ctx context.Context, t module.Target, _ upgradeArgs) (upgradeOut, error) {
 	out := upgradeOut{Upgraded: map[string]string{}, KeptFiles: []string{}, RebootReasons: []string{}}
-	s, err := readPackages(ctx, t)
+	s, done, err := readOutcome(ctx, t)
 	if err != nil {
 		return out, err
 	}
 	needed, reasons := s.Boot.Reboot(packages.RebootAuto)
 	out.RebootRequired, out.RebootReasons = needed, packages.Texts(reasons)
 	out.Pending, out.Kernel, out.NextKernel = len(s.Upgrade.Installs), s.Boot.Running, s.Boot.Next()
-	done, err := readSummary(ctx, t)
-	if err != nil {
-		return out, err
-	}
 	for _, c := range done.Packages {
 		out.Upgraded[c.Name] = c.To
 	}

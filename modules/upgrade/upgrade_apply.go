@@ -12,17 +12,17 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/sourcegraph/conc"
 )
 
 const (
-	logDir      = "/var/log/pxrun"
-	summaryFile = logDir + "/upgrade.json"
+	logDir      = packages.LogDir
+	summaryFile = packages.SummaryFile
 	// jobLimit is how long an upgrade is followed when the task has no limit of its own. It is never ended.
 	jobLimit = 4 * time.Hour
 )
@@ -95,21 +95,35 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 
 const pmxcfsMode = "stat -c %a /etc/pve/local 2>/dev/null; true"
 
-// beforeInstall removes the note of a completed restart, which does not count for packages that come after it, and reports whether
-// /etc/pve takes changes.
+// beforeInstall reports whether /etc/pve takes changes. If this run has restarted the node, it removes the note of that: the restart
+// does not count for packages that come after it. It writes only then, because the first write carries the reads of the proof along.
 func beforeInstall(ctx context.Context, t module.Target, s packages.State) (bool, error) {
-	const forget = `grep -qsx "boot_id $1" "$2" || rm -f "$2"; `
-	return pmxcfsWritable(ctx, t, transport.Command{Script: forget + pmxcfsMode, Argv: []string{s.Boot.BootID, sentFile}, Mutates: true, Timeout: askTimeout})
+	host := t.Host().Name
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return false, err
+	}
+	r, err := conn.Run(ctx, transport.Command{Script: pmxcfsMode + "; " + sentRead.Command, Timeout: askTimeout})
+	if err != nil {
+		return false, err
+	}
+	if sent, _ := parseNotes(r.Out()); sent != nil && sent.Run == t.Run() && sent.BootID != s.Boot.BootID {
+		err = act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", sentFile}, Mutates: true, Timeout: askTimeout})
+	}
+	return isWritable(r), err
 }
 
-// pmxcfsWritable runs a command that ends in pmxcfsMode, and reports whether /etc/pve is mounted and takes changes (reference §2.1).
-func pmxcfsWritable(ctx context.Context, t module.Target, c transport.Command) (bool, error) {
+// isWritable reads output that begins with that of pmxcfsMode.
+func isWritable(r transport.Result) bool { return bytes.HasPrefix(r.Stdout, []byte("755\n")) }
+
+// pmxcfsWritable reports whether /etc/pve is mounted and takes changes (reference §2.1).
+func pmxcfsWritable(ctx context.Context, t module.Target) (bool, error) {
 	conn, err := t.Conn(ctx, t.Host().Name)
 	if err != nil {
 		return false, err
 	}
-	r, err := conn.Run(ctx, c)
-	return strings.TrimSpace(string(r.Stdout)) == "755", err
+	r, err := conn.Run(ctx, transport.Command{Script: pmxcfsMode, Timeout: askTimeout})
+	return isWritable(r), err
 }
 
 // pmxcfsPatience is how long /etc/pve may be away after pve-cluster or corosync were restarted.
@@ -122,7 +136,7 @@ func backAgain(ctx context.Context, t module.Target, was bool) error {
 	}
 	host := t.Host().Name
 	return t.WaitFor(ctx, module.Condition{Name: "/etc/pve takes changes again on " + host, Timeout: pmxcfsPatience, Check: func(ctx context.Context) error {
-		switch now, err := pmxcfsWritable(ctx, t, transport.Command{Script: pmxcfsMode, Timeout: askTimeout}); {
+		switch now, err := pmxcfsWritable(ctx, t); {
 		case err != nil:
 			return err
 		case !now:
@@ -172,9 +186,12 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 			break
 		}
 	}
-	o := inBlock(ctx, t, host, gateOptions{Gate: gate, Tolerate: a.Tolerate, Ignore: a.Ignore, NoCeph: true})
+	o := gateOptions{Gate: gate, Tolerate: a.Tolerate, Ignore: a.Ignore, NoCeph: true}
 	if t.Block() != nil {
+		var others conc.WaitGroup
+		others.Go(func() { o = inBlock(ctx, t, host, o) })
 		drained, err := readLedger(ctx, t, host)
+		others.Wait()
 		if err != nil {
 			return module.Refusals{{Host: host, Gate: gate, Saw: "what drain has written down cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile, Override: "none"}}
 		}
@@ -192,7 +209,8 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		if v.Gate == gates.Quorum && !v.OK && slices.Contains(a.Ignore, v.Gate) {
 			v.Reading.Override = `ignore = ["quorum"]`
 		}
-		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" {
+		// For a drained node that is no way on: drain and reboot have the same gate, without an override.
+		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" && !o.Empty {
 			v.Override = strings.TrimPrefix(v.Override+`; or ignore = ["quorum"]: corosync is away on this node for some seconds only`, "; ")
 		}
 		t.Record(host, v.Reading)
@@ -226,18 +244,14 @@ type summary struct {
 // finish proves what the job has done, records it, and turns what apt complained of into the error.
 func finish(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
 	host := t.Host().Name
-	after, err := readPackages(ctx, t)
-	if err != nil {
-		return err
-	}
-	now, err := installedVersions(ctx, t, before.Upgrade)
+	after, earlier, err := readOutcome(ctx, t)
 	if err != nil {
 		return err
 	}
 	done := summary{Run: t.Run()}
 	var missing []string
 	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
-		switch version := now[c.Name]; {
+		switch version := after.Configured[c.Name]; {
 		case version == c.To:
 			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
 			if c.To != "" {
@@ -255,7 +269,7 @@ func finish(ctx context.Context, t module.Target, before packages.State, r trans
 	if took, ok := duration(string(r.Stdout)); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
 	}
-	if err := keepSummary(ctx, t, done); err != nil {
+	if err := keepSummary(ctx, t, earlier, done); err != nil {
 		return err
 	}
 	err = proved(r, after, missing)
@@ -317,26 +331,6 @@ func orAbsent(version string) string {
 	return version
 }
 
-// installedVersions are those of the packages of a simulation.
-func installedVersions(ctx context.Context, t module.Target, s packages.Simulation) (map[string]string, error) {
-	if s.Nothing() {
-		return map[string]string{}, nil
-	}
-	argv := []string{"dpkg-query", "-W", "-f", `${Package} ${Version} ${db:Status-Status}\n`}
-	for _, c := range slices.Concat(s.Installs, s.Removes) {
-		argv = append(argv, c.Name)
-	}
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return nil, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: argv}) // fails when one of them is not installed
-	if err != nil {
-		return nil, err
-	}
-	return pve.ParsePackages(r.Stdout), nil
-}
-
 // kept are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
 // new version lies beside them since.
 func kept(before, after packages.State, out string) []string {
@@ -375,11 +369,7 @@ func duration(out string) (time.Duration, bool) {
 }
 
 // keepSummary leaves on the node what this run has done, also before it was resumed, for the outputs of the task.
-func keepSummary(ctx context.Context, t module.Target, done summary) error {
-	earlier, err := readSummary(ctx, t)
-	if err != nil {
-		return err
-	}
+func keepSummary(ctx context.Context, t module.Target, earlier, done summary) error {
 	for _, c := range earlier.Packages {
 		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
 			done.Packages = append(done.Packages, c)
@@ -404,21 +394,14 @@ func keepSummary(ctx context.Context, t module.Target, done summary) error {
 	return nil
 }
 
-// readSummary is what this run has done on the host; nothing when another run was the last.
-func readSummary(ctx context.Context, t module.Target) (summary, error) {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return summary{}, err
+// readOutcome reads the host's packages, and what this run has done to them: nothing when another run was the last.
+func readOutcome(ctx context.Context, t module.Target) (packages.State, summary, error) {
+	s, err := readPackages(ctx, t)
+	var done summary
+	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
+		done = summary{} // none, or cut off by a full disk
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: `cat "$1" 2>/dev/null; true`, Argv: []string{summaryFile}})
-	if err != nil {
-		return summary{}, err
-	}
-	var s summary
-	if json.Unmarshal(r.Stdout, &s) != nil || s.Run != t.Run() || s.Run == "" {
-		return summary{}, nil // none, or cut off by a full disk
-	}
-	return s, nil
+	return s, done, err
 }
 
 // The waits for a dpkg that is busy: dpkg itself does not wait for its lock.

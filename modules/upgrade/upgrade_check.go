@@ -3,14 +3,12 @@ package upgrade
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -56,7 +54,7 @@ func upgradeCheck() module.Module {
 	})
 }
 
-var checkProbes = []transport.Command{packages.Probe(), packages.VersionsProbe, gates.PreviewProbe}
+var checkProbes = []transport.Command{packages.Probe(), gates.PreviewProbe}
 
 // readNodePackages reads all hosts of the task at once. A plan also warns of what is wrong with them already.
 func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, error) {
@@ -70,12 +68,10 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		if err != nil {
 			return n, err
 		}
-		n.State, err = packages.Read(r[0].Stdout)
-		if err = errors.Join(err, r[1].Err(packages.VersionsProbe)); err != nil {
+		if n.State, err = packages.Read(r[0].Stdout); err != nil {
 			return n, fmt.Errorf("%s: %w", h.Name, err)
 		}
-		n.Versions = pve.ParsePresentPackages(r[1].Stdout)
-		if known := gates.ParseBaseline(r[2].Stdout).Problems(); len(known) > 0 && !module.Performing(t) {
+		if known := gates.ParseBaseline(r[1].Stdout).Problems(); len(known) > 0 && !module.Performing(t) {
 			t.Warn(h.Name, strings.Join(known, "; ")+": what is already so when a node is drained does not keep it out of service afterwards")
 		}
 		return n, nil

@@ -277,6 +277,11 @@ func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 
 	// In a cluster of two without a third vote, a corosync that restarts takes the quorum with it.
 	require.ErrorContains(t, tgt.Apply(changes), `ignore = ["quorum"]`)
+	require.NoError(t, writeLedger(t.Context(), tgt, ledger{Run: tgt.Run(), Node: "pve1"}))
+	err = tgt.Apply(changes)
+	require.ErrorContains(t, err, "quorum")
+	require.NotContains(t, err.Error(), `ignore = ["quorum"]`, "it would not get a drained node any further")
+	require.NoError(t, dropLedger(t.Context(), tgt, "pve1"))
 	tgt.Converge(upgradePackages(), `ignore = ["quorum"]`)
 
 	tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})

@@ -5,22 +5,18 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/pxrun/pxrun/internal/transport"
 )
-
-// VersionsProbe lists all packages of a host, for pve.ParsePresentPackages.
-var VersionsProbe = transport.Command{Argv: []string{"dpkg-query", "-W", "-f", `${Package} ${Version} ${db:Status-Status}\n`}, Timeout: time.Minute}
 
 // migrationPackages must not be older on the target of a live migration than on its source.
 var migrationPackages = []string{"pve-manager", "qemu-server", "pve-qemu-kvm"}
+
+// fetchedTogether is how far apart the lists of one refresh of all nodes may be dated. Such lists are fetched again only to avoid a refusal.
+const fetchedTogether = time.Minute
 
 // Node is a node whose packages are compared with those of others.
 type Node struct {
 	Name string
 	State
-	// Versions are those of all installed packages.
-	Versions map[string]string
 }
 
 // Lag is a package that an upgrade would leave older on one node than on another.
@@ -56,8 +52,14 @@ func Lags(nodes []Node, exempt []string) []Lag {
 	for i, n := range nodes {
 		for name := range n.Versions {
 			version, pending := n.target(name)
-			if l, ok := leads[name]; !ok || version != l.version && compare(version, l.version) > 0 || version == l.version && n.ListAge < l.node.ListAge {
+			switch l, ok := leads[name]; {
+			case !ok || version != l.version && compare(version, l.version) > 0:
 				leads[name] = lead{&nodes[i], version, pending}
+			case version == l.version:
+				if n.ListAge < l.node.ListAge {
+					l.node = &nodes[i]
+				}
+				leads[name] = lead{l.node, version, l.pending || pending}
 			}
 		}
 	}
@@ -70,7 +72,8 @@ func Lags(nodes []Node, exempt []string) []Lag {
 				continue
 			}
 			if slices.Contains(nodePackages, name) || l.pending || strings.HasPrefix(name, "proxmox-kernel-") {
-				out = append(out, Lag{name, n.Name, version, l.node.Name, l.version, slices.Contains(migrationPackages, name), n.ListAge > l.node.ListAge})
+				vital, older := slices.Contains(migrationPackages, name), n.ListAge-l.node.ListAge
+				out = append(out, Lag{name, n.Name, version, l.node.Name, l.version, vital, older > fetchedTogether || vital && older > 0})
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -17,8 +18,43 @@ type ESP struct {
 // espRead measures the partitions without mounting them: they are not mounted in normal operation, and a plan must not write.
 var espRead = frame.Read{Name: "esps", Seconds: 30, Command: `sh -c 'f=/etc/kernel/proxmox-boot-uuids; [ -s $f ] || exit 0; for u in $(cat $f); do echo "esp $u"; fsck.fat -n -v "/dev/disk/by-uuid/$u" | grep cluster; done'`}
 
-// kernelSize is about what a kernel and its initramfs take.
-const kernelSize = 100 << 20
+// kernelSizeRead measures the kernels in /boot, each with its initramfs.
+var kernelSizeRead = frame.Read{Name: "kernel_sizes", Seconds: 5, Command: `sh -c 'stat -c "%s %n" /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`}
+
+const (
+	// usualKernelSize stands in where no kernel can be measured.
+	usualKernelSize = 100 << 20
+	// defaultFreeBoot is the default of min_free_boot. A lower value overrides what was measured.
+	defaultFreeBoot = 200 << 20
+)
+
+// parseKernelSize returns the size of the largest kernel with its initramfs; 0 if none has both files.
+func parseKernelSize(text string) (largest int64) {
+	sizes := map[string]int64{}
+	for line := range strings.Lines(text) {
+		size, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+		sizes[name] = number(size)
+	}
+	for name, image := range sizes {
+		version, ok := strings.CutPrefix(name, "/boot/vmlinuz-")
+		if initramfs := sizes["/boot/initrd.img-"+version]; ok && initramfs > 0 {
+			largest = max(largest, image+initramfs)
+		}
+	}
+	return largest
+}
+
+// kernelSpace is what the upgrade's kernel is expected to take: a tenth more than the present one. It is 0 if none comes.
+func (s State) kernelSpace(l Limits) int64 {
+	if !s.bringsKernel() {
+		return 0
+	}
+	need := cmp.Or(s.KernelSize+s.KernelSize/10, usualKernelSize)
+	if l.FreeBoot < defaultFreeBoot {
+		return min(need, l.FreeBoot)
+	}
+	return need
+}
 
 // parseESPs reads the output of espRead (checked against dosfstools 4.2).
 func parseESPs(text string) []ESP {
@@ -43,9 +79,9 @@ func parseESPs(text string) []ESP {
 // its UUID in the list.
 func (s State) espSpace(l Limits) Objections {
 	var out Objections
-	need := min(l.FreeBoot, kernelSize)
+	need := s.kernelSpace(l)
 	for _, e := range s.ESPs {
-		if s.bringsKernel() && e.Free >= 0 && e.Free < need {
+		if e.Free >= 0 && e.Free < need {
 			out = append(out, Objection{
 				About: "space", Saw: fmt.Sprintf("%s free on the EFI system partition %s", Bytes(e.Free), e.UUID), Want: Bytes(need) + " for the new kernel and its initramfs",
 				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list", Override: "purge an old kernel and run proxmox-boot-tool refresh, or lower min_free_boot",

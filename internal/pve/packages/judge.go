@@ -264,9 +264,9 @@ func (s State) space(l Limits) Objections {
 			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Override: "make room (apt-get clean, old logs), or min_free_root",
 		})
 	}
-	if boot.Mount != "" && boot.Free < l.FreeBoot {
+	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, Objection{
-			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(l.FreeBoot) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
+			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
 			Override: "remove a kernel that is neither running nor the newest (apt-get purge its package), or min_free_boot",
 		})
 	}

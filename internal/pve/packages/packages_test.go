@@ -297,6 +297,7 @@ func FuzzWhatAptSays(f *testing.F) {
 		state.Expect()
 		ParsePolicy(text)
 		parseESPs(text)
+		parseKernelSize(text)
 		state.Files.Identify(pve.ParseIndexes([]byte(text)))
 		for _, a := range ParseURIs(text) {
 			if a.Bytes < 0 {
@@ -324,4 +325,34 @@ func TestARepositoryIsAllowedByItsAddress(t *testing.T) {
 	s.Files = pve.SourceFiles{"/etc/apt/sources.list": "deb http://m.example.com/x/ forky main\n"}
 	require.Len(t, s.Objections(Limits{}), 2)
 	require.Empty(t, s.Objections(Limits{Repositories: []string{"http://m.example.com/x"}}))
+}
+
+func TestSpaceForAKernelFollowsThePresentOnes(t *testing.T) {
+	for name, c := range map[string]struct {
+		files       string
+		limit, want int64
+	}{
+		"the largest":  {"20 /boot/vmlinuz-a\n10 /boot/vmlinuz-b\n30 /boot/initrd.img-a\n90 /boot/initrd.img-b\n", defaultFreeBoot, 110},
+		"very large":   {"20000000 /boot/vmlinuz-a\n280000000 /boot/initrd.img-a\n", defaultFreeBoot, 330000000},
+		"overridden":   {"10 /boot/vmlinuz-a\n90 /boot/initrd.img-a\n", 50, 50},
+		"no initramfs": {"10 /boot/vmlinuz-a\n", defaultFreeBoot, usualKernelSize},
+	} {
+		s := State{KernelSize: parseKernelSize(c.files), Upgrade: Simulation{Installs: []Change{{Name: "proxmox-kernel-6.17.4-1-pve-signed", To: "6.17.4-1"}}}}
+		require.Equal(t, c.want, s.kernelSpace(Limits{FreeBoot: c.limit}), name)
+	}
+}
+
+func TestLags(t *testing.T) {
+	node := func(name string, age time.Duration, version string) Node {
+		return Node{Name: name, State: State{ListAge: age, Versions: map[string]string{"libc6": version}}}
+	}
+	pending := node("pending", time.Second, "1")
+	pending.Upgrade.Installs = []Change{{Name: "libc6", From: "1", To: "2"}}
+	upgraded, old := node("upgraded", 0, "2"), node("old", time.Hour, "1")
+
+	require.Empty(t, Lags([]Node{upgraded, old}, nil), "it may have been installed by hand")
+	lags := Lags([]Node{pending, upgraded, old, node("other mirror", 5*time.Second, "1")}, nil)
+	require.Len(t, lags, 2, "a repository has it, whoever has the newest lists")
+	require.True(t, lags[0].OldLists)
+	require.False(t, lags[1].OldLists, "fetched together with the others")
 }

@@ -3,6 +3,7 @@ package packages
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +20,10 @@ type State struct {
 	OS pve.OSRelease
 	// Installed are the versions of the packages that decide: those of Proxmox VE and of Ceph.
 	Installed map[string]string
-	Policies  map[string]Policy
-	Files     pve.SourceFiles
+	// Versions are those of all packages, Configured those of the packages that dpkg has finished.
+	Versions, Configured map[string]string
+	Policies             map[string]Policy
+	Files                pve.SourceFiles
 	// Indexes are the package lists that apt has.
 	Indexes []pve.Index
 	// Subscribed tells that there is a subscription key or a login for the enterprise server, valid or not.
@@ -40,6 +43,8 @@ type State struct {
 	Free map[string]Space
 	// ESPs are the EFI system partitions that kernels are copied to.
 	ESPs []ESP
+	// KernelSize is what the largest kernel in /boot takes with its initramfs; 0 if unknown.
+	KernelSize int64
 	// Busy are programs that are at work on packages, such as unattended-upgrades.
 	Busy []string
 	// Unattended tells that unattended-upgrades is switched on.
@@ -50,7 +55,9 @@ type State struct {
 	Loose []string
 	// Jobs are commands of pxrun on the host that have not been waited for.
 	Jobs []detach.Left
-	Boot Boot
+	// Summary is the content of SummaryFile; empty without one.
+	Summary []byte
+	Boot    Boot
 }
 
 // Space is the room on a file system.
@@ -70,6 +77,12 @@ const (
 	archives = "/var/cache/apt/archives"
 )
 
+// Where an upgrade leaves apt's output, and the record of what it has installed.
+const (
+	LogDir      = "/var/log/pxrun"
+	SummaryFile = LogDir + "/upgrade.json"
+)
+
 // listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
 const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then l=0; fi; echo $(($(date +%s) - l))`
 
@@ -79,10 +92,11 @@ func Reads() []frame.Read {
 	return append([]frame.Read{
 		{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
 		{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`},
-		{Name: "installed", Seconds: 20, Command: `sh -c 'dpkg-query -W -f "\${Package} \${Version} \${db:Status-Status}\n" ` + names + ` 2>/dev/null; true'`},
+		{Name: "installed", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`},
 		{Name: "policy", Seconds: 60, Command: `apt-cache policy ` + names},
 		pve.OriginsRead,
 		espRead,
+		kernelSizeRead,
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
 		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
@@ -96,6 +110,7 @@ func Reads() []frame.Read {
 		{Name: "unattended", Seconds: 10, Command: `sh -c 'apt-config dump APT::Periodic::Unattended-Upgrade; dpkg-query -W -f "\${db:Status-Status}\n" unattended-upgrades 2>/dev/null; true'`},
 		{Name: "offered", Seconds: 30, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},
+		{Name: "summary", Seconds: 5, Command: "cat " + SummaryFile},
 		{Name: "jobs", Seconds: 10, Command: detach.ListCommand("")},
 	}, BootReads()...)
 }
@@ -121,7 +136,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	for _, r := range Reads() {
 		a, there := frames[r.Name]
 		switch r.Name {
-		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps":
+		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary":
 			continue // judged below, or an extra
 		}
 		if !there || a.RC != 0 {
@@ -133,8 +148,11 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 		return s, err
 	}
 	s.OS, s.Files = pve.ParseOSRelease(frames["os"].Text), pve.ParseSourceFiles(frames["files"].Text)
-	s.Installed, s.Policies = pve.ParsePresentPackages(frames["installed"].Text), ParsePolicy(text("policy"))
+	s.Versions, s.Configured = pve.ParsePresentPackages(frames["installed"].Text), pve.ParsePackages(frames["installed"].Text)
+	s.Installed, s.Policies = maps.Clone(s.Versions), ParsePolicy(text("policy"))
+	maps.DeleteFunc(s.Installed, func(name, _ string) bool { return !slices.Contains(tracked, name) })
 	s.Indexes, s.ESPs = pve.ParseIndexes(frames["origins"].Text), parseESPs(text("esps"))
+	s.KernelSize = parseKernelSize(text("kernel_sizes"))
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)
 	if err != nil {
@@ -165,6 +183,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	s.Unattended = strings.Contains(u, `"1"`) && strings.Contains(u, "\ninstalled")
 	s.Offered = strings.Fields(text("offered"))
 	slices.Sort(s.Offered)
+	s.Summary, _ = frames["summary"].Found()
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil
 }

@@ -22,7 +22,7 @@ func (m *sim) turn(p *place) turn {
 		return begun
 	case p.name == m.s.Own.Node:
 		return ours
-	case p.node.Canary:
+	case p.node.Canary && (p.ahead == 0 || !p.node.Work.Unsure): // one that is upgraded already may turn out to have nothing to do
 		return canary // somebody wants it so, whatever else it is
 	case m.s.Site.HA != nil && m.s.Site.HA.Manager != nil && m.s.Site.HA.Manager.Master == p.name && len(m.ha.index) > 0:
 		return haMaster

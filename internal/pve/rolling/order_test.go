@@ -59,6 +59,11 @@ func TestOrderOfNodes(t *testing.T) {
 			w.node("pve4").Work = Work{Reboot: Yes, Why: "a new kernel"}
 			w.guest(103, "pve4", gib)
 		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and machines do not go to older ones"},
+		"a canary that is upgraded already, and only may get more, after the others": {func(w *world) {
+			w.guest(100, "pve1", gib).guest(101, "pve2", 2*gib).guest(102, "pve3", 2*gib).managed(101).guest(103, "pve4", gib)
+			w.s.Site.Nodes["pve4"].QEMU, w.s.Site.Nodes["pve4"].Manager = "10.1.2-1", "9.1.1"
+			w.node("pve4").Work, w.node("pve4").Canary = Work{Packages: 1, Unsure: true}, true
+		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and machines do not go to older ones"},
 		"one that is ahead and has no machine running is in nobody's way": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib, stopped)
 			w.s.Site.Nodes["pve4"].Manager = "9.1.1"

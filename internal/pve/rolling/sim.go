@@ -251,7 +251,7 @@ func (m *sim) finish(at int) {
 			p.unfit = ""
 		}
 	}
-	if p.node == nil || p.node.Work.Packages == 0 && p.node.Work.QEMU == "" && p.node.Work.Manager == "" {
+	if p.node == nil || p.node.Work.Packages == 0 && !p.node.Work.Unsure && p.node.Work.QEMU == "" && p.node.Work.Manager == "" {
 		return
 	}
 	// What a node will have is newer than all that is there, unless it was said what it will be.
