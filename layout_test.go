@@ -55,6 +55,8 @@ var rules = []struct {
 	{"internal/sshx", []string{"engine", "engine/event", "runbooks", "modules/…", "internal/pve/…", "lab/…", "cli"}, "SSH knows hosts, not what is done on them"},
 	{"internal/report", []string{"runbooks", "modules/…", "internal/sshx", "internal/journal", "lab/…", "cli"}, "reports read events"},
 	{"internal/journal", []string{"runbooks", "modules/…", "internal/sshx", "internal/pve/…", "lab/…", "cli"}, "the journal reads events"},
+	{"internal/controller", []string{"internal/report", "internal/sshx", "lab/…", "github.com/spf13/…", "golang.org/x/term"}, "the controller knows no flags, terminal or lab"},
+	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }
 
@@ -172,4 +174,20 @@ func TestLinksOfDocumentsLeadSomewhere(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
+	calls := regexp.MustCompile(`\b(engine\.New|runbooks\.Load)\(`)
+	var callers []string
+	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" || strings.Contains(path, "_test.go") || strings.HasPrefix(path, "internal/testkit/") {
+			return err
+		}
+		text, err := fs.ReadFile(os.DirFS("."), path)
+		if calls.Match(text) {
+			callers = append(callers, path)
+		}
+		return err
+	}))
+	require.Equal(t, []string{"internal/controller/load.go", "internal/controller/session.go"}, callers)
 }

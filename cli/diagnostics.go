@@ -5,17 +5,17 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// tell shows problems found in files: with excerpts on standard error, or as JSON on standard output. It returns an
-// error if one of them is an error.
-func (a *app) tell(problems diag.List) error {
-	if len(problems) == 0 {
-		return nil
-	}
+// tell shows problems found in files. It returns an error if one of them is an error.
+func (a *app) tell(problems diag.List) error { return controller.Check(&view{app: a}, problems) }
+
+// writeProblems writes them with excerpts on standard error, or as JSON on standard output.
+func (a *app) writeProblems(problems diag.List) error {
 	for _, p := range problems {
 		p.Summary, p.Detail = a.secrets.Redact(p.Summary), a.secrets.Redact(p.Detail)
 	}
@@ -33,9 +33,6 @@ func (a *app) tell(problems diag.List) error {
 		if _, err := io.WriteString(a.Err, a.secrets.Redact(text.String())); err != nil {
 			return err
 		}
-	}
-	if problems.HasErrors() {
-		return &diagnosticsError{problems}
 	}
 	return nil
 }

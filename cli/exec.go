@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -86,7 +87,7 @@ func runExec(ctx context.Context, a *app, o execOptions) error {
 	if err != nil {
 		return err
 	}
-	hosts, err := selectHosts(doc.Site, o.patterns)
+	hosts, err := controller.SelectHosts(doc.Site, o.patterns)
 	if err != nil {
 		return err
 	}
@@ -153,7 +154,7 @@ func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, hosts [
 }
 
 func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host string, command transport.Command, live *sync.Mutex) execResult {
-	conn, err := net.conn(ctx, host)
+	conn, err := net.Conn(ctx, host)
 	if err != nil {
 		return execResult{host: host, err: err}
 	}

@@ -1,14 +1,11 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/controller"
 )
 
 // Exit codes. Help texts, docs and the classification below all read this one table.
@@ -64,67 +61,7 @@ func exitHelp(codes ...int) string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// exitError is an error that knows its exit code. With a nil cause everything has been said already.
-type exitError struct {
-	code  int
-	cause error
-}
-
-func (e *exitError) Error() string {
-	if e.cause == nil {
-		return fmt.Sprintf("exit %d", e.code)
-	}
-	return e.cause.Error()
-}
-
-// Unwrap gives the cause.
-func (e *exitError) Unwrap() error { return e.cause }
-
-// exitWith ends the command with a code and says nothing more.
-func exitWith(code int) error {
-	if code == exitOK {
-		return nil
-	}
-	return &exitError{code: code}
-}
-
-// exitTold ends the command after a run whose report has told err, but for an end that is not in the journal.
-func exitTold(code int, err error) error {
-	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](err); ok {
-		return &exitError{code, unrecorded}
-	}
-	return exitWith(code)
-}
-
-// invalid is an error in what the user gave.
-func invalid(format string, args ...any) error {
-	return &exitError{exitInvalid, fmt.Errorf(format, args...)}
-}
-
-// diagnosticsError is a list of problems in files. It is printed with excerpts.
-type diagnosticsError struct{ list diag.List }
-
-func (e *diagnosticsError) Error() string { return e.list.Error() }
-
-// exitCode classifies an error.
-func exitCode(err error) int {
-	var (
-		exit        *exitError
-		diagnostics *diagnosticsError
-		unreachable *transport.UnreachableError
-	)
-	switch {
-	case err == nil:
-		return exitOK
-	case errors.As(err, &exit):
-		return exit.code
-	case errors.As(err, &diagnostics):
-		return exitInvalid
-	case errors.Is(err, errInterrupted):
-		return exitInterrupted
-	case errors.As(err, &unreachable):
-		return exitUnreachable
-	default:
-		return engine.ExitCode(event.Summary{}, err)
-	}
-}
+// Commands classify their errors as the controller does.
+func invalid(format string, args ...any) error { return controller.Invalid(format, args...) }
+func exitWith(code int) error                  { return controller.Exit(code) }
+func exitCode(err error) int                   { return controller.ExitCode(err) }

@@ -2,11 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/signal"
-	"sync/atomic"
 	"syscall"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/controller"
 )
 
 func notifySignals(to chan<- os.Signal) (stop func()) {
@@ -22,7 +23,7 @@ func notifySignals(to chan<- os.Signal) (stop func()) {
 func repeatedHangup(sig os.Signal, earlier int) bool { return sig == syscall.SIGHUP && earlier > 0 }
 
 // errInterrupted is the cause of a context that a signal ended.
-var errInterrupted = errors.New("interrupted")
+var errInterrupted = engine.ErrInterrupted
 
 // interruptible returns a context that the first SIGINT, SIGTERM or SIGHUP ends: for commands that change nothing.
 func interruptible(ctx context.Context, s Streams) (context.Context, func()) {
@@ -45,23 +46,12 @@ func interruptible(ctx context.Context, s Streams) (context.Context, func()) {
 	}
 }
 
-// interrupts are the signals of a command that changes things. While the engine works it gets them: the first asks it to
-// finish what is under way, the second to stop at once. At all other times, such as during a question, the first one
-// ends the command.
-type interrupts struct {
-	toEngine chan struct{}
-	working  atomic.Bool
-}
-
-// engine says whether the engine is at work.
-func (i *interrupts) engine(working bool) { i.working.Store(working) }
-
 // twoStage starts to listen for interrupts. A third one ends the context, for whatever does not listen to the engine.
-func twoStage(ctx context.Context, s Streams) (context.Context, *interrupts, func()) {
+func twoStage(ctx context.Context, s Streams) (context.Context, *controller.Interrupts, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	signals := make(chan os.Signal, 3)
 	stop := s.Signals(signals)
-	i := &interrupts{toEngine: make(chan struct{}, 2)}
+	i := controller.NewInterrupts()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -71,11 +61,11 @@ func twoStage(ctx context.Context, s Streams) (context.Context, *interrupts, fun
 				if repeatedHangup(sig, n) {
 					continue
 				}
-				if n++; n > 2 || !i.working.Load() {
+				if n++; n > 2 || !i.Working() {
 					cancel(errInterrupted)
 					return
 				}
-				i.toEngine <- struct{}{}
+				i.C <- struct{}{}
 			case <-ctx.Done():
 				return
 			}

@@ -69,12 +69,12 @@ func TestHangupsCountAsOneInterrupt(t *testing.T) {
 			return func() {}
 		}})
 		defer stop()
-		signals.engine(true)
+		signals.SetWorking(true)
 		for range 3 {
 			deliver <- syscall.SIGHUP
 		}
 		synctest.Wait()
-		require.Len(t, signals.toEngine, 1)
+		require.Len(t, signals.C, 1)
 		require.NoError(t, ctx.Err())
 	})
 }

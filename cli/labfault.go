@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lab"
@@ -64,7 +65,7 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 	}
 	answer, err := access.Ask(ctx, lab.Request{Op: "fault-add", Fault: f})
 	if err != nil {
-		return &exitError{exitInvalid, err}
+		return controller.Fail(exitInvalid, err)
 	}
 	if a.global.quiet {
 		return nil
@@ -161,7 +162,7 @@ func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
 			defer cancel()
 			if _, err := access.Ask(ctx, lab.Request{Op: "fault-clear", Fault: lab.Fault{ID: id}}); err != nil {
-				return &exitError{exitInvalid, err}
+				return controller.Fail(exitInvalid, err)
 			}
 			return nil
 		},

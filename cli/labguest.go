@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -71,7 +72,7 @@ func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request) error 
 		return err
 	}
 	if _, err := access.Ask(ctx, r); err != nil {
-		return &exitError{exitInvalid, err}
+		return controller.Fail(exitInvalid, err)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -264,7 +265,7 @@ func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string
 	addBackends(&spec, doc)
 	made, err := lab.New(spec)
 	if err != nil {
-		return nil, nil, &exitError{exitInvalid, fmt.Errorf("the inventory cannot be simulated: %w", err)}
+		return nil, nil, controller.Fail(exitInvalid, fmt.Errorf("the inventory cannot be simulated: %w", err))
 	}
 	dir, err := os.MkdirTemp("", "pxrun-lab-")
 	if err != nil {

@@ -90,8 +90,8 @@ func (a *app) useOpenSSHSetup(cfg *sshx.Config) {
 	}
 }
 
-// dial makes a new connection to a host of the inventory.
-func (n *network) dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+// Dial makes a new connection to a host of the inventory.
+func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	if reached, ok := n.site.Host(h.Name); ok {
 		h = reached
 	}
@@ -106,18 +106,18 @@ func (n *network) dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	return paced{conn, n.pace}, nil
 }
 
-// look is dial for a command that makes no run, which would tell of its connections and commands by itself.
-func (n *network) look(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+// Open is dial for a command that makes no run, which would tell of its connections and commands by itself.
+func (n *network) Open(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	began := time.Now()
-	conn, err := n.dial(ctx, h)
+	conn, err := n.Dial(ctx, h)
 	if err != nil {
 		return nil, err
 	}
 	return n.trace.connected(h, conn, time.Since(began)), nil
 }
 
-// conn returns the connection to a host, and makes it first if there is none.
-func (n *network) conn(ctx context.Context, name string) (transport.Conn, error) {
+// Conn returns the connection to a host, and makes it first if there is none.
+func (n *network) Conn(ctx context.Context, name string) (transport.Conn, error) {
 	n.mu.Lock()
 	conn, ok := n.conns[name]
 	n.mu.Unlock()
@@ -128,7 +128,7 @@ func (n *network) conn(ctx context.Context, name string) (transport.Conn, error)
 	if !ok {
 		return nil, invalid("%q is not a host of this site", name)
 	}
-	conn, err := n.look(ctx, h)
+	conn, err := n.Open(ctx, h)
 	if err != nil {
 		return nil, err
 	}

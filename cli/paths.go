@@ -2,25 +2,11 @@ package cli
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/runbooks"
 )
-
-// absolute makes paths that hold in any folder.
-func absolute(paths []string) ([]string, error) {
-	var all []string
-	for _, p := range paths {
-		abs, err := filepath.Abs(p)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, abs)
-	}
-	return all, nil
-}
 
 func exists(p string) bool {
 	_, err := os.Stat(p)

@@ -23,6 +23,6 @@ func TestARunbookMayShareItsNameWithAFile(t *testing.T) {
 	} {
 		var o runOptions
 		require.NoError(t, o.arguments(&app{}, strings.Fields(words)))
-		require.Equal(t, runbook, o.runbook, words)
+		require.Equal(t, runbook, o.Runbook, words)
 	}
 }

@@ -2,13 +2,7 @@ package cli
 
 import (
 	"context"
-	"io"
-	"slices"
 
-	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
 )
 
@@ -44,74 +38,12 @@ than one.
 	return cmd
 }
 
-func runPlan(ctx context.Context, a *app, o planOptions) (err error) {
+func runPlan(ctx context.Context, a *app, o planOptions) error {
 	ctx, signals, stop := twoStage(ctx, a.Streams)
 	defer stop()
-	s, err := a.prepare(ctx, o.runOptions)
+	plan, err := a.controller(o.network).Plan(ctx, o.request(a), o.out, signals)
 	if err != nil {
-		return err
-	}
-	defer func() { err = closing(s, err) }()
-	if err := s.connect(ctx); err != nil {
-		return err
-	}
-	sink, terminal := a.sink(nil)
-	s.terminal = terminal
-	bus := event.NewBus(event.BusConfig{Now: a.Now, Redact: a.secrets.Redact, Sinks: []event.Sink{sink}})
-	if err := s.start(engine.Config{Command: "plan"}, bus, signals); err != nil {
-		return err
-	}
-	plan, err := s.plan(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.showPlan(plan); err != nil {
-		return err
-	}
-	if o.out != "" {
-		if err := s.savePlan(plan, o.out); err != nil {
-			return err
-		}
+		return a.offerRunbooks(err, o.runOptions)
 	}
 	return exitWith(plan.ExitCode(o.detailed))
 }
-
-// closing ends a session and keeps the first error.
-func closing(s *session, err error) error {
-	if failed := s.Close(); err == nil && failed != nil {
-		return failed
-	}
-	return err
-}
-
-// plan makes the plan and tells problems of the runbook's expressions.
-func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
-	s.signals.engine(true)
-	plan, problems := s.engine.Plan(ctx, s.book)
-	s.signals.engine(false)
-	cut := func(p *hcl.Diagnostic) bool { return p.Summary == "Interrupted" }
-	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
-		return nil, exitWith(exitInterrupted) // the report has said so
-	}
-	if err := s.aside(func() error { return s.app.tell(problems) }); err != nil {
-		return nil, err
-	}
-	return plan, nil
-}
-
-// showPlan writes the plan for people. Programs have read it in the events.
-func (s *session) showPlan(plan *engine.Plan) error {
-	a := s.app
-	if a.global.json || a.global.quiet && plan.Blocked() == nil || s.recorded && plan.Empty() {
-		return nil // the summary of a run that has nothing to do says so
-	}
-	return s.aside(func() error {
-		redacting := a.secrets.Writer(a.Out)
-		if err := report.Plan(redacting, plan, a.look()); err != nil {
-			return err
-		}
-		return redacting.Close()
-	})
-}
-
-var _ io.Closer = (*session)(nil)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -34,7 +35,7 @@ func makeLab(ctx context.Context, doc *runbooks.Document, o labUpOptions) (*lab.
 	}
 	made, err := lab.New(spec)
 	if err != nil {
-		return nil, &exitError{exitInvalid, fmt.Errorf("the inventory cannot be simulated: %w", err)}
+		return nil, controller.Fail(exitInvalid, fmt.Errorf("the inventory cannot be simulated: %w", err))
 	}
 	if err := made.Start(ctx); err != nil {
 		made.Close()
@@ -69,7 +70,7 @@ func (c *copied) update(words []string) {
 func (c *copied) build(ctx context.Context) (*lab.Lab, error) {
 	made, err := lab.New(c.spec)
 	if err != nil {
-		return nil, &exitError{exitInvalid, fmt.Errorf("the cluster cannot be simulated: %w", err)}
+		return nil, controller.Fail(exitInvalid, fmt.Errorf("the cluster cannot be simulated: %w", err))
 	}
 	if err := made.Start(ctx); err != nil {
 		made.Close()

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2"
-	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/lab"
@@ -58,7 +58,7 @@ rehearsals are kept apart from those of your clusters. What a simulation cannot 
   pxrun rehearse root@192.0.2.11 --arg policy=shutdown --report tonight.html`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if a.startsWithRunbook(args) {
-				o.run.runbook, args = args[0], args[1:]
+				o.run.Runbook, args = args[0], args[1:]
 			}
 			if err := o.arguments(args); err != nil {
 				return err
@@ -69,7 +69,7 @@ rehearsals are kept apart from those of your clusters. What a simulation cannot 
 	f := cmd.Flags()
 	o.source.flags(f)
 	f.StringVar(&o.file, "snapshot", "", "the cluster is the one in this `FILE`, which pxrun snapshot wrote")
-	f.StringArrayVar(&o.run.site.args, "arg", nil, "tell the runbook something: `NAME=VALUE`, an argument that it declares; may be given more than once")
+	f.StringArrayVar(&o.run.Arguments, "arg", nil, "tell the runbook something: `NAME=VALUE`, an argument that it declares; may be given more than once")
 	f.StringArrayVar(&o.faults, "fault", nil, "let something go wrong: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
 	f.Uint64Var(&o.seed, "seed", 1, "the same seed makes the same ids and decides alike about faults that have a chance")
 	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal goes (default 60, with more than three nodes 180 divided by their number)")
@@ -82,14 +82,14 @@ rehearsals are kept apart from those of your clusters. What a simulation cannot 
 func (o *rehearseOptions) arguments(args []string) error {
 	var places []string
 	for _, arg := range args {
-		if strings.Contains(arg, "@") || exists(arg) || looksLikePath(arg) || o.run.runbook != "" {
+		if strings.Contains(arg, "@") || exists(arg) || looksLikePath(arg) || o.run.Runbook != "" {
 			places = append(places, arg)
 			continue
 		}
-		o.run.runbook = arg
+		o.run.Runbook = arg
 	}
-	if o.run.runbook == "" {
-		o.run.runbook = rehearsedRunbook
+	if o.run.Runbook == "" {
+		o.run.Runbook = rehearsedRunbook
 	}
 	if o.speed < 0 {
 		return invalid("--speed is %g: more than 0 is needed", o.speed)
@@ -165,7 +165,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	for i, f := range faults {
 		id, err := made.AddFault(f)
 		if err != nil {
-			return &exitError{exitInvalid, err}
+			return controller.Fail(exitInvalid, err)
 		}
 		asked[id] = o.faults[i]
 	}
@@ -178,8 +178,8 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	o.run.network = networkOptions{
 		lab: true, rehearsal: newLabAccess(doc.Site, access.IdentityFile, access.KnownHosts, made.Dial), clock: clock,
 	}
-	o.run.parallelism = 32
-	id, failed := a.rehearse(ctx, o.run, signals)
+	o.run.Rehearsal, o.run.AutoApprove = true, true
+	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
 	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report))
 }
 
@@ -228,35 +228,6 @@ func inventoryOf(s *snapshot.Snapshot, dir string) ([]string, error) {
 	b.WriteString("}\n")
 	file := filepath.Join(dir, "site.hcl")
 	return []string{file}, os.WriteFile(file, []byte(b.String()), 0o600)
-}
-
-// rehearse is apply without a question. The id is "" if there was no run.
-func (a *app) rehearse(ctx context.Context, o runOptions, signals *interrupts) (id string, err error) {
-	s, err := a.prepare(ctx, o)
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = closing(s, err) }()
-	if err := s.connect(ctx); err != nil {
-		return "", err
-	}
-	store, err := a.store()
-	if err != nil {
-		return "", err
-	}
-	meta, err := s.meta()
-	if err != nil {
-		return "", err
-	}
-	meta.Command = "rehearse"
-	run, err := store.Create(meta)
-	if err != nil {
-		return "", err
-	}
-	if err := s.record(run, nil, engine.Config{Command: "rehearse"}, signals); err != nil {
-		return "", errors.Join(err, run.Close())
-	}
-	return run.ID(), s.perform(ctx, run, applyOptions{runOptions: o, autoApprove: true})
 }
 
 // limits are what no simulation shows; it is said before every rehearsal.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
@@ -128,11 +129,11 @@ func (a *app) page(word string) (*report.Page, error) {
 	}
 	id, err := store.Find(word)
 	if err != nil {
-		return nil, recordError(err)
+		return nil, controller.RecordError(err)
 	}
 	record, err := store.Load(id)
 	if err != nil {
-		return nil, recordError(err)
+		return nil, controller.RecordError(err)
 	}
 	released, err := releasedSince(store, record)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -186,11 +188,18 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 		}
 		return
 	}
-	var exit *exitError
-	if errors.As(err, &exit) && exit.cause == nil {
+	if _, reported := errors.AsType[*controller.ScriptError](err); reported {
+		unrecorded, ok := errors.AsType[*engine.UnrecordedError](err)
+		if !ok {
+			return
+		}
+		err = unrecorded
+	}
+	var exit *controller.Error
+	if errors.As(err, &exit) && exit.Cause == nil {
 		return
 	}
-	var diagnostics *diagnosticsError
+	var diagnostics *controller.ProblemsError
 	if errors.As(err, &diagnostics) {
 		return // told by whoever read the files
 	}
@@ -212,19 +221,19 @@ func commandName(cmd *cobra.Command) string {
 
 // explain says in one text why a command did not succeed, what was said before included.
 func explain(err error) string {
-	var diagnostics *diagnosticsError
+	var diagnostics *controller.ProblemsError
 	if errors.As(err, &diagnostics) {
 		n := 0
-		for _, d := range diagnostics.list {
+		for _, d := range diagnostics.List {
 			if d.Severity == hcl.DiagError {
 				n++
 			}
 		}
 		return report.Count(n, "problem") + " in the files"
 	}
-	var exit *exitError
-	if errors.As(err, &exit) && exit.cause == nil {
-		return exitMeaning(exit.code)
+	var exit *controller.Error
+	if errors.As(err, &exit) && exit.Cause == nil {
+		return exitMeaning(exit.Code)
 	}
 	return transport.Explain(err)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
@@ -96,7 +97,7 @@ func runRunsShow(ctx context.Context, a *app, word string) error {
 	}
 	id, err := store.Find(word)
 	if err != nil {
-		return recordError(err)
+		return controller.RecordError(err)
 	}
 	record, err := store.Load(id)
 	if err != nil {

@@ -179,7 +179,7 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 // readFrom reads the cluster of one node. Others are reached as the site says, or else as like says, at the address that the
 // cluster knows.
 func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host) (*snapshot.Snapshot, error) {
-	conn, err := net.look(ctx, h)
+	conn, err := net.Open(ctx, h)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host
 			other = like
 			other.Name, other.Address = name, address
 		}
-		conn, err := net.look(ctx, other)
+		conn, err := net.Open(ctx, other)
 		if err == nil {
 			all.add(conn)
 		}

@@ -10,12 +10,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/inventory"
-	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
 
@@ -69,7 +68,7 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	cluster, err := chooseCluster(doc, o.cluster)
+	cluster, err := controller.ChooseCluster(doc, o.cluster)
 	if err != nil {
 		return err
 	}
@@ -82,7 +81,7 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 			err = closed
 		}
 	}()
-	s := &statusReader{a: a, conn: net.conn, nodes: cluster.Nodes, wanted: pve.WantedCluster(cluster, doc.Site)}
+	s := &statusReader{a: a, conn: net.Conn, nodes: cluster.Nodes, wanted: pve.WantedCluster(cluster, doc.Site)}
 	if o.watch {
 		return a.watchStatus(ctx, s, o)
 	}
@@ -114,7 +113,9 @@ func (s *statusReader) read(ctx context.Context) (health.Report, []event.Pending
 	if ctx.Err() != nil {
 		return health.Report{}, nil, context.Cause(ctx)
 	}
-	snapshot.Dead = func(run, controller string) bool { return s.a.gone(engine.Owner{Run: run, Controller: controller}) }
+	snapshot.Dead = func(run, controller string) bool {
+		return s.a.controller(networkOptions{}).Gone(engine.Owner{Run: run, Controller: controller})
+	}
 	left, err := s.a.leftOn(s.nodes)
 	return health.Judge(snapshot, s.wanted).Folded(), left, err
 }
@@ -175,25 +176,4 @@ func statusCode(r health.Report, left []event.Pending) int {
 	default:
 		return exitOK
 	}
-}
-
-// chooseCluster returns the named cluster, or the only one.
-func chooseCluster(doc *runbooks.Document, name string) (*inventory.Cluster, error) {
-	var names []string
-	for _, c := range doc.Site.Clusters {
-		names = append(names, c.Name)
-	}
-	switch {
-	case len(names) == 0:
-		return nil, invalid("the files declare no cluster")
-	case name == "" && len(names) > 1:
-		return nil, invalid("the files declare %d clusters; name one with --cluster: %s", len(names), list(names))
-	case name == "":
-		return doc.Site.Clusters[0], nil
-	}
-	c, ok := doc.Site.Cluster(name)
-	if !ok {
-		return nil, invalid("the files declare no cluster %q; there is: %s", name, list(names))
-	}
-	return c, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
 )
@@ -92,7 +93,7 @@ func (o *testOptions) check(json bool) (err error) {
 func runTests(ctx context.Context, a *app, o testOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
-	sites, err := absolute(a.global.inventory)
+	sites, err := controller.Absolute(a.global.inventory)
 	if err != nil {
 		return err
 	}

@@ -6,23 +6,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/humanize"
 )
 
-// Duration shows how long something took with as much precision as a person wants: 84ms, 4.1s, 2m05s, 1h02m.
-func Duration(d time.Duration) string {
-	switch {
-	case d < 0:
-		return "0ms"
-	case d < time.Second:
-		return fmt.Sprintf("%dms", d.Milliseconds())
-	case d < time.Minute:
-		return fmt.Sprintf("%.1fs", d.Truncate(100*time.Millisecond).Seconds())
-	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
-	default:
-		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
-	}
-}
+// Duration is humanize.Duration.
+func Duration(d time.Duration) string { return humanize.Duration(d) }
 
 // Count says a number with its noun: "1 host", "3 hosts".
 func Count(n int, noun string) string {

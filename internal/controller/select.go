@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"fmt"
@@ -6,13 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
-// selectHosts finds the hosts that patterns stand for. A pattern is a host, a cluster, a group, "all", a name with * ?
+// SelectHosts finds the hosts that patterns stand for. A pattern is a host, a cluster, a group, "all", a name with * ?
 // or [ ], or several of these with commas between; one that starts with ! takes hosts away. Order is the site's.
-func selectHosts(site *inventory.Site, patterns []string) ([]string, error) {
+func SelectHosts(site *inventory.Site, patterns []string) ([]string, error) {
 	chosen := map[string]bool{}
 	var words []string
 	for _, p := range patterns {
@@ -39,7 +41,7 @@ func selectHosts(site *inventory.Site, patterns []string) ([]string, error) {
 		}
 	}
 	if len(hosts) == 0 {
-		return nil, invalid("the selection %q leaves no host", strings.Join(patterns, ","))
+		return nil, Invalid("the selection %q leaves no host", strings.Join(patterns, ","))
 	}
 	return hosts, nil
 }
@@ -50,7 +52,7 @@ func matchHosts(site *inventory.Site, name string) ([]string, error) {
 		known = append(known, h.Name)
 		matched, err := path.Match(name, h.Name)
 		if err != nil {
-			return nil, invalid("%q is not a pattern for host names", name)
+			return nil, Invalid("%q is not a pattern for host names", name)
 		}
 		if matched || name == "all" {
 			hosts = append(hosts, h.Name)
@@ -69,7 +71,28 @@ func matchHosts(site *inventory.Site, name string) ([]string, error) {
 		}
 	}
 	if len(hosts) == 0 {
-		return nil, &exitError{exitInvalid, fmt.Errorf("%q is no host, group or cluster of this site.%s\nSee: pxrun inventory", name, diag.DidYouMean(name, known))}
+		return nil, Fail(engine.ExitInvalid, fmt.Errorf("%q is no host, group or cluster of this site.%s\nSee: pxrun inventory", name, diag.DidYouMean(name, known)))
 	}
 	return hosts, nil
+}
+
+// ChooseCluster returns the named cluster, or the only one.
+func ChooseCluster(doc *runbooks.Document, name string) (*inventory.Cluster, error) {
+	var names []string
+	for _, c := range doc.Site.Clusters {
+		names = append(names, c.Name)
+	}
+	switch {
+	case len(names) == 0:
+		return nil, Invalid("the files declare no cluster")
+	case name == "" && len(names) > 1:
+		return nil, Invalid("the files declare %d clusters; name one with --cluster: %s", len(names), strings.Join(names, ", "))
+	case name == "":
+		return doc.Site.Clusters[0], nil
+	}
+	c, ok := doc.Site.Cluster(name)
+	if !ok {
+		return nil, Invalid("the files declare no cluster %q; there is: %s", name, strings.Join(names, ", "))
+	}
+	return c, nil
 }

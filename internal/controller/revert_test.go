@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 )
 
 func TestReleaseConnectsAsTheRunsDid(t *testing.T) {
-	store, a := &journal.Store{Dir: t.TempDir()}, &app{}
+	store, c := &journal.Store{Dir: t.TempDir()}, &Controller{}
 	files := []string{t.TempDir()}
 	var left []event.Pending
 	for _, lab := range []bool{false, true} {
@@ -18,17 +18,17 @@ func TestReleaseConnectsAsTheRunsDid(t *testing.T) {
 		require.NoError(t, run.Close())
 		left = append(left, event.Pending{Run: run.ID(), ID: "first"}, event.Pending{Run: run.ID(), ID: "second"})
 	}
-	parts, err := a.releaseParts(store, releaseOptions{all: true}, left)
+	parts, err := c.releaseParts(store, Request{}, Selection{All: true}, left)
 	require.NoError(t, err)
 	require.Len(t, parts, 2)
 	require.Equal(t, left[2:], parts[0].chosen)
-	require.Equal(t, releaseOptions{site: siteOptions{paths: files, vars: []string{"port=2222"}}, network: networkOptions{lab: true}}, parts[0].options(releaseOptions{}))
+	require.Equal(t, Request{Files: files, Vars: []string{"port=2222"}, Lab: true}, Request{}.onSite(parts[0].site))
 	require.False(t, parts[1].site.Lab)
 
-	parts, err = a.releaseParts(store, releaseOptions{words: []string{left[0].Run}}, nil)
+	parts, err = c.releaseParts(store, Request{}, Selection{Words: []string{left[0].Run}}, nil)
 	require.NoError(t, err)
 	require.Len(t, parts, 1, "a killed run may hold a lease")
 
-	_, err = a.releaseParts(store, releaseOptions{all: true, network: networkOptions{lab: true}}, left)
+	_, err = c.releaseParts(store, Request{Lab: true}, Selection{All: true}, left)
 	require.ErrorContains(t, err, "changed real hosts")
 }

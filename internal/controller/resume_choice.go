@@ -1,24 +1,23 @@
-package cli
+package controller
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
 )
 
 // chooseRun finds the run that was named; without a name, the one that is unfinished.
-func (a *app) chooseRun(ctx context.Context, store *journal.Store, o resumeOptions) (string, error) {
-	if o.run != "" {
-		id, err := store.Find(o.run)
-		return id, recordError(err)
+func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word string, newestWins bool) (string, error) {
+	if word != "" {
+		id, err := store.Find(word)
+		return id, RecordError(err)
 	}
 	runs, err := store.List()
 	if err != nil {
@@ -32,34 +31,17 @@ func (a *app) chooseRun(ctx context.Context, store *journal.Store, o resumeOptio
 	newest := open[0]
 	for _, r := range runs { // one that waits for its window holds no lease that would refuse
 		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
-			return "", &exitError{exitRefused, fmt.Errorf("a newer run of cluster %s is still going on: %s\nTo go on with the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, a.stateFlag())}
+			return "", Fail(engine.ExitRefused, fmt.Errorf("a newer run of cluster %s is still going on: %s\nTo go on with the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
 		}
 	}
 	if len(open) == 1 {
 		return newest.ID, nil
 	}
-	if o.autoApprove {
-		a.note(fmt.Sprintf("%d runs are unfinished; going on with the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
+	if newestWins {
+		c.View.Warn(fmt.Sprintf("%d runs are unfinished; going on with the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
 		return newest.ID, nil
 	}
-	return a.askWhichRun(ctx, open)
-}
-
-func (a *app) askWhichRun(ctx context.Context, open []journal.Info) (string, error) {
-	var question strings.Builder
-	question.WriteString("Several runs are unfinished:\n")
-	for i, r := range open {
-		fmt.Fprintf(&question, "  %d  %s  %s  %s  %s  %s\n", i+1, r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, r.Status())
-	}
-	answer, err := a.ask(ctx, question.String()+"Go on with which? [1]")
-	if err != nil {
-		return "", err
-	}
-	n, err := strconv.Atoi(cmp.Or(answer, "1"))
-	if err != nil || n < 1 || n > len(open) {
-		return "", invalid("invalid answer %q: use a number from 1 to %d", answer, len(open))
-	}
-	return open[n-1].ID, nil
+	return c.Prompter.ChooseRun(ctx, open)
 }
 
 // unfinished lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
@@ -99,3 +81,36 @@ func sameInvocation(a, b journal.Meta) bool {
 	return sameSite(a, b) && a.Runbook == b.Runbook && a.Cluster == b.Cluster && slices.Equal(a.Arguments, b.Arguments) &&
 		slices.Equal(a.Limit, b.Limit) && slices.Equal(a.Tags, b.Tags) && slices.Equal(a.SkipTags, b.SkipTags)
 }
+
+// givenUp tells a run that ended before its first task: refused, not approved, or not to be planned.
+func givenUp(r journal.Info) bool {
+	return r.State == journal.Over && r.Ended != nil && !wentWell(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
+}
+
+// nothingToResume names the newest runs that were passed over, since one of them may be meant.
+func nothingToResume(runs []journal.Info) error {
+	const most = 3
+	var text strings.Builder
+	n, newest := 0, ""
+	for _, r := range runs {
+		if !givenUp(r) {
+			continue
+		}
+		if n++; n == 1 {
+			newest = r.ID
+		}
+		if n <= most {
+			fmt.Fprintf(&text, "\n  %s  %s  %s  %s", r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Status())
+		}
+	}
+	switch {
+	case n == 0:
+		return Invalid("there is no run to go on with; every run has ended well.\nSee: pxrun runs")
+	case n > most:
+		fmt.Fprintf(&text, "\n  and %d more", n-most)
+	}
+	return Invalid("there is no run to go on with: these were given up before their first task, so nothing of them was done:%s\n"+
+		"Apply again, or name one: pxrun resume %s", text.String(), newest)
+}
+
+func wentWell(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }

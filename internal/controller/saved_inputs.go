@@ -1,13 +1,11 @@
-package cli
+package controller
 
 import (
-	"io"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -19,13 +17,13 @@ func assignedName(assignment string) string {
 
 // publicArguments are the values of --arg that may be stored and shown.
 func (s *session) publicArguments() []string {
-	return slices.DeleteFunc(slices.Clone(s.options.site.args), func(arg string) bool {
+	return slices.DeleteFunc(slices.Clone(s.req.Arguments), func(arg string) bool {
 		return s.doc.SensitiveArgument(s.book.Name, assignedName(arg))
 	})
 }
 
 // describe is a line with the flags that a plan was made with; "" if there were none. Values of variables are left out.
-func (p savedPlan) describe() string {
+func (p SavedPlan) describe() string {
 	var words []string
 	for _, arg := range p.Args {
 		words = append(words, "--arg", shellescape.Quote(arg))
@@ -50,18 +48,18 @@ func (p savedPlan) describe() string {
 	if len(words) == 0 {
 		return ""
 	}
-	return "Planned with: " + report.Clean(strings.Join(words, " ")) + "\n"
+	return "Planned with: " + strings.Join(words, " ") + "\n"
 }
 
 // applyWords are what follows "pxrun apply" for a plan saved to file, with placeholders for the sensitive values that it lacks.
 func (s *session) applyWords(file string) string {
-	words := shellescape.Quote(file) + s.app.stateFlag()
-	for _, arg := range s.options.site.args {
+	words := shellescape.Quote(file) + s.c.Flags
+	for _, arg := range s.req.Arguments {
 		if name := assignedName(arg); s.doc.SensitiveArgument(s.book.Name, name) {
 			words += " --arg " + name + "=..."
 		}
 	}
-	for _, v := range s.options.site.vars {
+	for _, v := range s.req.Vars {
 		if name := assignedName(v); sensitive(s.doc, name) {
 			words += " --var " + name + "=..."
 		}
@@ -71,20 +69,18 @@ func (s *session) applyWords(file string) string {
 
 // checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
 // find that: a window or a pause alters none of them.
-func (s *session) checkInputs(saved savedPlan) error {
-	a := s.app
-	if !a.global.json && !a.global.quiet {
-		if _, err := io.WriteString(a.Out, a.secrets.Redact(saved.describe())); err != nil {
-			return err
-		}
+func (s *session) checkInputs(saved SavedPlan) error {
+	c := s.c
+	if line := saved.describe(); line != "" {
+		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
 	if saved.Inputs == nil {
 		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
-			a.note("this plan was saved by an older pxrun, which did not record --arg: arguments that are not given again have their defaults")
+			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg: arguments that are not given again have their defaults")
 		}
 		return nil
 	}
-	key, err := a.planKey()
+	key, err := c.planKey()
 	if err != nil {
 		return err
 	}

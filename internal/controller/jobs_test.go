@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -31,14 +32,14 @@ func TestAJobRunsUntilAListingShowsItsEnd(t *testing.T) {
 		later func(context.Context) error
 		want  int
 	}{
-		"it ends":                     {func(context.Context) error { return nil }, exitOK},
-		"the deadline cuts a listing": {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, exitRefused},
-		"the connection is lost":      {func(context.Context) error { return io.EOF }, exitRefused},
+		"it ends":                     {func(context.Context) error { return nil }, engine.ExitDone},
+		"the deadline cuts a listing": {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, engine.ExitRefused},
+		"the connection is lost":      {func(context.Context) error { return io.EOF }, engine.ExitRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &session{app: &app{Streams: Streams{Out: io.Discard}}}
-				require.Equal(t, tt.want, exitCode(s.awaitJobsOn(t.Context(), "pve1", &jobLister{later: tt.later}, []string{"RUN"}, time.Minute)))
+				s := &session{c: &Controller{View: silent{}}}
+				require.Equal(t, tt.want, ExitCode(s.awaitJobsOn(t.Context(), "pve1", &jobLister{later: tt.later}, []string{"RUN"}, time.Minute)))
 			})
 		})
 	}

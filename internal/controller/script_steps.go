@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -21,7 +21,7 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 	s := k.run
 	s.mu.Lock()
 	_, twice := k.begun[name]
-	k.begun[name] = s.app.Now()
+	k.begun[name] = s.c.Now()
 	s.mu.Unlock()
 	if twice {
 		return nil, false, fmt.Errorf("there is a step %q already: its result is found by its name, so no other can have it", name)
@@ -43,13 +43,13 @@ func (k *scriptSteps) End(ctx context.Context, name string, result lua.Value) er
 	if s.id == "" {
 		return nil
 	}
-	if hidesSecret(result, s.app.secrets.Redact) {
+	if hidesSecret(result, s.c.Secrets.Redact) {
 		return fmt.Errorf("the result of %q holds the text of a secret, which must not be in the journal", name)
 	}
 	s.mu.Lock()
 	at := k.begun[name]
 	s.mu.Unlock()
-	return s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Duration: s.app.Now().Sub(at)})
+	return s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Duration: s.c.Now().Sub(at)})
 }
 
 // hidesSecret reports whether the journal would keep something else than the value, since texts of it are masked.

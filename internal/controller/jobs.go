@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/detach"
+	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -19,7 +20,7 @@ import (
 const foreignAge = time.Minute
 
 // clearJobs removes what ended jobs have left on hosts, of the runs that wanted accepts, and tells of each. It returns how many there were.
-func (a *app) clearJobs(ctx context.Context, net *network, hosts []string, wanted func(detach.Left) bool) (int, error) {
+func (c *Controller) clearJobs(ctx context.Context, net Network, hosts []string, wanted func(detach.Left) bool) (int, error) {
 	var mu sync.Mutex
 	var errs []error
 	cleared := 0
@@ -33,11 +34,8 @@ func (a *app) clearJobs(ctx context.Context, net *network, hosts []string, wante
 			if err != nil {
 				errs = append(errs, err)
 			}
-			if a.global.json || a.global.quiet {
-				return
-			}
 			for _, j := range jobs {
-				_, _ = fmt.Fprintf(a.Out, "%s: cleared away the job %q of run %s, which had ended with exit %d\n", host, j.Name, j.Run, j.Exit)
+				c.View.Info(fmt.Sprintf("%s: cleared away the job %q of run %s, which had ended with exit %d", host, j.Name, j.Run, j.Exit))
 			}
 		})
 	}
@@ -48,8 +46,8 @@ func (a *app) clearJobs(ctx context.Context, net *network, hosts []string, wante
 // maxLooks bounds how many hosts are looked at at once.
 const maxLooks = 64
 
-func clearJobsOn(ctx context.Context, net *network, host string, wanted func(detach.Left) bool) ([]detach.Left, error) {
-	conn, err := net.conn(ctx, host)
+func clearJobsOn(ctx context.Context, net Network, host string, wanted func(detach.Left) bool) ([]detach.Left, error) {
+	conn, err := net.Conn(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +76,7 @@ func (s *session) awaitJobs(ctx context.Context, hosts, runs []string, within ti
 	p := pool.New().WithErrors().WithMaxGoroutines(maxLooks)
 	for _, host := range hosts {
 		p.Go(func() error {
-			conn, err := s.net.conn(ctx, host)
+			conn, err := s.net.Conn(ctx, host)
 			if err != nil {
 				return nil //nolint:nilerr // what is to be taken back there says so
 			}
@@ -100,10 +98,8 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 		case i < 0:
 			return nil // if the host cannot be read at all, what is to be reverted there says so
 		default:
-			if running == nil && !s.app.global.json && !s.app.global.quiet {
-				if _, err := fmt.Fprintf(s.app.Out, "%s: the job %q of run %s is still at work: waiting for that\n", host, jobs[i].Name, jobs[i].Run); err != nil {
-					return err
-				}
+			if running == nil {
+				s.c.View.Info(fmt.Sprintf("%s: the job %q of run %s is still at work: waiting for that", host, jobs[i].Name, jobs[i].Run))
 			}
 			running = &jobs[i]
 		}
@@ -116,10 +112,11 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 		return context.Cause(ctx)
 	}
 	if running == nil {
-		return &exitError{exitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was taken back", host, report.Duration(within))}
+		return Fail(engine.ExitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was taken back", host, humanize.Duration(within)))
 	}
-	return &exitError{exitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was taken back\nLook: systemctl status %s, on %s",
-		host, running.Name, running.Run, report.Duration(within), running.Unit, host)}
+	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was taken back\nLook: systemctl status %s, on %s",
+		host, running.Name, running.Run, humanize.Duration(within), running.Unit, host))
+
 }
 
 // abandoned tells jobs whose results nobody is going to take: those of runs that do not run any more, and of runs that are not known here.
@@ -136,11 +133,11 @@ func abandoned(runs []journal.Info) func(detach.Left) bool {
 // clearOwnJobs removes, when a run that was cut off has been brought to its end, what its jobs left on its hosts. What goes wrong is only told:
 // a restart of the node clears them away too.
 func (s *session) clearOwnJobs(ctx context.Context, run string) {
-	hosts := s.options.limit
+	hosts := s.req.Limit
 	if len(hosts) == 0 && s.book.Cluster != nil {
 		hosts = s.book.Cluster.Nodes
 	}
-	if _, err := s.app.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return j.Run == run }); err != nil {
-		s.app.note("files of ended jobs stay in /run/pxrun: " + err.Error())
+	if _, err := s.c.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return j.Run == run }); err != nil {
+		s.c.View.Warn("files of ended jobs stay in /run/pxrun: " + err.Error())
 	}
 }

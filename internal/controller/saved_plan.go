@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/google/renameio/v2"
@@ -17,9 +18,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// savedPlan is the file that plan --out writes: the plan, and how it was asked for, so that apply can make it again and
+// SavedPlan is the file that plan --out writes: the plan, and how it was asked for, so that apply can make it again and
 // compare.
-type savedPlan struct {
+type SavedPlan struct {
 	Type        string   `json:"type"` // pxrun plan
 	Paths       []string `json:"paths"`
 	VarFiles    []string `json:"var_files,omitempty"`
@@ -33,6 +34,16 @@ type savedPlan struct {
 	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
 	Inputs map[string]string `json:"inputs"`
 	Plan   json.RawMessage   `json:"plan"`
+
+	plan *engine.Plan
+}
+
+// Request applies the plan, with the variables and arguments of r on top of its own.
+func (p *SavedPlan) Request(r Request) Request {
+	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
+	r.Files, r.Limit, r.Tags, r.SkipTags = p.Paths, p.Limit, p.Tags, p.SkipTags
+	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
+	return r
 }
 
 const savedPlanType = "pxrun plan"
@@ -41,29 +52,29 @@ const savedPlanType = "pxrun plan"
 // are sensitive: those must be given again.
 func (s *session) savePlan(plan *engine.Plan, file string) error {
 	if plan.Blocked() != nil {
-		return s.app.withholdPlan(file)
+		return s.c.withholdPlan(file)
 	}
-	key, err := s.app.planKey()
+	key, err := s.c.planKey()
 	if err != nil {
 		return err
 	}
 	var text bytes.Buffer
-	if err := plan.Save(&text, s.app.redaction()); err != nil {
+	if err := plan.Save(&text, s.c.redaction()); err != nil {
 		return err
 	}
-	saved := savedPlan{
-		Type: savedPlanType, Limit: s.options.limit, Tags: s.options.tags, SkipTags: s.options.skipTags,
-		Lab: s.options.network.lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.options.parallelism, Inputs: s.doc.Inputs(key),
+	saved := SavedPlan{
+		Type: savedPlanType, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags,
+		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
 	}
-	for _, v := range s.options.site.vars {
+	for _, v := range s.req.Vars {
 		if name, _, _ := strings.Cut(v, "="); !sensitive(s.doc, strings.TrimSpace(name)) {
 			saved.Vars = append(saved.Vars, v)
 		}
 	}
-	if saved.Paths, err = absolute(s.options.site.files(s.app)); err != nil {
+	if saved.Paths, err = Absolute(s.req.Paths()); err != nil {
 		return err
 	}
-	if saved.VarFiles, err = absolute(s.options.site.varFiles); err != nil {
+	if saved.VarFiles, err = Absolute(s.req.VarFiles); err != nil {
 		return err
 	}
 	content, err := json.MarshalIndent(saved, "", "  ")
@@ -73,22 +84,20 @@ func (s *session) savePlan(plan *engine.Plan, file string) error {
 	if err := renameio.WriteFile(file, append(content, '\n'), 0o600); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	if !s.app.global.json && !s.app.global.quiet {
-		_, err = fmt.Fprintf(s.app.Out, "\n%sSaved. Apply exactly this with: pxrun apply %s\n", s.app.secrets.Redact(saved.describe()), s.applyWords(file))
-	}
-	return err
+	s.c.View.Info("\n" + saved.describe() + "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file))
+	return nil
 }
 
 // withholdPlan says that a blocked plan is not saved. An older plan in its place is removed, or it would be applied instead.
-func (a *app) withholdPlan(file string) error {
+func (c *Controller) withholdPlan(file string) error {
 	text := "the plan cannot be applied, so it was not saved"
-	if _, _, isPlan, _ := a.openSavedPlan(file); isPlan { // a damaged one goes too
+	if _, isPlan, _ := OpenPlan(file); isPlan { // a damaged one goes too
 		if err := os.Remove(file); err != nil {
 			return fmt.Errorf("remove the older plan: %w", err)
 		}
 		text += "; the older plan in " + file + " was removed"
 	}
-	a.note(text)
+	c.View.Warn(text)
 	return nil
 }
 
@@ -101,42 +110,42 @@ func sensitive(doc *runbooks.Document, name string) bool {
 	return false
 }
 
-// openSavedPlan reads a saved plan. ok is false when the file is something else, such as a site.
-func (a *app) openSavedPlan(file string) (saved savedPlan, plan *engine.Plan, ok bool, err error) {
+// OpenPlan reads a saved plan. ok is false when the file is something else, such as a site.
+func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
 	f, err := os.Open(file)
 	if err != nil {
-		return saved, nil, false, nil //nolint:nilerr // the loader says what is wrong with the path
+		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the path
 	}
 	defer f.Close()
 	head := make([]byte, 1)
 	if _, err := io.ReadFull(f, head); err != nil || head[0] != '{' {
-		return saved, nil, false, nil
+		return nil, false, nil
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return saved, nil, false, err
+		return nil, false, err
 	}
 	if err := json.NewDecoder(io.LimitReader(f, 256<<20)).Decode(&saved); err != nil || saved.Type != savedPlanType {
-		return saved, nil, false, nil
+		return nil, false, nil
 	}
-	plan, err = engine.LoadPlan(bytes.NewReader(saved.Plan))
+	saved.plan, err = engine.LoadPlan(bytes.NewReader(saved.Plan))
 	if err != nil {
-		return saved, nil, true, invalid("%s: %w", file, err)
+		return nil, true, Invalid("%s: %w", file, err)
 	}
-	return saved, plan, true, nil
+	return saved, true, nil
 }
 
 // digest identifies the files and values that a plan rests on. Its key stays in the state folder, so that a plan does
 // not help in guessing secrets.
-func (a *app) digest(doc *runbooks.Document) (string, error) {
-	key, err := a.planKey()
+func (c *Controller) digest(doc *runbooks.Document) (string, error) {
+	key, err := c.planKey()
 	if err != nil {
 		return "", err
 	}
 	return doc.Digest(key), nil
 }
 
-func (a *app) planKey() ([]byte, error) {
-	dir, err := a.stateDir()
+func (c *Controller) planKey() ([]byte, error) {
+	dir, err := c.StateDir()
 	if err != nil {
 		return nil, err
 	}
@@ -175,9 +184,9 @@ func digestKey(file string) ([]byte, error) {
 }
 
 // redaction takes the secrets out of texts; nil while none is known, which saves looking for them.
-func (a *app) redaction() func(string) string {
-	if a.secrets.Empty() {
+func (c *Controller) redaction() func(string) string {
+	if c.Secrets.Empty() {
 		return nil
 	}
-	return a.secrets.Redact
+	return c.Secrets.Redact
 }

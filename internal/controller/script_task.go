@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -43,7 +43,7 @@ func (s *scriptRun) task(ctx context.Context, name string, args map[string]lua.V
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: filepath.Dir(s.o.file), Value: value}.Decode()
+	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: filepath.Dir(s.req.Script.File), Value: value}.Decode()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}
@@ -104,7 +104,7 @@ func durationOf(v lua.Value) (time.Duration, bool) {
 func (s *scriptRun) hostsOf(v lua.Value) ([]string, error) {
 	switch v := v.(type) {
 	case string:
-		return selectHosts(s.doc.Site, []string{v})
+		return SelectHosts(s.doc.Site, []string{v})
 	case map[string]lua.Value:
 		if len(v) == 0 {
 			return nil, nil
@@ -153,7 +153,7 @@ func (s *scriptRun) Run(ctx context.Context, host string, c lua.Command) (lua.Ou
 
 // Write replaces a file, by the module that does.
 func (s *scriptRun) Write(ctx context.Context, host string, f lua.File) error {
-	m, _ := s.app.Modules.Get("file")
+	m, _ := s.c.Modules.Get("file")
 	content := cty.StringVal(f.Content.Reveal())
 	if f.Content.Sensitive() {
 		content = content.Mark(secret.Mark)

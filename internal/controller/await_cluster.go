@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func (s *session) reforming(runs []string) func(context.Context, inventory.Host)
 		var jobs []detach.Left
 		// The jobs of a node are listed before its state is read: the state is that after their end.
 		states := pve.ReadCluster(ctx, s.together(h), pve.Options{Brief: true}, func(ctx context.Context, name string) (transport.Conn, error) {
-			conn, err := s.net.conn(ctx, name)
+			conn, err := s.net.Conn(ctx, name)
 			if err != nil {
 				return nil, err
 			}
@@ -43,7 +43,7 @@ func (s *session) reforming(runs []string) func(context.Context, inventory.Host)
 			ended = time.Time{}
 			return fmt.Sprintf("the job %q is still at work", jobs[i].Name)
 		}
-		now := s.app.Now()
+		now := s.c.Now()
 		if ended.IsZero() {
 			ended = now
 		}

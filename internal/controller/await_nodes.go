@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/detach"
+	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/cluster"
@@ -30,7 +30,7 @@ const (
 // does not come to its end is for the gates to tell.
 func (s *session) awaitNodes(ctx context.Context, runs []string, cut []event.Unfinished, within time.Duration) error {
 	for _, u := range cut {
-		limit := u.Since.Add(within).Sub(s.app.Now())
+		limit := u.Since.Add(within).Sub(s.c.Now())
 		reforms := cluster.Reforms(u.Change)
 		if reforms {
 			limit -= max(0, within-reformWithin)
@@ -63,11 +63,9 @@ func (s *session) awaitNode(ctx context.Context, h inventory.Host, limit time.Du
 		if why == "" || waiting.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !told && !s.app.global.json && !s.app.global.quiet {
-			text := fmt.Sprintf("%s %s when the run was cut off, %s ago, and %s: waiting for that", h.Name, what, report.Duration(s.app.Now().Sub(since)), why)
-			if _, err := fmt.Fprintln(s.app.Out, report.Clean(text)); err != nil {
-				return err
-			}
+		if !told {
+			text := fmt.Sprintf("%s %s when the run was cut off, %s ago, and %s: waiting for that", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why)
+			s.c.View.Info(text)
 		}
 		select {
 		case <-waiting.Done():
@@ -78,7 +76,7 @@ func (s *session) awaitNode(ctx context.Context, h inventory.Host, limit time.Du
 
 // installing says that the packages of a node are still being installed; "" if they are not, or nobody can tell.
 func (s *session) installing(ctx context.Context, h inventory.Host) string {
-	conn, err := s.net.look(ctx, h)
+	conn, err := s.net.Open(ctx, h)
 	if err != nil {
 		return ""
 	}
@@ -97,7 +95,7 @@ func (s *session) notBack(ctx context.Context, h inventory.Host) string {
 	dials := make(chan transport.Conn, len(hosts)) // a connection that outlived the restart would be a dead one
 	states := pve.ReadCluster(ctx, hosts, pve.Options{Brief: true}, func(ctx context.Context, name string) (transport.Conn, error) {
 		host, _ := s.doc.Site.Host(name)
-		conn, err := s.net.look(ctx, host)
+		conn, err := s.net.Open(ctx, host)
 		if err == nil {
 			dials <- conn
 		}
@@ -150,7 +148,7 @@ func cutOff(store *journal.Store, runs []string) ([]event.Unfinished, error) {
 	for _, id := range runs {
 		record, err := store.Load(id)
 		if err != nil {
-			return nil, recordError(err)
+			return nil, RecordError(err)
 		}
 		all = append(all, goesOn(record.History)...)
 	}

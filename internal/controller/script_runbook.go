@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -16,17 +16,17 @@ import (
 // runbook performs a runbook of the site, or a built-in one, as one task of the script. The files are read again, as if it was named on the
 // command line with these arguments.
 func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
-	o := s.options.site
-	o.runbook, o.secretsOf, o.args = name, []string{name}, nil
+	r := s.req
+	r.Runbook, r.SecretsOf, r.Arguments = name, []string{name}, nil
 	for argument, v := range args {
 		text, err := argumentText(v)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", name, argument, err)
 		}
-		o.args = append(o.args, argument+"="+text)
+		r.Arguments = append(r.Arguments, argument+"="+text)
 	}
-	slices.Sort(o.args)
-	doc, problems, err := s.app.read(ctx, o, true)
+	slices.Sort(r.Arguments)
+	doc, problems, err := s.c.Read(ctx, r, true)
 	if err != nil {
 		return nil, err
 	}

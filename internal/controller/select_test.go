@@ -1,9 +1,10 @@
-package cli
+package controller
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )
@@ -29,10 +30,10 @@ func TestSelectHosts(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, err := selectHosts(site, strings.Fields(test.patterns))
+			got, err := SelectHosts(site, strings.Fields(test.patterns))
 			if text, wrong := strings.CutPrefix(test.want, "error: "); wrong {
 				require.ErrorContains(t, err, text)
-				require.Equal(t, exitInvalid, exitCode(err))
+				require.Equal(t, engine.ExitInvalid, ExitCode(err))
 				return
 			}
 			require.NoError(t, err)

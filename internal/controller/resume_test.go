@@ -1,6 +1,7 @@
-package cli
+package controller
 
 import (
+	"context"
 	"io"
 	"strings"
 	"testing"
@@ -73,17 +74,22 @@ func TestBareResumeWithARunThatWaitsForItsWindow(t *testing.T) {
 	waiting, err := store.Create(journal.Meta{Cluster: "lab", Arguments: []string{"window=22:00-05:00"}})
 	require.NoError(t, err)
 	require.NoError(t, waiting.SavePlan(func(io.Writer) error { return nil }))
-	choose := func(typed string) (string, error) {
-		a := &app{Streams: Streams{In: strings.NewReader(typed), InTerminal: true, Err: io.Discard}}
-		return a.chooseRun(t.Context(), store, resumeOptions{applyOptions: applyOptions{autoApprove: typed == ""}})
-	}
-	_, err = choose("")
+	c := &Controller{View: silent{}, Prompter: oldest{}}
+	_, err = c.chooseRun(t.Context(), store, "", true)
 	require.ErrorContains(t, err, "still going on: "+waiting.ID())
 
 	require.NoError(t, waiting.Handle(t.Context(), event.Event{Body: event.RunDone{Status: event.Cancelled}}))
 	require.NoError(t, waiting.Close())
-	for typed, want := range map[string]string{"": waiting.ID(), "\n": waiting.ID(), "2\n": killed.ID(), "3\n": ""} {
-		got, err := choose(typed)
-		require.Equal(t, want, got, "typed %q: %v", typed, err)
+	for unasked, want := range map[bool]string{true: waiting.ID(), false: killed.ID()} {
+		got, err := c.chooseRun(t.Context(), store, "", unasked)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
 	}
+}
+
+// oldest is a person who chooses the last run of the list.
+type oldest struct{ Prompter }
+
+func (oldest) ChooseRun(_ context.Context, runs []journal.Info) (string, error) {
+	return runs[len(runs)-1].ID, nil
 }

@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -19,7 +18,6 @@ import (
 // scriptRun is a runbook in Lua under way. It is what the script's functions lead to; the changes are the engine's.
 type scriptRun struct {
 	*session
-	o      scriptOptions
 	script *lua.Script
 	digest string // of its text
 	id     string // of the run; "" if nothing is recorded
@@ -29,24 +27,23 @@ type scriptRun struct {
 	mu    sync.Mutex
 	names map[string]int // how many tasks have begun of each name, steps included
 
-	ask    func(ctx context.Context, question string) (string, error)
 	asking sync.Mutex // one question at a time
 	all    bool       // the answer to all further ones is yes
 }
 
 // scriptLimits are for scripts that wait for hours and do little themselves. Time is the user's.
-func scriptLimits(o scriptOptions) lua.Limits {
-	return lua.Limits{Time: o.timeout, Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20}
+func scriptLimits(o Script) lua.Limits {
+	return lua.Limits{Time: o.Timeout, Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20}
 }
 
 // interpret runs the script and ends the run.
 func (s *scriptRun) interpret(ctx context.Context) error {
-	s.signals.engine(true)
-	defer s.signals.engine(false)
+	s.signals.SetWorking(true)
+	defer s.signals.SetWorking(false)
 	s.series = s.engine.Begin(ctx, s.book)
 	result, err := s.script.Run(s.series.Context(), lua.Call{
-		Limits: scriptLimits(s.o), Seed: seed(s.id), API: lua.Declare(s.environment()),
-		Globals: map[string]lua.Value{"args": told(s.o.words), "checking": s.o.check},
+		Limits: scriptLimits(s.req.Script), Seed: seed(s.id), API: lua.Declare(s.environment()),
+		Globals: map[string]lua.Value{"args": told(s.req.Script.Words), "checking": s.req.Script.Check},
 		Print:   s.print,
 	})
 	if err == nil {
@@ -54,23 +51,23 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 			err = fmt.Errorf("%s: %w", s.script.Name, err)
 		}
 	}
-	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, errInterrupted) {
+	if err != nil && !errors.Is(err, engine.ErrInterrupted) {
 		_ = s.bus.Emit(ctx, "", "", event.Warning{Text: err.Error()})
 	}
-	if s.o.check && (err == nil || !s.series.Planned().Empty()) { // that there is nothing to do nobody knows after an error
+	if s.req.Script.Check && (err == nil || !s.series.Planned().Empty()) { // that there is nothing to do nobody knows after an error
 		if shown := s.showPlan(s.series.Planned()); shown != nil && err == nil {
 			err = shown
 		}
 	}
 	summary, err := s.series.End(ctx, err)
 	code := engine.ExitCode(summary, err)
-	if err == nil && s.o.check {
+	if err == nil && s.req.Script.Check {
 		code = s.series.Planned().ExitCode(true)
 	}
-	if err != nil && s.app.global.json {
-		return &exitError{code, err}
+	if err != nil {
+		return Fail(code, &ScriptError{err})
 	}
-	return exitTold(code, err)
+	return Exit(code)
 }
 
 // verdict is what pass, retry and fail mean where nobody waits for an answer.
@@ -99,13 +96,13 @@ func seed(run string) uint64 {
 }
 
 func (s *scriptRun) environment() lua.Environment {
-	env := scripts.Runbook(s.series.Target(), s, s.o.http)
+	env := scripts.Runbook(s.series.Target(), s, s.req.Script.HTTP)
 	env.Secret = func(ctx context.Context, name string) (value secret.String, err error) {
-		err = s.aside(func() error { // a passphrase may be asked for
+		err = s.c.View.Suspend(func() error { // a passphrase may be asked for
 			value, err = s.doc.Secret(ctx, name)
 			return err
 		})
-		s.app.secrets.Add(value)
+		s.c.Secrets.Add(value)
 		return value, err
 	}
 	env.Task, env.Steps = s.task, &scriptSteps{run: s, begun: map[string]time.Time{}}
@@ -117,24 +114,13 @@ func (s *scriptRun) look(ctx context.Context, p *engine.Plan) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
 	switch {
-	case s.o.autoApprove || s.all:
+	case s.req.AutoApprove || s.all:
 		return nil
-	case !s.app.InTerminal || s.app.global.json:
+	case s.c.Prompter == nil:
 		return errors.New("it changes hosts, and nobody is there to be asked: say --auto-approve, or --check to see what it would change")
 	}
-	return s.aside(func() error {
-		redacting := s.app.secrets.Writer(s.app.Out)
-		if err := errors.Join(report.Plan(redacting, p, s.app.look()), redacting.Close()); err != nil {
-			return err
-		}
-		answer, err := s.ask(ctx, "\nApply this? [y/N, a for all that follows]")
-		switch answer {
-		case "a", "all":
-			s.all = true
-		case "y", "yes":
-		default:
-			return errors.Join(err, errors.New("not approved"))
-		}
+	return s.c.View.Suspend(func() (err error) {
+		s.all, err = s.c.Prompter.ApproveTask(ctx, p)
 		return err
 	})
 }

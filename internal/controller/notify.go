@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"fmt"
@@ -10,14 +10,14 @@ import (
 
 // notifier tells those whom the site's notify blocks name; nil if there are none, or if nothing real happens. past is nil unless the run is resumed.
 func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
-	if len(s.doc.Notifies) == 0 || s.app.practice != nil {
+	if len(s.doc.Notifies) == 0 || s.c.Sandboxed {
 		return nil
 	}
-	o := notify.Options{Send: notify.Send, Trouble: s.app.note, Runbook: s.book.Name, Cluster: run.Meta().Cluster, Flags: s.app.stateFlag()}
+	o := notify.Options{Send: notify.Send, Trouble: s.c.View.Warn, Runbook: s.book.Name, Cluster: run.Meta().Cluster, Flags: s.c.Flags}
 	o.Failing = past != nil && past.Status != event.Deferred || s.failedBefore(run.ID())
 	for _, n := range s.doc.Notifies {
 		if n.URL.Empty() {
-			s.app.note(fmt.Sprintf("notify %q: the secret with its address cannot be read, so nobody is told", n.Name))
+			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so nobody is told", n.Name))
 			continue
 		}
 		o.Targets = append(o.Targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On})
@@ -27,7 +27,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 
 // failedBefore reports whether the last run of the same runbook and cluster before this one did not end well.
 func (s *session) failedBefore(id string) bool {
-	store, err := s.app.store()
+	store, err := s.c.Store()
 	if err != nil {
 		return false
 	}

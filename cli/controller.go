@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"context"
+	"os"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// controller makes the controller of this command.
+func (a *app) controller(o networkOptions) *controller.Controller {
+	c := &controller.Controller{
+		StateDir: a.stateDir, Modules: a.Modules, Secrets: &a.secrets, Environ: a.Environ, Home: a.Home, Version: buildInfo().Version, Release: Version,
+		Owner: a.owner(), Flags: a.stateFlag(), LabRuns: a.labRuns, View: &view{app: a}, Now: a.Now, Clock: o.clock, Sandboxed: a.practice != nil,
+	}
+	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
+		o := o
+		o.lab = r.Lab
+		net, err := a.network(ctx, doc, o, warn)
+		if err != nil {
+			return nil, err
+		}
+		return net, nil
+	}
+	if a.practice != nil && o.rehearsal == nil {
+		c.Clock, c.Jobs.Sleep = a.practice.clock, a.practice.clock.Sleep
+	}
+	if a.InTerminal {
+		c.AskSecret = func(_ context.Context, question string) (string, error) { return a.askSecret(question) }
+		if !a.global.json {
+			c.Prompter = prompter{a, a.ask}
+		}
+	}
+	return c
+}
+
+func (a *app) store() (*journal.Store, error) { return a.controller(networkOptions{}).Store() }
+
+// owner names this machine and its user to those whom a lock keeps out.
+func (a *app) owner() string {
+	name, err := os.Hostname()
+	if err != nil {
+		name = "unknown"
+	}
+	user := a.Env("USER")
+	if user == "" {
+		user = a.Env("LOGNAME")
+	}
+	if user == "" {
+		return name
+	}
+	return user + "@" + name
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/journal"
+)
+
+// prompter asks the controller's questions at the terminal.
+type prompter struct {
+	*app
+	askAboutTask func(ctx context.Context, question string) (string, error)
+}
+
+func (p prompter) Confirm(ctx context.Context, question string) (bool, error) {
+	return p.confirm(ctx, question)
+}
+
+func (p prompter) ApprovePlan(ctx context.Context) error {
+	yes, err := p.confirm(ctx, "\nApply this plan?")
+	if err != nil || yes {
+		return err
+	}
+	_, _ = fmt.Fprintln(p.Err, "Not applied; nothing was changed.")
+	return exitWith(exitFailed)
+}
+
+func (p prompter) ApproveTask(ctx context.Context, plan *engine.Plan) (all bool, err error) {
+	if err := p.writePlan(plan); err != nil {
+		return false, err
+	}
+	answer, err := p.askAboutTask(ctx, "\nApply this? [y/N, a for all that follows]")
+	switch answer {
+	case "a", "all":
+		return true, err
+	case "y", "yes":
+		return false, err
+	}
+	return false, errors.Join(err, errors.New("not approved"))
+}
+
+func (p prompter) ChooseRun(ctx context.Context, open []journal.Info) (string, error) {
+	var question strings.Builder
+	question.WriteString("Several runs are unfinished:\n")
+	for i, r := range open {
+		fmt.Fprintf(&question, "  %d  %s  %s  %s  %s  %s\n", i+1, r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, r.Status())
+	}
+	answer, err := p.ask(ctx, question.String()+"Go on with which? [1]")
+	if err != nil {
+		return "", err
+	}
+	n, err := strconv.Atoi(cmp.Or(answer, "1"))
+	if err != nil || n < 1 || n > len(open) {
+		return "", invalid("invalid answer %q: use a number from 1 to %d", answer, len(open))
+	}
+	return open[n-1].ID, nil
+}

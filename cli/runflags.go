@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/spf13/pflag"
+)
+
+// runOptions are the flags of the commands that plan or run.
+type runOptions struct {
+	controller.Request
+	site    siteOptions
+	network networkOptions
+}
+
+// request completes the request with the flags that all commands share.
+func (o runOptions) request(a *app) controller.Request {
+	r, site := o.Request, o.site.request(a)
+	r.Files, r.Vars, r.VarFiles, r.Lab = site.Files, site.Vars, site.VarFiles, o.network.lab
+	return r
+}
+
+func (o *runOptions) flags(f *pflag.FlagSet) {
+	o.site.flags(f)
+	o.network.flags(f)
+	f.StringArrayVar(&o.Arguments, "arg", nil, "tell the runbook something: `NAME=VALUE`, an argument that it declares; may be given more than once")
+	o.limitFlag(f)
+	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
+	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "leave out tasks that have one of these `TAGS`")
+	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
+}
+
+func (o *runOptions) limitFlag(f *pflag.FlagSet) {
+	f.StringSliceVar(&o.Limit, "limit", nil, "only these `HOSTS`: names, groups, clusters or patterns such as 'pve*', separated by commas")
+}
+
+// arguments sorts "RUNBOOK", "PATH" and "RUNBOOK PATH…" apart: what exists as a file or folder is a path.
+func (o *runOptions) arguments(a *app, args []string) error {
+	o.site.paths = nil
+	if a.startsWithRunbook(args) {
+		o.Runbook, args = args[0], args[1:]
+	}
+	for _, arg := range args {
+		switch {
+		case exists(arg):
+			o.site.paths = append(o.site.paths, arg)
+		case o.Runbook == "" && !looksLikePath(arg):
+			o.Runbook = arg
+		default:
+			return invalid("%s: no such file or folder", arg)
+		}
+	}
+	return nil
+}
+
+// optional is the one argument that a command may have.
+func optional(args []string) string {
+	if len(args) == 0 {
+		return ""
+	}
+	return args[0]
+}
+
+// offerRunbooks adds the commands to type to the error that no runbook was named.
+func (a *app) offerRunbooks(err error, o runOptions) error {
+	if several, ok := errors.AsType[*controller.AmbiguousError](err); ok {
+		return invalid("%w:%s", several, a.commandsWith(several.Runbooks, o))
+	}
+	return err
+}
+
+// commandsWith are the commands to type for each of some runbooks.
+func (a *app) commandsWith(names []string, o runOptions) string {
+	const most = 8
+	files := ""
+	for _, p := range append(slices.Clone(o.site.paths), a.global.inventory...) {
+		files += " -i " + shellescape.Quote(p)
+	}
+	if len(o.Limit) > 0 {
+		files += " --limit " + shellescape.Quote(strings.Join(o.Limit, ","))
+	}
+	if o.network.lab {
+		files += " --lab"
+	}
+	files += a.stateFlag()
+	text := ""
+	for i, name := range names {
+		if i == most {
+			return text + fmt.Sprintf("\n  and %d more: %s", len(names)-most, list(names[most:]))
+		}
+		text += fmt.Sprintf("\n  pxrun %s %s%s", a.command, name, files)
+	}
+	return text
+}
+
+// list joins names for a sentence.
+func list(names []string) string {
+	text := ""
+	for i, name := range names {
+		if i > 0 {
+			text += ", "
+		}
+		text += name
+	}
+	return text
+}

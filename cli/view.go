@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/report"
+)
+
+// view is the controller's view on the command's streams.
+type view struct {
+	*app
+	terminal *report.Terminal // nil when the report is no live one
+	mu       sync.Mutex       // one line at a time
+}
+
+func (v *view) Report(run *journal.Run) (sink event.Sink) {
+	var logs func(string) string
+	switch {
+	case run != nil:
+		logs = func(string) string { return run.Dir() }
+		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
+			v.surviveLostOutput(run)
+		}
+	case v.still:
+		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
+	}
+	sink, v.terminal = v.sink(logs)
+	return sink
+}
+
+func (v *view) Suspend(f func() error) error {
+	if v.terminal == nil {
+		return f()
+	}
+	return v.terminal.Suspend(f)
+}
+
+// Plan writes the plan for people. Programs have read it in the events.
+func (v *view) Plan(p *engine.Plan) error {
+	if v.global.json || v.global.quiet && p.Blocked() == nil {
+		return nil
+	}
+	return v.Suspend(func() error { return v.writePlan(p) })
+}
+
+func (a *app) writePlan(p *engine.Plan) error {
+	redacting := a.secrets.Writer(a.Out)
+	return errors.Join(report.Plan(redacting, p, a.look()), redacting.Close())
+}
+
+func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }
+
+func (v *view) Info(text string) {
+	if v.global.json || v.global.quiet {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for line := range strings.SplitSeq(v.secrets.Redact(text), "\n") {
+		_, _ = fmt.Fprintln(v.Out, report.Clean(line))
+	}
+}
+
+func (v *view) Warn(text string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.note(text)
+}
+
+// note writes a warning where there is no run to report it.
+func (a *app) note(text string) {
+	if !a.global.json {
+		_, _ = fmt.Fprintf(a.Err, "! %s\n", report.Clean(a.secrets.Redact(text)))
+	}
+}
+
+// sink is the report that the flags and the terminal call for.
+func (a *app) sink(logs func(run string) string) (event.Sink, *report.Terminal) {
+	o := report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Logs: logs, Flags: a.stateFlag()}
+	switch {
+	case a.global.json:
+		return event.Buffered(report.NewJSON(a.Out), jsonBacklog), nil
+	case a.global.quiet:
+		return report.NewQuiet(a.Out, o), nil
+	case a.OutTerminal && !a.still && a.Env("TERM") != "dumb":
+		o.Columns = a.Width
+		t := report.NewTerminal(a.Out, o)
+		return t, t
+	case a.practice != nil && a.practice.heard != nil:
+		return overheard{report.NewPlain(a.Out, o), a.practice.heard}, nil
+	default:
+		return report.NewPlain(a.Out, o), nil
+	}
+}
+
+// jsonBacklog is how many events wait for a slow reader before output lines are left out.
+const jsonBacklog = 10_000

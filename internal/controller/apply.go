@@ -1,0 +1,95 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/journal"
+)
+
+// Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
+func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
+	if !r.AutoApprove && c.Prompter == nil {
+		return "", Invalid("apply changes hosts, and nobody is there to be asked.\nSay --auto-approve, or apply a plan that was made with: pxrun plan --out FILE")
+	}
+	s, err := c.prepare(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = closing(s, err) }()
+	if r.Saved != nil {
+		if err := s.checkInputs(*r.Saved); err != nil {
+			return "", err
+		}
+	}
+	if err := s.connect(ctx); err != nil {
+		return "", err
+	}
+	command := "apply"
+	if r.Rehearsal {
+		command = "rehearse"
+	}
+	meta, err := s.meta(command)
+	if err != nil {
+		return "", err
+	}
+	run, err := s.begin(meta, signals)
+	if err != nil {
+		return "", err
+	}
+	return run.ID(), s.perform(ctx, run)
+}
+
+// perform plans, shows, asks and applies.
+func (s *session) perform(ctx context.Context, run *journal.Run) error {
+	plan, err := s.plan(ctx)
+	if err != nil {
+		s.engine.Abandon(ctx, "it could not be planned")
+		return err
+	}
+	if err := s.showPlan(plan); err != nil {
+		return err
+	}
+	if s.req.Saved != nil {
+		if err := s.req.Saved.plan.Same(plan); err != nil {
+			s.engine.Abandon(ctx, "the saved plan is stale")
+			return Fail(engine.ExitRefused, err)
+		}
+	}
+	if err := s.agree(ctx, plan); err != nil {
+		s.engine.Abandon(ctx, "the plan was not approved")
+		return err
+	}
+	if err := run.SavePlan(func(w io.Writer) error { return plan.Save(w, s.c.redaction()) }); err != nil {
+		s.engine.Abandon(ctx, "the plan could not be recorded")
+		return err
+	}
+	if err := run.SetArguments(s.req.Arguments); err != nil {
+		s.engine.Abandon(ctx, "the arguments could not be recorded")
+		return err
+	}
+	s.signals.SetWorking(true)
+	summary, err := s.engine.Apply(ctx, s.book, plan)
+	code := engine.ExitCode(summary, err)
+	if err != nil && unexplained(err) {
+		return Fail(code, err)
+	}
+	return exitTold(code, err)
+}
+
+// unexplained reports whether an error says more than the plan and the summary have shown.
+func unexplained(err error) bool {
+	var blocked *engine.BlockedError
+	var run *engine.RunError
+	return !errors.As(err, &blocked) && !errors.As(err, &run) && !errors.Is(err, engine.ErrInterrupted)
+}
+
+// agree asks whether the plan is to be applied. Nobody is asked about nothing, or about a plan that cannot be.
+func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
+	if s.req.AutoApprove || plan.Empty() || plan.Blocked() != nil {
+		return nil
+	}
+	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
+}

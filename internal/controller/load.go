@@ -1,0 +1,133 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Load reads and checks a site, and shows its problems. Secrets are read only when they are going to be used.
+func (c *Controller) Load(ctx context.Context, r Request, secrets bool) (*runbooks.Document, error) {
+	doc, problems, err := c.Read(ctx, r, secrets)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	return doc, nil
+}
+
+// check shows problems, and fails if one of them is an error.
+func (c *Controller) check(problems diag.List) error { return Check(c.View, problems) }
+
+// Check shows problems, and returns a *ProblemsError if one of them is an error.
+func Check(v View, problems diag.List) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	if err := v.Problems(problems); err != nil || !problems.HasErrors() {
+		return err
+	}
+	return &ProblemsError{problems}
+}
+
+// Read is Load for callers that show problems themselves. The site's secrets become known to the redactor.
+func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runbooks.Document, diag.List, error) {
+	opts := runbooks.Options{
+		VarFiles: r.VarFiles, Runbook: r.Runbook, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
+		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
+	}
+	for _, text := range r.Vars {
+		v, err := runbooks.ParseAssignment(text)
+		if err != nil {
+			return nil, nil, Invalid("--var: %w", err)
+		}
+		opts.Vars = append(opts.Vars, v)
+	}
+	for _, text := range r.Arguments {
+		v, err := runbooks.ParseAssignment(text)
+		if err != nil {
+			return nil, nil, Invalid("--arg: %w", err)
+		}
+		opts.Arguments = append(opts.Arguments, v)
+	}
+	doc, problems := runbooks.Load(ctx, r.Paths(), opts)
+	return doc, problems, nil
+}
+
+// prepare loads the site and finds the runbook.
+func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
+	if r.Runbook != "" {
+		r.SecretsOf = []string{r.Runbook}
+	}
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Arguments) > 0 && r.Runbook == "" {
+		return nil, Invalid("--arg is for a runbook that is named: pxrun apply RUNBOOK --arg NAME=VALUE")
+	}
+	s := &session{c: c, doc: doc, req: r}
+	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
+		return nil, err
+	}
+	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
+		return nil, err
+	}
+	return s, s.limitTo(r.Limit)
+}
+
+// limitTo leaves all hosts out but those that patterns stand for. None leave out nothing.
+func (s *session) limitTo(patterns []string) (err error) {
+	if len(patterns) > 0 {
+		s.req.Limit, err = SelectHosts(s.doc.Site, patterns)
+	}
+	return err
+}
+
+// checkTags refuses tags that no task of the runbook bears: with a slip of the hand nothing would run and all would
+// seem well, or a task that is to be left out would run.
+func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
+	for _, rb := range doc.Runbooks {
+		if rb.Name != runbook {
+			continue
+		}
+		for _, tag := range wanted {
+			if slices.Contains(rb.Tags, tag) {
+				continue
+			}
+			known := "No task has tags."
+			if len(rb.Tags) > 0 {
+				known = "There is " + strings.Join(rb.Tags, ", ") + "."
+			}
+			return Invalid("no task of runbook %q has the tag %q.%s\n%s", runbook, tag, diag.DidYouMean(tag, rb.Tags), known)
+		}
+	}
+	return nil
+}
+
+// chooseRunbook returns the named runbook, or the only one.
+func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine.Runbook, error) {
+	if name == "" {
+		switch names := doc.RunbookNames(); len(names) {
+		case 0:
+			return nil, Invalid("the files hold no runbook")
+		case 1:
+			name = names[0]
+		default:
+			return nil, Fail(engine.ExitInvalid, &AmbiguousError{names})
+		}
+	}
+	book, problems := doc.Runbook(name)
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	return book, nil
+}

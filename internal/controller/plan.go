@@ -1,0 +1,54 @@
+package controller
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+)
+
+// Plan shows what a runbook would change. If out is not "", the plan is saved to that file.
+func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *Interrupts) (_ *engine.Plan, err error) {
+	s, err := c.prepare(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = closing(s, err) }()
+	if err := s.connect(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.planOnly(signals); err != nil {
+		return nil, err
+	}
+	plan, err := s.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.showPlan(plan); err != nil || out == "" {
+		return plan, err
+	}
+	return plan, s.savePlan(plan, out)
+}
+
+// plan makes the plan and tells problems of the runbook's expressions.
+func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
+	s.signals.SetWorking(true)
+	plan, problems := s.engine.Plan(ctx, s.book)
+	s.signals.SetWorking(false)
+	cut := func(p *hcl.Diagnostic) bool { return p.Summary == "Interrupted" }
+	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
+		return nil, Exit(engine.ExitInterrupted) // the report has said so
+	}
+	if err := s.c.View.Suspend(func() error { return s.c.check(problems) }); err != nil {
+		return nil, err
+	}
+	return plan, nil
+}
+
+func (s *session) showPlan(plan *engine.Plan) error {
+	if s.recorded && plan.Empty() {
+		return nil // the summary of a run that has nothing to do says so
+	}
+	return s.c.View.Plan(plan)
+}

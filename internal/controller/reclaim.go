@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/pve/lease"
+)
+
+// Gone reports whether the process of a run that holds a lease is known to be over: it was one of this machine, and nobody holds its journal.
+func (c *Controller) Gone(o engine.Owner) bool {
+	store, err := c.Store()
+	return err == nil && o.Controller == c.Owner && store.Dead(o.Run, o.Controller)
+}
+
+// reclaim gives back the leases of runs of this machine that ended without doing so, and tells of each.
+func (c *Controller) reclaim(ctx context.Context, net Network, store *journal.Store, hosts []string) error {
+	over := func(o engine.Owner) (func(), bool) {
+		if !c.Gone(o) {
+			return nil, false
+		}
+		end, err := store.Bar(o.Run) // until it is given back: who resumes the run meanwhile would lose it
+		return end, err == nil
+	}
+	dead, err := lease.New(lease.Config{}).Reclaim(ctx, hosts, net.Conn, over)
+	for _, o := range dead {
+		c.View.Info(fmt.Sprintf("gave back the lease of run %s (%s), which ended without doing so", o.Run, o.Runbook))
+	}
+	return err
+}

@@ -1,0 +1,130 @@
+package controller
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/journal"
+)
+
+// Request says what to do, and on which site. The journal keeps it, without sensitive values, so that a run can be resumed.
+type Request struct {
+	// Files are the files and folders of the site; none means the current folder.
+	Files    []string
+	VarFiles []string
+	// Vars and Arguments are NAME=VALUE; a later one wins.
+	Vars, Arguments []string
+	// Unsaved are texts that an editor has not written yet, by path.
+	Unsaved map[string][]byte
+	// SecretsOf are the runbooks whose secrets are read; nil means all.
+	SecretsOf []string
+
+	// Runbook may be "" if the site has only one.
+	Runbook               string
+	Limit, Tags, SkipTags []string
+	Parallelism           int
+	AutoApprove           bool
+	// Saved is the plan to apply exactly; nil for whatever the plan is now.
+	Saved  *SavedPlan
+	Script Script
+
+	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
+	Lab bool
+	// Rehearsal records the run as one.
+	Rehearsal bool
+}
+
+// Script is the part of a Request that only a runbook in Lua has.
+type Script struct {
+	File    string
+	Words   []string // become its table args
+	Cluster string
+	Check   bool // plan only
+	HTTP    bool
+	Timeout time.Duration
+}
+
+// Paths are the files and folders to read, each once.
+func (r Request) Paths() []string {
+	var paths []string
+	for _, p := range r.Files {
+		if !slices.Contains(paths, p) {
+			paths = append(paths, p)
+		}
+	}
+	if len(paths) == 0 {
+		return []string{"."}
+	}
+	return paths
+}
+
+// onSite puts the files and variables of a recorded run before those of r.
+func (r Request) onSite(m journal.Meta) Request {
+	var vars []string
+	for _, name := range slices.Sorted(maps.Keys(m.Vars)) {
+		vars = append(vars, name+"="+m.Vars[name])
+	}
+	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
+	return r
+}
+
+// resuming is the request of a recorded run, with the values of r on top.
+func (r Request) resuming(m journal.Meta) Request {
+	r = r.onSite(m)
+	r.Limit, r.Tags, r.SkipTags = m.Limit, m.Tags, m.SkipTags
+	if m.Command != "run" {
+		r.Runbook, r.Arguments = m.Runbook, slices.Concat(m.Arguments, r.Arguments)
+		return r
+	}
+	r.Script = Script{File: m.Extra[extraScript], Words: m.Arguments, Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
+		r.Script.Timeout = d
+	}
+	return r
+}
+
+// meta is what resume needs to know of this invocation.
+func (s *session) meta(command string) (journal.Meta, error) {
+	files, err := Absolute(s.req.Paths())
+	if err != nil {
+		return journal.Meta{}, err
+	}
+	varFiles, err := Absolute(s.req.VarFiles)
+	if err != nil {
+		return journal.Meta{}, err
+	}
+	folder, err := os.Getwd()
+	if err != nil {
+		folder = ""
+	}
+	m := journal.Meta{
+		Command: command, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
+		SkipTags: s.req.SkipTags, Arguments: s.req.Arguments, Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
+	}
+	if s.book.Cluster != nil {
+		m.Cluster = s.book.Cluster.Name
+	}
+	for _, v := range s.req.Vars {
+		if name, value, _ := strings.Cut(v, "="); !sensitive(s.doc, strings.TrimSpace(name)) {
+			m.Vars[strings.TrimSpace(name)] = value
+		}
+	}
+	return m, nil
+}
+
+// Absolute makes paths that hold in any folder.
+func Absolute(paths []string) ([]string, error) {
+	var all []string
+	for _, p := range paths {
+		abs, err := filepath.Abs(p)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, abs)
+	}
+	return all, nil
+}

@@ -1,0 +1,160 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// session is one run: what was loaded, the connections, and the engine with its listeners.
+type session struct {
+	c        *Controller
+	req      Request
+	doc      *runbooks.Document
+	book     *engine.Runbook
+	net      Network
+	bus      *event.Bus
+	engine   *engine.Engine
+	signals  *Interrupts
+	recorded bool // the run is in the journal and ends with a summary
+}
+
+// connect prepares the connections of the run.
+func (s *session) connect(ctx context.Context) (err error) {
+	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.note)
+	return err
+}
+
+// planOnly makes an engine that changes and records nothing.
+func (s *session) planOnly(signals *Interrupts) error {
+	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}})
+	return s.start(engine.Config{Command: "plan"}, bus, signals)
+}
+
+// begin creates a new run in the journal, and its engine.
+func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	run, err := store.Create(m)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.record(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
+		return nil, errors.Join(err, run.Close())
+	}
+	return run, nil
+}
+
+// record makes the engine of a run that is written down, that others are kept off, and that can be resumed.
+func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
+	c := s.c
+	s.recorded = true
+	sinks := []event.Sink{run, c.View.Report(run)}
+	if told := s.notifier(run, past); told != nil {
+		sinks = append(sinks, told)
+	}
+	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, Sinks: sinks})
+	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
+	cfg.Consent = s.consent(run)
+	cfg.Pending = s.leftBefore(run)
+	cfg.Locker, cfg.Gone = lease.New(lease.Config{}), c.Gone
+	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
+	return s.start(cfg, bus, signals)
+}
+
+// leftBefore are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
+// crosses it off. Runs that share no file with this one may be about other machines of the same names.
+func (s *session) leftBefore(run *journal.Run) []event.Pending {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil
+	}
+	pending, err := store.Pending()
+	if err != nil || len(pending) == 0 {
+		return nil
+	}
+	runs, err := store.List()
+	if err != nil {
+		return nil
+	}
+	mine := run.Meta()
+	same := map[string]bool{}
+	for _, r := range runs {
+		shares := slices.ContainsFunc(r.Files, func(f string) bool { return slices.Contains(mine.Files, f) })
+		same[r.ID] = r.ID != mine.ID && shares && r.Cluster == mine.Cluster && r.Lab == mine.Lab
+	}
+	return slices.DeleteFunc(pending, func(p event.Pending) bool { return !same[p.Run] })
+}
+
+// start makes the engine. Sinks come from the caller since only recorded runs have a journal.
+func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) error {
+	source, err := s.c.digest(s.doc)
+	if err != nil {
+		return err
+	}
+	s.bus, s.signals = bus, signals
+	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, source
+	cfg.Dial = s.net.Dial
+	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
+	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
+	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork
+	if s.c.Prompter != nil {
+		cfg.Approve = s.approve
+	}
+	s.engine = engine.New(cfg)
+	return nil
+}
+
+// note tells the user something that concerns no host in particular.
+func (s *session) note(text string) {
+	if s.bus != nil {
+		_ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text})
+		return
+	}
+	s.c.View.Warn(text)
+}
+
+// approve asks a module's question.
+func (s *session) approve(ctx context.Context, question string) error {
+	return s.c.View.Suspend(func() error {
+		yes, err := s.c.Prompter.Confirm(ctx, question)
+		if err == nil && !yes {
+			err = errors.New("the answer was no")
+		}
+		return err
+	})
+}
+
+// Close ends the run: the engine's connections, the report, and a lab that was made for it.
+func (s *session) Close() error {
+	var err error
+	if s.engine != nil {
+		err = s.engine.Close()
+	}
+	if s.bus != nil {
+		err = errors.Join(err, s.bus.Close())
+	}
+	if s.net != nil {
+		err = errors.Join(err, s.net.Close())
+	}
+	return err
+}
+
+// closing ends a session and keeps the first error.
+func closing(s *session, err error) error {
+	if failed := s.Close(); err == nil && failed != nil {
+		return failed
+	}
+	return err
+}
