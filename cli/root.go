@@ -203,7 +203,7 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	if errors.As(err, &diagnostics) {
 		return // told by whoever read the files
 	}
-	_, _ = io.WriteString(a.Err, a.lookOn(a.ErrTerminal).Problems([]report.Problem{{Text: a.secrets.Redact(explain(err))}}))
+	_, _ = io.WriteString(a.Err, a.lookOn(a.ErrTerminal).Problems([]report.Problem{{Text: report.WithFlags(a.secrets.Redact(explain(err)), a.stateFlag())}}))
 }
 
 // errorObject is the last line of a command that did not succeed, in the JSON form.

@@ -21,6 +21,8 @@ type PageOf struct {
 	Released []event.Undone
 	// Location is where times are shown in; nil means UTC.
 	Location *time.Location
+	// Flags follow the commands that the report suggests.
+	Flags string
 }
 
 // Page is the report of one run: everything that its events tell, in the order in which people ask. Its JSON form is what
@@ -64,6 +66,7 @@ type Page struct {
 
 	changed  map[string]bool // hosts on which something was changed
 	location *time.Location
+	flags    string
 }
 
 type (

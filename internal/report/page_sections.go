@@ -179,7 +179,7 @@ func (p *Page) errorsSection() pageSection {
 	switch {
 	case p.Running || p.Run == "" || p.well():
 	case len(p.Errors)+len(p.Unknown) > 0:
-		s.Notes, s.Commands = []string{"Mend the cause and go on where the run ended:"}, []string{"pxrun resume " + p.Run}
+		s.Notes, s.Commands = []string{"Mend the cause and go on where the run ended:"}, []string{"pxrun resume " + p.Run + p.flags}
 	}
 	return s
 }

@@ -121,7 +121,7 @@ func (t transcript) remark(e event.Event, r role, text string) []string {
 	if e.Host != "" {
 		text = e.Host + ": " + text
 	}
-	lines := wrap(Clean(text), t.Width-4)
+	lines := wrap(Clean(WithFlags(text, t.Flags)), t.Width-4)
 	for i, line := range lines {
 		mark := " "
 		if i == 0 {
