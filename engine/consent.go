@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -12,7 +13,14 @@ import (
 // allowed decides whether a host may be begun now: by the hours, by what is left of the time, and by whoever must approve. It
 // waits for what comes; waited says that it did, so that everything must be read anew.
 func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration) (waited, ok bool) {
+	if slices.Contains(g.r.e.cfg.mustFinish(), host) {
+		return false, true
+	}
 	now := g.r.e.cfg.Clock.Now()
+	if end := g.r.e.cfg.BeginBy; !end.IsZero() && !g.b.earliest(now).Add(takes).Before(end) {
+		g.w.postpone(fmt.Sprintf("%s was not begun: it would not be done when the schedule's window ends, %s", host, stamp(end)))
+		return false, false
+	}
 	if h := g.b.Hours; h != nil {
 		open, change := h.At(now)
 		switch {
@@ -36,6 +44,24 @@ func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration)
 		return false, true
 	}
 	return g.ask(ctx, host)
+}
+
+// mustFinish are the hosts that no window holds back.
+func (c Config) mustFinish() []string {
+	if c.BeginBy.IsZero() || c.Past == nil {
+		return nil
+	}
+	return c.Past.InTurn
+}
+
+// earliest is the first moment from now on at which the block's own hours let a host begin.
+func (b *Rolling) earliest(now time.Time) time.Time {
+	if b.Hours != nil {
+		if open, change := b.Hours.At(now); !open {
+			return change
+		}
+	}
+	return now
 }
 
 func stamp(t time.Time) string { return t.Format("Mon 15:04 MST") }

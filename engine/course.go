@@ -148,7 +148,9 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })
 		return
 	}
-	block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, block.atOnce(len(hosts))).tell(block.Name, course)
+	if len(p.e.cfg.mustFinish()) == 0 {
+		block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, block.atOnce(len(hosts))).tell(block.Name, course)
+	}
 	n, _ := p.b.roller(block)
 	bp.Step, bp.Order, bp.Takes, bp.Showing = n.task.Path, course.Order, course.Takes, course.Showing
 	if len(course.Refusals) > 0 {

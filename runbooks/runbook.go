@@ -115,6 +115,9 @@ func (l *loader) loadRunbook(b *hcl.Block) {
 	l.attributes(content, scope{constant: true}).text("description", &info.Description)
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.cluster = l.runbookCluster(content, b.Body)
+	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
+		bu.cluster = chosen
+	}
 	if bu.cluster != nil {
 		rb.Cluster, _ = l.site.Cluster(bu.cluster.name)
 		info.Cluster = bu.cluster.name

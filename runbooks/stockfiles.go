@@ -53,7 +53,7 @@ func (l *loader) wanted() []string {
 func (l *loader) hasItsCluster(name string) bool {
 	clusters := l.skeleton.clusterNames()
 	switch {
-	case len(clusters) == 1:
+	case len(clusters) == 1, l.skeleton.clusterBy[l.opts.Cluster] != nil:
 		return true
 	case l.src.diags.HasErrors(): // the cluster may stand in what could not be read
 	case len(clusters) == 0:

@@ -74,6 +74,7 @@ type History struct {
 	Undone   []Undone       // of other runs
 	Takings  []Taking       // what was to take temporary changes back, of this run or others
 	Owed     []Owed         // hosts that tasks have changed since what their hooks do afterwards was last done
+	InTurn   []string       // hosts whose turn in a rolling block was begun and has not ended
 	Looked   []string       // hosts that tasks looked at: no others can have a lease of the run
 	Stages   map[string]any // what the stages that are over returned
 	Ended    bool
@@ -162,6 +163,10 @@ func (f *Folding) Add(e Event) {
 		}
 	case StageStarted, Paused:
 		h.Began = true
+	case NodeStarted:
+		h.InTurn = append(h.InTurn, e.Host)
+	case NodeDone:
+		h.InTurn = slices.DeleteFunc(h.InTurn, func(host string) bool { return host == e.Host })
 	case StageDone:
 		f.stages[b.Stage] = b.Result
 	case module.Census:

@@ -70,6 +70,12 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
 		return err
 	}
+	if s.req.Starting != nil {
+		if err := s.req.Starting(ctx, run.ID()); err != nil {
+			s.engine.Abandon(ctx, err.Error())
+			return err
+		}
+	}
 	s.signals.SetWorking(true)
 	summary, err := s.engine.Apply(ctx, s.book, plan)
 	code := engine.ExitCode(summary, err)

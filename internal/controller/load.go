@@ -41,7 +41,7 @@ func Check(v View, problems diag.List) error {
 // Read is Load for callers that show problems themselves. The site's secrets become known to the redactor.
 func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runbooks.Document, diag.List, error) {
 	opts := runbooks.Options{
-		VarFiles: r.VarFiles, Runbook: r.Runbook, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
+		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 	}
 	for _, text := range r.Vars {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"maps"
 	"os"
 	"path/filepath"
@@ -31,6 +32,15 @@ type Request struct {
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
+
+	// Cluster is the cluster to run the runbook on; "" for its own.
+	Cluster string
+	// Schedule names the schedule that starts the run; "" if a person does.
+	Schedule string
+	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
+	BeginBy time.Time
+	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
+	Starting func(ctx context.Context, id string) error
 
 	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
 	Lab bool
@@ -77,7 +87,7 @@ func (r Request) resuming(m journal.Meta) Request {
 	r = r.onSite(m)
 	r.Limit, r.Tags, r.SkipTags = m.Limit, m.Tags, m.SkipTags
 	if m.Command != "run" {
-		r.Runbook, r.Arguments = m.Runbook, slices.Concat(m.Arguments, r.Arguments)
+		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
 	}
 	r.Script = Script{File: m.Extra[extraScript], Words: m.Arguments, Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
@@ -102,7 +112,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		folder = ""
 	}
 	m := journal.Meta{
-		Command: command, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
+		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
 		SkipTags: s.req.SkipTags, Arguments: s.req.Arguments, Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
 	}
 	if s.book.Cluster != nil {

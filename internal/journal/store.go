@@ -50,6 +50,8 @@ type Meta struct {
 	Version    string            `json:"version,omitempty"`
 	Controller string            `json:"controller,omitempty"` // user@host
 	Lab        bool              `json:"lab,omitempty"`
+	// Schedule names the schedule that started the run; "" if the person in Controller did.
+	Schedule string `json:"schedule,omitempty"`
 	// Extra is for whoever starts runs; the journal does not read it.
 	Extra map[string]string `json:"extra,omitempty"`
 	// Ended is set once the run is over.
