@@ -74,10 +74,11 @@ func implied(c module.Change) bool { return c.Implied }
 
 func provable(c module.Change) bool { return !c.Imperative }
 
-// repeats reports whether a plan asks again for a change that was made.
+// repeats reports whether a plan asks again for a change that was made. An implied one without an undo may recur, as following HA
+// guests does when another one arrives.
 func repeats(applied, planned []module.Change) bool {
 	return slices.ContainsFunc(planned, func(p module.Change) bool {
-		return provable(p) && slices.ContainsFunc(applied, func(a module.Change) bool { return a.ID == p.ID })
+		return provable(p) && (!p.Implied || p.Undo != nil) && slices.ContainsFunc(applied, func(a module.Change) bool { return a.ID == p.ID })
 	})
 }
 
