@@ -629,3 +629,13 @@ func TestAHostThatWasNotTouchedIsAsItWas(t *testing.T) {
 		})
 	}
 }
+
+func TestUnapprovedWorkEndsABlockBeforeAnyDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTurns(2)
+		f.machines["h01"].put("work", "1")
+		_, err := f.engine(t).apply(t, f.runbook(task("spoil", kv{Key: "work", Value: "2"}), f.upgrade(nil, nil)))
+		require.ErrorContains(t, err, "h01: the plan is stale")
+		require.NotContains(t, fmt.Sprint(f.turns()), "out=1")
+	})
+}

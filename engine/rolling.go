@@ -93,6 +93,7 @@ func (g *rolling) through(ctx context.Context) {
 	}
 	r.e.links.forget(everyHost)
 	g.look(ctx, w.left)
+	g.refuseStale()
 	g.ends = make(chan turn, len(g.hosts)) // so that nobody waits for us while we wait for an approval
 	var hosts conc.WaitGroup
 	defer hosts.Wait()
@@ -329,6 +330,16 @@ const workStays = 5 * time.Minute
 func (g *rolling) look(ctx context.Context, hosts []string) {
 	for host, work := range g.r.works(ctx, g.b, hosts) {
 		g.works[host], g.seen[host] = work, g.r.e.cfg.Clock.Now()
+	}
+}
+
+// refuseStale ends the block before its first host if one has work that was not approved: its task would refuse that only after the drain.
+func (g *rolling) refuseStale() {
+	for _, host := range g.w.left {
+		if err := g.works[host].stale; err != nil {
+			g.w.refuse(host + ": " + err.Error())
+			return
+		}
 	}
 }
 

@@ -22,6 +22,8 @@ type hostWork struct {
 	cleanUp bool
 	// after is what the last tasks of the block would do on an idle host, as far as that could be planned.
 	after []afterwards
+	// stale is set if the work begins with a task for which the approved plan has nothing to do.
+	stale error
 }
 
 // afterwards is what one of the last tasks of a block would do.
@@ -153,6 +155,9 @@ func (r *run) work1(ctx context.Context, p parts, host string) *hostWork {
 	}
 	for _, n := range p.work {
 		for _, h := range plan(n) {
+			if was := r.approved.of(n.task.Path, host, h.Item); was != nil && was.Error == "" && len(was.Changes)+len(w.changes) == 0 && w.unknown == "" {
+				w.stale = was.refuse(acts(h.Changes))
+			}
 			w.add(n, h)
 		}
 	}

@@ -96,16 +96,20 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		Apply: func(ctx context.Context, t module.Target) error { return module.Untouched(a.recheck(ctx, t)) },
 	}
 	var changes []module.Change
-	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return refreshPlanned(t, n.Name) }) {
+	outdated := a.outdated(nodes)
+	if fetching := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !refreshPlanned(t, n.Name) }); len(fetching) > 0 {
 		for _, n := range nodes {
 			if c := refresh(n.Name); !refreshPlanned(t, n.Name) {
 				c.Predicted = "only if the other nodes find newer packages"
+				if slices.ContainsFunc(fetching, n.Ahead) && !slices.Contains(outdated, n.Name) {
+					c.Predicted = upgradedAlready
+				}
 				changes = append(changes, c)
 			}
 		}
 		return append(changes, last), nil
 	}
-	for _, host := range a.outdated(nodes) {
+	for _, host := range outdated {
 		changes = append(changes, refresh(host))
 	}
 	if len(changes) > 0 {
@@ -114,10 +118,13 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	return nil, a.judge(t, nodes)
 }
 
-// refreshPlanned reports whether an earlier task of the plan fetches the package lists of a host.
+// upgradedAlready marks a refresh that is not expected: the others only catch up with the node. No upgrade is planned for it.
+const upgradedAlready = "it is upgraded already: only if the other nodes find still newer packages, which then need a new plan"
+
+// refreshPlanned reports whether an earlier task of the plan is expected to fetch the package lists of a host.
 func refreshPlanned(t module.Target, host string) bool {
 	return slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
-		return p.Host == host && (p.Module == "packages_download" && p.Predicted != "" || p.Module == checkModule && p.ID == host+"/lists")
+		return p.Host == host && (p.Module == "packages_download" && p.Predicted != "" || p.Module == checkModule && p.ID == host+"/lists" && p.Predicted != upgradedAlready)
 	})
 }
 

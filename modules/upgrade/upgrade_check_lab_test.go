@@ -50,6 +50,24 @@ func TestUpgradeCheckRefreshesListsThatAreBehind(t *testing.T) {
 	}
 }
 
+func TestUpgradeCheckPredictsNoWorkOnAnUpgradedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt := unevenLists(t, "qemu", "pve1")
+		work := func(on int, fetching string) []module.Change {
+			tgt.Earlier = []module.Planned{{Module: "packages_download", Change: module.Change{Host: fetching, Predicted: "old lists"}}}
+			changes, err := tgt.Plan(upgradeCheck(), "")
+			require.NoError(t, err)
+			tgt.Of, tgt.Rolls, tgt.Earlier = tgt.All[on], &module.Block{}, []module.Planned{{Module: checkModule, Change: changes[0]}}
+			changes, err = tgt.Plan(upgradePackages(), "")
+			require.NoError(t, err)
+			return changes
+		}
+		require.NotEmpty(t, work(1, "pve1"), "pve2 gets whatever pve1 finds")
+		tgt.Must("pve1", "apt-get -y dist-upgrade")
+		require.Empty(t, work(0, "pve2"), "pve2 only catches up")
+	})
+}
+
 func TestUpgradeCheckRefusesRepositoriesThatDiffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := unevenLists(t, "pve-manager=9.1.9", "pve1")

@@ -40,6 +40,24 @@ func (n Node) target(name string) (version string, pending bool) {
 	return n.Versions[name], false
 }
 
+// Ahead reports whether the node has had an upgrade that another still lacks, and knows of no further one.
+func (n Node) Ahead(other Node) bool {
+	if n.Unknown != "" || !n.Upgrade.Nothing() {
+		return false
+	}
+	for name, version := range other.Versions {
+		if own := n.Versions[name]; own != "" && own != version && isCore(name) && !slices.Contains(other.Held, name) && compare(own, version) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// isCore reports whether a package is one that all nodes get from Proxmox's repositories.
+func isCore(name string) bool {
+	return slices.Contains(nodePackages, name) || strings.HasPrefix(name, "proxmox-kernel-")
+}
+
 // Lags compares what the nodes would run after an upgrade with their present lists. Exempt and held packages are left out, and so
 // is other software that differs with no upgrade pending: it may have been installed by hand.
 func Lags(nodes []Node, exempt []string) []Lag {
@@ -71,7 +89,7 @@ func Lags(nodes []Node, exempt []string) []Lag {
 			if version == l.version || slices.Contains(exempt, name) || slices.Contains(n.Held, name) {
 				continue
 			}
-			if slices.Contains(nodePackages, name) || l.pending || strings.HasPrefix(name, "proxmox-kernel-") {
+			if isCore(name) || l.pending {
 				vital, older := slices.Contains(migrationPackages, name), n.ListAge-l.node.ListAge
 				out = append(out, Lag{name, n.Name, version, l.node.Name, l.version, vital, older > fetchedTogether || vital && older > 0})
 			}
