@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/notify"
 	"golang.org/x/term"
 )
 
@@ -37,6 +38,8 @@ type Streams struct {
 	Raw func() (restore func() error, err error)
 	// Dial opens network connections to hosts; nil means the real network.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Send delivers notifications; nil means the services that their addresses name.
+	Send notify.Sender
 	// Signals starts the delivery of interrupts to a channel; stop ends it.
 	Signals func(chan<- os.Signal) (stop func())
 	// SurviveBrokenPipe makes writes to a closed Out or Err fail instead of ending the process; may be nil.

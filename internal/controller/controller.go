@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -39,6 +40,9 @@ type Controller struct {
 	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
 	// LabRuns reports whether the lab of a site is still there.
 	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
+
+	// Send delivers notifications; nil means notify.Send.
+	Send notify.Sender
 
 	View View
 	// Prompter and AskSecret are nil when nobody can be asked.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +38,7 @@ const (
 func Send(ctx context.Context, url secret.String, title, body string) error {
 	router, err := shoutrrr.CreateSender(url.Reveal())
 	if err != nil {
-		return errors.New("the url is none that shoutrrr understands")
+		return errInvalidURL
 	}
 	router.Timeout = sendWithin
 	if at := url.Reveal(); strings.HasPrefix(at, "generic") && !strings.Contains(strings.ToLower(at), "template=") {
@@ -104,7 +103,7 @@ func New(o Options) *Sink {
 func (s *Sink) work() {
 	for m := range s.queue {
 		for _, t := range s.o.Targets {
-			if !s.wants(t, m.moment) {
+			if !wants(s.o.Targets, t, m.moment) {
 				continue
 			}
 			within, done := context.WithTimeout(s.ctx, sendWithin)
@@ -114,16 +113,6 @@ func (s *Sink) work() {
 			done()
 		}
 	}
-}
-
-// wants reports whether a target hears of a moment. Unless the site routes deferred runs somewhere, those who hear of failed ones do: nodes that
-// are left must not go unnoticed.
-func (s *Sink) wants(t Target, moment string) bool {
-	routed := slices.ContainsFunc(s.o.Targets, func(other Target) bool { return slices.Contains(other.On, moment) })
-	if moment == string(event.Deferred) && !routed {
-		moment = string(event.Failed)
-	}
-	return slices.Contains(t.On, moment)
 }
 
 // Handle takes an event. It never waits: who is slow to be told does not slow the run.

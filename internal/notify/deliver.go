@@ -1,0 +1,76 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/sourcegraph/conc"
+)
+
+// Message is one notification. Moment decides who gets it.
+type Message struct {
+	Moment, Subject, Body string
+}
+
+const (
+	attempts   = 3
+	firstPause = 250 * time.Millisecond // four times as long before each further attempt
+)
+
+var (
+	errInvalidURL = errors.New("the url is none that shoutrrr understands")
+	errNoURL      = errors.New("the secret with its address cannot be read")
+)
+
+// Recipients are the targets that hear of a moment.
+func Recipients(all []Target, moment string) []Target {
+	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return !wants(all, t, moment) })
+}
+
+// wants reports whether t hears of a moment. Moments that must not go unnoticed go with failures unless a target asks for them.
+func wants(all []Target, t Target, moment string) bool {
+	routed := slices.ContainsFunc(all, func(other Target) bool { return slices.Contains(other.On, moment) })
+	if !routed && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention}, moment) {
+		moment = string(event.Failed)
+	}
+	return slices.Contains(t.On, moment)
+}
+
+// Deliver sends a message to all targets at once, so that one that hangs does not hold up the others.
+func Deliver(ctx context.Context, send Sender, to []Target, m Message) error {
+	failed := make([]error, len(to))
+	var sending conc.WaitGroup
+	for i, t := range to {
+		sending.Go(func() {
+			if err := t.Deliver(ctx, send, m); err != nil {
+				failed[i] = fmt.Errorf("notify %q: %s was not told: %w", t.Name, m.Moment, err)
+			}
+		})
+	}
+	sending.Wait()
+	return errors.Join(failed...)
+}
+
+// Deliver sends a message, and retries a quick failure. A timeout is not retried: the message may have arrived.
+func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
+	if t.URL.Empty() {
+		return errNoURL
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendWithin)
+	defer cancel()
+	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 4*pause {
+		err := send(ctx, t.URL, m.Subject, m.Body)
+		if err == nil || attempt == attempts || errors.Is(err, errInvalidURL) {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
