@@ -56,12 +56,9 @@ func runRunsList(a *app, most int) error {
 	if err != nil {
 		return err
 	}
-	runs, err := store.List()
+	runs, err := store.Newest(most)
 	if err != nil {
 		return err
-	}
-	if most > 0 && len(runs) > most {
-		runs = runs[:most]
 	}
 	if a.global.json {
 		for _, r := range runs {
@@ -84,6 +81,9 @@ func runRunsList(a *app, most int) error {
 		status := r.Status()
 		if q, waits := store.Waiting(r.ID); waits {
 			status = "waits for an approval before " + q.Host
+		}
+		if r.OutputRemoved {
+			status += " (output removed)"
 		}
 		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took}
 	}
@@ -129,6 +129,9 @@ func (a *app) aboutRun(r *journal.Record) error {
 	case journal.Interrupted:
 		text = fmt.Sprintf("The run was cut off.\n%s", unknownOutcomes(r.History))
 		text += "Go on with: pxrun resume " + r.ID + a.stateFlag() + "\n"
+	}
+	if r.OutputRemoved {
+		text += "The output of its commands was removed because of its age.\n"
 	}
 	if r.Damaged > 0 {
 		text += fmt.Sprintf("%s of the journal could not be read.\n", report.Count(r.Damaged, "line"))

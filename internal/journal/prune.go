@@ -6,59 +6,73 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// Policy says which runs are kept. A run goes when it is beyond both limits. Runs that are going on, that left a
-// temporary change in place, or that hold a value shown only once are always kept.
+// Policy says what becomes of old runs. Runs that are going on or that left a temporary change in place are not touched.
 type Policy struct {
-	// Count is how many of the newest runs are kept.
+	// Count is how many of the newest runs stay out of the archive, however old they are.
 	Count int
-	// Age is how long any run is kept.
+	// Age is how long a run keeps its output.
 	Age time.Duration
 }
 
-// DefaultPolicy keeps the newest 200 runs and those of the last 90 days.
+// DefaultPolicy removes output after 90 days, and then archives all but the newest 200 runs.
 var DefaultPolicy = Policy{Count: 200, Age: 90 * 24 * time.Hour}
 
-// Prune removes runs and returns their ids.
+// pruneBatch bounds the runs that one Prune changes, so that a backlog does not delay the run that is starting.
+const pruneBatch = 32
+
+// Prune removes the output of old runs, and returns the ids of those that it moved to the archive.
 func (s *Store) Prune(p Policy) ([]string, error) {
 	ids, err := s.ids()
-	if err != nil || len(ids) <= p.Count {
-		return nil, err
-	}
-	runs, err := s.List()
-	if err != nil || len(runs) <= p.Count {
-		return nil, err
-	}
-	pending, err := s.Pending()
 	if err != nil {
 		return nil, err
 	}
-	removed := []string{}
+	var archived []string
 	var failed []error
-	left := map[string]bool{}
-	for _, r := range runs {
-		left[r.ID] = true
-	}
-	for _, r := range slices.Backward(runs[p.Count:]) { // the oldest first, so that who took something back goes after whom it belonged to
-		needed := slices.ContainsFunc(pending, func(u event.Pending) bool { return u.Run == r.ID })
-		if had, err := s.leftBy(r.ID); err == nil {
-			needed = needed || slices.ContainsFunc(had.Undone, func(u event.Undone) bool { return left[u.Run] })
+	pending := sync.OnceValues(s.Pending)
+	now := s.now()
+	cutoff, changed := now.Add(-p.Age), 0
+	for i, id := range ids { // the oldest first, so that a run that reverted something follows the one that left it
+		if changed == pruneBatch || ulid.Time(ulid.MustParse(id).Time()).After(cutoff) {
+			break
 		}
-		if needed || s.now().Sub(r.Created) < p.Age || s.keeps(r.ID) {
+		info, err := s.info(id)
+		surplus := i < len(ids)-p.Count
+		if err != nil || info.State == Running || info.OutputRemoved && !surplus {
 			continue
 		}
-		if err := s.remove(r.ID); err != nil {
-			failed = append(failed, err)
+		left, err := s.leftBy(id)
+		if err != nil || left.Last.After(cutoff) && !left.Last.After(now) { // it was resumed lately
 			continue
 		}
-		delete(left, r.ID)
-		removed = append(removed, r.ID)
+		if len(left.Pending) > 0 {
+			still, err := pending()
+			if err != nil || slices.ContainsFunc(still, func(u event.Pending) bool { return u.Run == id }) {
+				continue
+			}
+		}
+		// Without this run, what it reverted would count as pending again.
+		needed := slices.ContainsFunc(left.Undone, func(u event.Undone) bool { return s.has(u.Run) })
+		archive := surplus && !needed && !s.keeps(id)
+		if info.OutputRemoved && !archive {
+			continue
+		}
+		if err := s.retire(id, archive); err != nil {
+			failed = append(failed, fmt.Errorf("journal: prune run %s: %w", id, err))
+			continue
+		}
+		changed++
+		if archive {
+			archived = append(archived, id)
+		}
 	}
-	return removed, errors.Join(failed...)
+	return archived, errors.Join(failed...)
 }
 
 func (s *Store) keeps(id string) bool {
@@ -66,24 +80,26 @@ func (s *Store) keeps(id string) bool {
 	return err == nil && len(kept) > 0
 }
 
-// remove takes the lock first: a run that somebody resumes just now stays.
-func (s *Store) remove(id string) error {
+// retire removes a run's output. It takes the lock first: a run that somebody resumes just now stays as it is.
+func (s *Store) retire(id string, archive bool) (err error) {
+	lock, err := s.claim(id)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
 	m, err := s.readMeta(id)
 	if err != nil {
 		return err
 	}
-	run, err := s.open(m)
-	if err != nil {
-		var busy *BusyError
-		if errors.As(err, &busy) {
-			return nil
-		}
+	if err := os.RemoveAll(filepath.Join(s.folder(id), "hosts")); err != nil {
 		return err
 	}
-	run.closed = true
-	err = errors.Join(os.RemoveAll(s.folder(id)), run.file.Close(), run.lock.Close())
-	if err != nil {
-		return fmt.Errorf("journal: remove run %s: %w", id, err)
+	m.OutputRemoved = true
+	if err := s.writeMeta(m); err != nil || !archive {
+		return err
 	}
-	return nil
+	if err := os.RemoveAll(filepath.Join(s.folder(id), "plan.json")); err != nil {
+		return err
+	}
+	return s.moveTo(s.archive(), id)
 }

@@ -28,6 +28,7 @@ const lineLimit = 64 << 20
 
 // Load reads a run. It is fine to load one that is going on.
 func (s *Store) Load(id string) (*Record, error) {
+	s = s.holding(id)
 	info, err := s.info(id)
 	if err != nil {
 		return nil, err

@@ -56,6 +56,8 @@ type Meta struct {
 	Extra map[string]string `json:"extra,omitempty"`
 	// Ended is set once the run is over.
 	Ended *Ended `json:"ended,omitempty"`
+	// OutputRemoved is set once the host logs were removed because of their age.
+	OutputRemoved bool `json:"output_removed,omitempty"`
 }
 
 // Ended is how a run ended, so that a list of runs need not read journals.
@@ -162,6 +164,9 @@ func (s *Store) Create(m Meta) (*Run, error) {
 
 // Resume takes up a run that is not going on any more. The record tells what its earlier processes left.
 func (s *Store) Resume(id string) (*Run, *Record, error) {
+	if s.holding(id) != s {
+		return nil, nil, fmt.Errorf("run %s is archived and cannot be resumed: apply its runbook again", id)
+	}
 	m, err := s.readMeta(id)
 	if err != nil {
 		return nil, nil, err
@@ -279,7 +284,7 @@ func (s *Store) Dead(id, controller string) bool {
 
 // Find gives the id of the run that a word means: an id, the beginning of one, its last characters, or "last".
 func (s *Store) Find(word string) (string, error) {
-	ids, err := s.ids()
+	ids, err := s.allIDs()
 	if err != nil {
 		return "", err
 	}

@@ -17,6 +17,8 @@ type PageOf struct {
 	Running bool
 	// Damaged counts lines of the journal that could not be read.
 	Damaged int
+	// OutputRemoved says that the host logs are gone because of their age.
+	OutputRemoved bool
 	// Released are temporary changes of this run that others have taken back since.
 	Released []event.Undone
 	// Location is where times are shown in; nil means UTC.
@@ -28,41 +30,43 @@ type PageOf struct {
 // Page is the report of one run: everything that its events tell, in the order in which people ask. Its JSON form is what
 // `pxrun report --json` writes. A run that was resumed is one page with several attempts.
 type Page struct {
-	Type     string        `json:"type"` // report
-	Run      string        `json:"run"`
-	Command  string        `json:"command,omitempty"`
-	Runbook  string        `json:"runbook,omitempty"`
-	Cluster  string        `json:"cluster,omitempty"`
-	By       string        `json:"by,omitempty"`
-	Version  string        `json:"version,omitempty"`
-	Lab      bool          `json:"lab,omitempty"`
-	Status   event.Status  `json:"status,omitempty"` // "" if it did not end
-	Running  bool          `json:"running,omitempty"`
-	Verdict  string        `json:"verdict"` // how it ended, in one sentence
-	Began    time.Time     `json:"began,omitzero"`
-	Ended    time.Time     `json:"ended,omitzero"` // or the time of the last event
-	Changes  int           `json:"changes"`
-	Damaged  int           `json:"damaged_lines,omitempty"`
-	Attempts []PageAttempt `json:"attempts"`
-	Hosts    []string      `json:"hosts"`
-	Tasks    []PageTask    `json:"tasks"`
-	Cells    []PageCell    `json:"results"`
-	NotDone  []PageNotDone `json:"not_done,omitempty"`
-	Errors   []PageMessage `json:"errors,omitempty"`
-	Warnings []PageMessage `json:"warnings,omitempty"`
-	Left     []PageLeft    `json:"left,omitempty"`
-	Unknown  []PageMessage `json:"outcome_unknown,omitempty"`
-	Turns    []PageTurn    `json:"turns,omitempty"`
-	Courses  []PageCourse  `json:"courses,omitempty"`
-	Waits    []PageWait    `json:"waits,omitempty"`
-	Spans    []PageSpan    `json:"spans"`
-	Phases   []PagePhase   `json:"phases,omitempty"`
-	Moves    []PageMove    `json:"moves,omitempty"`
-	Guests   []PageGuest   `json:"downtime,omitempty"`
-	Votes    []PageVotes   `json:"votes,omitempty"`
-	Gates    []PageReading `json:"gates,omitempty"`
-	Versions []PageVersion `json:"versions,omitempty"`
-	Kept     []PageKept    `json:"kept_files,omitempty"`
+	Type    string       `json:"type"` // report
+	Run     string       `json:"run"`
+	Command string       `json:"command,omitempty"`
+	Runbook string       `json:"runbook,omitempty"`
+	Cluster string       `json:"cluster,omitempty"`
+	By      string       `json:"by,omitempty"`
+	Version string       `json:"version,omitempty"`
+	Lab     bool         `json:"lab,omitempty"`
+	Status  event.Status `json:"status,omitempty"` // "" if it did not end
+	Running bool         `json:"running,omitempty"`
+	Verdict string       `json:"verdict"` // how it ended, in one sentence
+	Began   time.Time    `json:"began,omitzero"`
+	Ended   time.Time    `json:"ended,omitzero"` // or the time of the last event
+	Changes int          `json:"changes"`
+	Damaged int          `json:"damaged_lines,omitempty"`
+
+	OutputRemoved bool          `json:"output_removed,omitempty"`
+	Attempts      []PageAttempt `json:"attempts"`
+	Hosts         []string      `json:"hosts"`
+	Tasks         []PageTask    `json:"tasks"`
+	Cells         []PageCell    `json:"results"`
+	NotDone       []PageNotDone `json:"not_done,omitempty"`
+	Errors        []PageMessage `json:"errors,omitempty"`
+	Warnings      []PageMessage `json:"warnings,omitempty"`
+	Left          []PageLeft    `json:"left,omitempty"`
+	Unknown       []PageMessage `json:"outcome_unknown,omitempty"`
+	Turns         []PageTurn    `json:"turns,omitempty"`
+	Courses       []PageCourse  `json:"courses,omitempty"`
+	Waits         []PageWait    `json:"waits,omitempty"`
+	Spans         []PageSpan    `json:"spans"`
+	Phases        []PagePhase   `json:"phases,omitempty"`
+	Moves         []PageMove    `json:"moves,omitempty"`
+	Guests        []PageGuest   `json:"downtime,omitempty"`
+	Votes         []PageVotes   `json:"votes,omitempty"`
+	Gates         []PageReading `json:"gates,omitempty"`
+	Versions      []PageVersion `json:"versions,omitempty"`
+	Kept          []PageKept    `json:"kept_files,omitempty"`
 
 	changed  map[string]bool // hosts on which something was changed
 	location *time.Location

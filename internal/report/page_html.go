@@ -115,6 +115,9 @@ func (p *Page) subtitle() string {
 	if p.Lab {
 		parts = append(parts, "in the lab: no real machine was touched")
 	}
+	if p.OutputRemoved {
+		parts = append(parts, "the output of its commands was removed because of its age")
+	}
 	if p.Damaged > 0 {
 		parts = append(parts, Count(p.Damaged, "line")+" of the journal could not be read")
 	}
