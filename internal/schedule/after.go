@@ -1,0 +1,41 @@
+package schedule
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Versions are the installed packages of a cluster: by node, then by name.
+type Versions map[string]map[string]string
+
+// Fingerprint changes when any package of any node does.
+func (v Versions) Fingerprint() string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, v))) // fmt sorts maps
+}
+
+// Untested lists the updates, given as name and version, to a version that no node of v has. A package that no node of v has at
+// all cannot be tested there, and is not listed.
+func (v Versions) Untested(updates map[string]string) []string {
+	var untested []string
+	for _, name := range slices.Sorted(maps.Keys(updates)) {
+		var tested []string
+		for _, node := range v {
+			if version, ok := node[name]; ok {
+				tested = append(tested, version)
+			}
+		}
+		if len(tested) > 0 && !slices.Contains(tested, updates[name]) {
+			untested = append(untested, fmt.Sprintf("%s %s (tested: %s)", name, updates[name], slices.Max(tested)))
+		}
+	}
+	return untested
+}
+
+// Ready is the start of the day on which the other schedule has been green for long enough. Days are calendar days, so a run
+// that ends on Monday at 03:00 allows one on Thursday at 02:00 after three days.
+func (s Schedule) Ready(g Green) time.Time {
+	return firstInstant(wallClock(g.Since.In(s.Location)).Truncate(24*time.Hour).AddDate(0, 0, s.After.Days), s.Location)
+}

@@ -1,0 +1,154 @@
+package schedule
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// Format is the version of a stored Board.
+const Format = 1
+
+// Board is what the controllers of one cluster share. It is replaced as a whole, and only by one who has seen its last revision.
+type Board struct {
+	Format    int               `json:"format"`
+	Revision  string            `json:"revision"`
+	Schedules map[string]*Entry `json:"schedules,omitempty"`
+	// Digest is the due time of the last weekly digest that was sent.
+	Digest time.Time `json:"digest,omitzero"`
+}
+
+// Entry is the state of one schedule.
+type Entry struct {
+	// Settled is the last firing that has an outcome.
+	Settled  time.Time `json:"settled,omitzero"`
+	Pause    *Pause    `json:"pause,omitempty"`
+	Question *Question `json:"question,omitempty"`
+	Claim    *Claim    `json:"claim,omitempty"`
+	Green    *Green    `json:"green,omitempty"`
+	History  []Outcome `json:"history,omitempty"` // oldest first
+}
+
+// Pause keeps firings from starting.
+type Pause struct {
+	By     string    `json:"by"`
+	Until  time.Time `json:"until,omitzero"` // zero: until it is resumed
+	Reason string    `json:"reason,omitempty"`
+}
+
+// Covers reports whether the pause holds at t. A nil pause never does.
+func (p *Pause) Covers(t time.Time) bool { return p != nil && (p.Until.IsZero() || t.Before(p.Until)) }
+
+// Describe says who paused the schedule, until when and why.
+func (p *Pause) Describe(s Schedule) string {
+	text := "paused by " + p.By
+	if !p.Until.IsZero() {
+		text += " until " + s.Stamp(p.Until)
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return text
+}
+
+// Question is the request for an approval of one firing.
+type Question struct {
+	Due   time.Time `json:"due"`
+	Until time.Time `json:"until"`
+	By    string    `json:"by,omitempty"` // "" while nobody has answered
+	Yes   bool      `json:"yes,omitempty"`
+}
+
+// Firing says who started what.
+type Firing struct {
+	Due        time.Time `json:"due"`
+	StartedBy  string    `json:"started_by,omitempty"` // a person; "" for the timer
+	ApprovedBy string    `json:"approved_by,omitempty"`
+	Controller string    `json:"controller,omitempty"`
+	// Run is set before the run changes anything.
+	Run       string `json:"run,omitempty"`
+	Takeovers int    `json:"takeovers,omitempty"`
+}
+
+// Claim is a firing that one process works on.
+type Claim struct {
+	Firing
+	Token    string    `json:"token"` // identifies the process
+	Expires  time.Time `json:"expires"`
+	Deadline time.Time `json:"deadline,omitzero"`
+}
+
+// A claim lasts for ClaimTTL, by the nodes' clock, and its holder renews it every RenewEvery.
+const (
+	ClaimTTL   = 2 * time.Minute
+	RenewEvery = 30 * time.Second
+)
+
+// Live reports whether the claim holds at now. A nil claim never does.
+func (c *Claim) Live(now time.Time) bool { return c != nil && now.Before(c.Expires) }
+
+// Green is an unbroken series of successful runs that left the same package versions.
+type Green struct {
+	Since    time.Time `json:"since"`
+	Versions string    `json:"versions,omitempty"` // see Fingerprint
+}
+
+// Outcome is how a firing ended: with the status of its run, or with one of those below.
+type Outcome struct {
+	Firing
+	Ended  time.Time    `json:"ended"`
+	Status event.Status `json:"status"`
+	Reason string       `json:"reason,omitempty"`
+	// Versions is the fingerprint of the packages after a successful run, if another schedule depends on them.
+	Versions string `json:"-"`
+}
+
+// The outcomes that no run has.
+const (
+	Missed      event.Status = "missed"
+	LeftOut     event.Status = "left out"
+	Interrupted event.Status = "interrupted"
+)
+
+// Succeeded reports whether the firing's run did everything.
+func (o Outcome) Succeeded() bool { return o.Status == event.OK || o.Status == event.Changed }
+
+// Limits that keep a board far below the size of a file in /etc/pve.
+const (
+	historyLength = 20
+	reasonLength  = 400
+)
+
+// Entry returns the state of a schedule, and adds it first if there is none.
+func (b *Board) Entry(name string) *Entry {
+	if b.Schedules == nil {
+		b.Schedules = map[string]*Entry{}
+	}
+	if b.Schedules[name] == nil {
+		b.Schedules[name] = &Entry{}
+	}
+	return b.Schedules[name]
+}
+
+// Settle records the outcome of a firing.
+func (e *Entry) Settle(o Outcome) {
+	if e.Claim != nil && e.Claim.Due.Equal(o.Due) && e.Claim.StartedBy == o.StartedBy {
+		e.Claim = nil
+	}
+	if o.StartedBy == "" && o.Due.After(e.Settled) {
+		e.Settled = o.Due
+	}
+	if e.Question != nil && !e.Question.Due.After(e.Settled) {
+		e.Question = nil
+	}
+	switch {
+	case o.Status == event.Skipped, o.Status == Missed, o.Status == LeftOut: // nothing ran
+	case !o.Succeeded():
+		e.Green = nil
+	case e.Green == nil || e.Green.Versions != o.Versions:
+		e.Green = &Green{Since: o.Ended, Versions: o.Versions}
+	}
+	o.Reason = fmt.Sprintf("%.*s", reasonLength, o.Reason)
+	e.History = append(e.History[max(0, len(e.History)+1-historyLength):], o)
+}

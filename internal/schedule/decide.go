@@ -1,0 +1,177 @@
+package schedule
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// Action is what a controller does next about a firing.
+type Action int
+
+// The actions.
+const (
+	Done    Action = iota // the firing is settled
+	Wait                  // look again at a later tick
+	Watch                 // look again in a moment
+	Ask                   // send the request for an approval
+	Start                 // the claim is this controller's
+	Recover               // a claim has expired: find out what became of its run
+	Drop                  // the firing was settled without a run: report that
+)
+
+// Decision is an action with what it needs.
+type Decision struct {
+	Action   Action
+	Until    time.Time // of Wait and Ask: nothing can happen before
+	Question Question  // of Ask
+	Claim    Claim     // of Start and Recover
+	Outcome  Outcome   // of Drop
+}
+
+// Holder is a process that may claim firings.
+type Holder struct{ Controller, Token string }
+
+const (
+	// overdue is how little time a claim has left when a renewal has failed to come.
+	overdue = ClaimTTL - RenewEvery - 10*time.Second
+	// takeoverGrace is how long other schedules leave the cluster to whoever takes a dead run over.
+	takeoverGrace = 5 * time.Minute
+	// finishWithin is how long after its controller died, or its window ended, a run is still taken over. Later a person decides.
+	finishWithin = time.Hour
+	// maxTakeovers stops a run that kills its controllers.
+	maxTakeovers = 3
+)
+
+// Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
+func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
+	e := b.Entry(s.Name)
+	drop := func(status event.Status, reason string) Decision {
+		o := Outcome{Firing: Firing{Due: due, Controller: h.Controller}, Ended: now, Status: status, Reason: reason}
+		e.Settle(o)
+		return Decision{Action: Drop, Outcome: o}
+	}
+	switch c := e.Claim; {
+	case c != nil && !c.Live(now):
+		return Decision{Action: Recover, Claim: *c}
+	case c != nil && c.Expires.Sub(now) < overdue:
+		return Decision{Action: Watch}
+	case c != nil && c.StartedBy == "" && !due.After(c.Due):
+		return Decision{Action: Wait}
+	case !due.After(e.Settled):
+		return Decision{Action: Done}
+	}
+	if reason := s.Blocked(e, due); reason != "" {
+		if now.Before(due) { // a pause may be lifted until then
+			return Decision{Action: Wait, Until: due}
+		}
+		return drop(event.Skipped, reason)
+	}
+	q := e.Question
+	if s.Approval == nil || q != nil && !q.Due.Equal(due) {
+		q = nil
+	}
+	switch {
+	case q != nil && q.By != "" && !q.Yes:
+		return drop(event.Skipped, "rejected by "+q.By)
+	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
+		return drop(event.Skipped, "nobody approved it by "+s.Stamp(q.Until))
+	case s.TooLate(due, now):
+		if other := b.occupant(due, s.LatestStart(due)); other != "" {
+			return drop(LeftOut, "a run of schedule "+other+" had the cluster")
+		}
+		return drop(Missed, "no controller started it in time")
+	case s.Approval != nil && q == nil:
+		e.Question = &Question{Due: due, Until: s.answerBy(due, now)}
+		return Decision{Action: Ask, Question: *e.Question, Until: due}
+	case now.Before(due), q != nil && q.By == "", b.Busy(now) != "":
+		return Decision{Action: Wait, Until: due}
+	}
+	if reason := s.Blocked(e, now); reason != "" {
+		return drop(event.Skipped, reason)
+	}
+	f := Firing{Due: due}
+	if q != nil {
+		f.ApprovedBy = q.By
+	}
+	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now)}, now, h)}
+}
+
+// Blocked says why nothing may start at t: a blackout or a pause. It is "" if something may.
+func (s Schedule) Blocked(e *Entry, t time.Time) string {
+	if name, ok := s.Blackout.Covers(t); ok {
+		return "blackout: " + name
+	}
+	if e.Pause.Covers(t) {
+		return e.Pause.Describe(s)
+	}
+	return ""
+}
+
+// answerBy is the end of a question that is sent at now.
+func (s Schedule) answerBy(due, now time.Time) time.Time {
+	last := s.LatestStart(due)
+	if !now.Before(last) { // it is caught up
+		last = s.LatestStart(now)
+	}
+	if end := now.Add(s.Approval.Timeout); s.Approval.Timeout > 0 && end.Before(last) {
+		return end
+	}
+	return last
+}
+
+// Take gives a claim to a holder, or renews it.
+func (e *Entry) Take(c Claim, now time.Time, h Holder) Claim {
+	c.Controller, c.Token, c.Expires = h.Controller, h.Token, now.Add(ClaimTTL)
+	e.Claim = &c
+	return c
+}
+
+// Busy names the schedule that has the cluster at now; "" if none has.
+func (b *Board) Busy(now time.Time) string {
+	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
+		if b.Entry(name).Claim.Live(now.Add(-takeoverGrace)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// occupant names a schedule whose run had the cluster between two times.
+func (b *Board) occupant(from, to time.Time) string {
+	ran := func(o Outcome) bool { return o.Run != "" && o.Due.Before(to) && o.Ended.After(from) }
+	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
+		if e := b.Entry(name); e.Claim.Live(from) && e.Claim.Due.Before(to) || slices.ContainsFunc(e.History, ran) {
+			return name
+		}
+	}
+	return ""
+}
+
+// NoTakeover says why the expired claim of the schedule is left to a person; "" if a controller may take it over. began says
+// that its run may have changed something.
+func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
+	e := b.Entry(s.Name)
+	c := e.Claim
+	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
+		if b.Entry(name).Claim.Live(now) {
+			return "schedule " + name + " has the cluster now"
+		}
+	}
+	switch {
+	case c.StartedBy != "":
+		return c.StartedBy + " started it by hand"
+	case c.Takeovers >= maxTakeovers:
+		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
+	case e.Pause.Covers(now):
+		return e.Pause.Describe(s)
+	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
+		return "no controller took it over in time"
+	case !began:
+		return s.Blocked(e, now)
+	}
+	return ""
+}

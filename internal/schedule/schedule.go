@@ -1,0 +1,141 @@
+// Package schedule decides when a runbook runs by itself. It holds pure functions on schedules, on the board that controllers
+// share, and on the time. Package scheduler acts on what they say.
+package schedule
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/adhocore/gronx"
+)
+
+// Schedule runs a runbook at certain times. Each of those times is a firing.
+type Schedule struct {
+	Name, Runbook string
+	Cluster       string   // "" if the runbook works on hosts alone
+	Arguments     []string // NAME=VALUE
+	Enabled       bool
+
+	Cron     string
+	Location *time.Location
+	// Window is how long after a firing nodes may be at work; 0 for no limit.
+	Window time.Duration
+	// CatchUp runs a missed firing as soon as possible.
+	CatchUp  bool
+	Blackout Blackout
+	Approval *Approval
+	After    *After
+}
+
+// Approval makes each firing wait for a person.
+type Approval struct {
+	// Ask names the notify blocks that get the question; none means those that hear of paused runs.
+	Ask []string
+	// Before is how long before the firing the question is sent.
+	Before time.Duration
+	// Timeout is how long an answer is waited for from then on; 0 for as long as the firing may start.
+	Timeout time.Duration
+}
+
+// After makes each firing depend on the results of another schedule.
+type After struct {
+	Schedule     string
+	Days         int
+	SameVersions bool
+}
+
+// lateStart is how late a firing without a window may start.
+const lateStart = time.Hour
+
+// Next is the first firing after t; the zero time if there is none. It counts on the wall clock: a time that a clock change
+// repeats fires the first time only, and one that is skipped fires at the change.
+func (s Schedule) Next(t time.Time) time.Time {
+	for wall := wallClock(t.In(s.Location)); ; {
+		next, err := gronx.NextTickAfter(s.Cron, wall, false)
+		if err != nil || !next.After(wall) {
+			return time.Time{}
+		}
+		if due := firstInstant(next, s.Location); due.After(t) {
+			return due
+		}
+		wall = next
+	}
+}
+
+// wallClock is what a clock shows at t, as a time in UTC.
+func wallClock(t time.Time) time.Time {
+	_, offset := t.Zone()
+	return t.UTC().Add(time.Duration(offset) * time.Second)
+}
+
+// firstInstant is the first moment at which a clock in loc shows wall or later.
+func firstInstant(wall time.Time, loc *time.Location) time.Time {
+	for from := wall.Add(-24 * time.Hour).In(loc); ; {
+		at := from.Add(max(0, wall.Sub(wallClock(from))))
+		_, change := from.ZoneBounds()
+		if !change.After(from) || at.Before(change) {
+			return at
+		}
+		from = change
+	}
+}
+
+// Pending is the firing that needs attention at now, given the last one that is settled. Of many that have passed only the last
+// two count: one stands for all that were missed, and one may still run.
+func (s Schedule) Pending(settled, now time.Time) (due time.Time, ok bool) {
+	due = s.Next(settled)
+	if !s.Enabled || due.IsZero() || now.Before(s.opens(due)) {
+		return due, false
+	}
+	for s.superseded(due, now) && s.superseded(s.Next(due), now) {
+		due = s.Next(due)
+	}
+	return due, true
+}
+
+// opens is when a firing first needs a controller.
+func (s Schedule) opens(due time.Time) time.Time {
+	if s.Approval != nil {
+		return due.Add(-s.Approval.Before)
+	}
+	return due
+}
+
+func (s Schedule) superseded(due, now time.Time) bool {
+	next := s.Next(due)
+	return !next.IsZero() && !now.Before(next)
+}
+
+// LatestStart is when a firing stops being on time.
+func (s Schedule) LatestStart(due time.Time) time.Time { return due.Add(cmp.Or(s.Window, lateStart)) }
+
+// TooLate reports whether a firing may not start any more.
+func (s Schedule) TooLate(due, now time.Time) bool {
+	return s.superseded(due, now) || !s.CatchUp && !now.Before(s.LatestStart(due))
+}
+
+// horizon is how far a run without a window looks for the next blackout.
+const horizon = 31 * 24 * time.Hour
+
+// Deadline ends the window of a firing that starts at now: at its length, or earlier at a blackout. A missed firing that is
+// caught up gets a whole window. The zero time is no limit.
+func (s Schedule) Deadline(due, now time.Time) (end time.Time) {
+	if !now.Before(s.LatestStart(due)) {
+		due = now
+	}
+	limit := now.Add(horizon)
+	if s.Window > 0 {
+		end = due.Add(s.Window)
+		limit = end
+	}
+	if begins := s.Blackout.Next(now); !begins.IsZero() && begins.Before(limit) {
+		end = begins
+	}
+	return end.In(s.Location)
+}
+
+// TimeLayout is how the times of schedules are shown.
+const TimeLayout = "Mon 2006-01-02 15:04 MST"
+
+// Stamp writes a time as people at the site read it.
+func (s Schedule) Stamp(t time.Time) string { return t.In(s.Location).Format(TimeLayout) }
