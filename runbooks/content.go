@@ -174,7 +174,7 @@ var homes = map[string]string{
 	"between": "inside of a rolling block", "argument": "inside of a runbook block", "hook": atTop, "gate": atTop,
 	"retry": "inside of a task block", "ssh": "at the top of a file, or inside of a cluster, node or host block",
 	"cluster": atTop, "host": atTop, "group": atTop, "variable": atTop, "locals": atTop, "secret": atTop, "runbook": atTop,
-	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop,
+	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop, "blackout": "inside of a schedule block", "approval": "inside of a schedule block",
 }
 
 const atTop = "at the top of a file, outside of all other blocks"

@@ -71,6 +71,7 @@ func inside() map[string]*hcl.BodySchema {
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,
 		"retry": retrySchema, "before": hookSchema, "check": hookSchema, "after": hookSchema, "gate": hookSchema,
 		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "pxrun": settingsSchema,
+		"blackout": blackoutSchema, "approval": approvalSchema, "schedule.after": afterSchema,
 	}
 }
 
@@ -82,7 +83,7 @@ type grammar struct {
 	made    map[string]*BlockType
 }
 
-// block makes the type of a block, once for each word: what a word means is the same everywhere.
+// block makes the type of a block, once for each word: what a word means is the same everywhere, unless inside has it as OUTER.WORD.
 func (g *grammar) block(name string, labels []string, body *hcl.BodySchema) *BlockType {
 	if b, ok := g.made[name]; ok {
 		return b
@@ -109,7 +110,13 @@ func (g *grammar) fill(b *BlockType, body *hcl.BodySchema) {
 		b.Attributes = append(b.Attributes, languageAttribute(b.Name, a))
 	}
 	for _, header := range body.Blocks {
-		b.Blocks = append(b.Blocks, g.block(header.Type, header.LabelNames, inside()[header.Type]))
+		key := header.Type
+		if own := b.Name + "." + key; inside()[own] != nil {
+			key = own
+		}
+		inner := g.block(key, header.LabelNames, inside()[key])
+		inner.Name = header.Type
+		b.Blocks = append(b.Blocks, inner)
 	}
 }
 

@@ -1,106 +1,192 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/adhocore/gronx"
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine/event"
+	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// Schedule runs a runbook at certain times.
+// Schedule is a schedule block.
 type Schedule struct {
-	Name     string
-	Runbook  string
-	Cluster  string // "" for the runbook's own
-	Cron     string
+	schedule.Schedule
 	Timezone string // "" for that of the machine
-	// Window is how long after its start a run may begin something disruptive; 0 for any time.
-	Window time.Duration
-	Range  diag.Range
-}
-
-// Notify tells somebody about runs.
-type Notify struct {
-	Name string
-	// URL is where to, as shoutrrr writes it. Secret, since most services put a token into it.
-	URL secret.String
-	// On are the moments of runs that are told: see event.Moments.
-	On    []string
-	Range diag.Range
+	Range    diag.Range
 }
 
 var (
-	scheduleSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-		{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
-	}}
-	notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url", Required: true}, {Name: "on"}}}
+	scheduleSchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{
+			{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
+			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"},
+		},
+		Blocks: []hcl.BlockHeaderSchema{{Type: "blackout"}, {Type: "approval"}, {Type: "after"}},
+	}
+	blackoutSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "dates"}, {Name: "calendar"}}}
+	approvalSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "ask"}, {Name: "before"}, {Name: "timeout"}}}
+	afterSchema    = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "schedule", Required: true}, {Name: "days"}, {Name: "same_versions"}}}
 )
 
-func (l *loader) loadSchedules() {
-	for _, name := range l.decls.schedules.order {
-		b := l.decls.schedules.byName[name]
-		content, diags := contentOf(b, scheduleSchema)
-		l.report(diags)
-		s := Schedule{Name: name, Range: b.DefRange}
-		if attr, ok := content.Attributes["runbook"]; ok {
-			s.Runbook = l.runbookReference(attr)
-		}
-		if attr, ok := content.Attributes["cluster"]; ok {
-			if c := l.clusterReference(attr); c != nil {
-				s.Cluster = c.name
-			}
-		}
-		a := l.attributes(content, scope{})
-		if at, ok := a.text("cron", &s.Cron); ok && !gronx.IsValid(s.Cron) {
-			l.report(diag.Error("Invalid cron expression", fmt.Sprintf("%q is no cron expression such as \"0 2 * * SUN\": minute, hour, day of month, month, day of week.", s.Cron), at))
-		}
-		if at, ok := a.text("timezone", &s.Timezone); ok {
-			if _, err := time.LoadLocation(s.Timezone); err != nil {
-				l.report(diag.Error("Unknown time zone", fmt.Sprintf("%q is no time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
-			}
-		}
-		a.duration("window", &s.Window)
-		l.schedules = append(l.schedules, s)
-	}
+// scheduleLoader remembers what schedules share: a timer reads hundreds of them every minute.
+type scheduleLoader struct {
+	*loader
+	zones     map[string]*time.Location
+	calendars map[[2]string]schedule.Blackout // by path and zone
+	declared  map[string][]*Variable          // arguments, by runbook
 }
 
-func (l *loader) runbookReference(attr *hcl.Attribute) string {
-	t, diags := hcl.AbsTraversalForExpr(attr.Expr)
+func (l *loader) loadSchedules() {
+	sl := scheduleLoader{l, map[string]*time.Location{"": time.Local}, map[[2]string]schedule.Blackout{}, map[string][]*Variable{}}
+	for _, name := range l.decls.schedules.order {
+		l.schedules = append(l.schedules, sl.schedule(name, l.decls.schedules.byName[name]))
+	}
+	sl.checkAfter()
+}
+
+func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
+	content, diags := contentOf(b, scheduleSchema)
+	l.report(diags)
+	s := Schedule{Schedule: schedule.Schedule{Name: name, Enabled: true}, Range: b.DefRange}
+	a := l.attributes(content, scope{})
+	if attr, ok := content.Attributes["runbook"]; ok {
+		s.Runbook = l.nameReference(attr.Expr, "runbook", slices.Concat(l.decls.runbooks.order, stockNames()), "The runbook of a schedule is written runbook = runbook.<name>.")
+	}
+	s.Cluster = l.cluster(s, content.Attributes["cluster"])
+	s.Arguments = l.arguments(s, a)
+	l.timing(&s, a)
+	for _, inner := range content.Blocks {
+		switch {
+		case inner.Type == "blackout":
+			s.Blackout = append(s.Blackout, l.blackout(inner, s.Location)...)
+		case inner.Type == "approval" && s.Approval == nil:
+			s.Approval = l.approval(inner)
+		case inner.Type == "after" && s.After == nil:
+			s.After = l.after(inner)
+		default:
+			l.report(diag.Error("Duplicate block", fmt.Sprintf("A schedule has at most one %s block.", inner.Type), inner.DefRange))
+		}
+	}
+	return s
+}
+
+func (l scheduleLoader) timing(s *Schedule, a attributes) {
+	if at, ok := a.text("cron", &s.Cron); ok && !gronx.IsValid(s.Cron) {
+		l.report(diag.Error("Invalid cron expression", fmt.Sprintf("%q is no cron expression such as \"0 2 * * SUN\": minute, hour, day of month, month, day of week.", s.Cron), at))
+	}
+	at, _ := a.text("timezone", &s.Timezone)
+	if s.Location = l.zones[s.Timezone]; s.Location == nil {
+		zone, err := time.LoadLocation(s.Timezone)
+		if err != nil {
+			l.report(diag.Error("Unknown time zone", fmt.Sprintf("%q is no time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
+		}
+		l.zones[s.Timezone], s.Location = zone, cmp.Or(zone, time.UTC)
+	}
+	a.duration("window", &s.Window)
+	a.flag("enabled", &s.Enabled)
+	missed := ""
+	a.oneOf("missed", &missed, languageWords["schedule.missed"]...)
+	s.CatchUp = missed == "run"
+}
+
+// nameReference reads KIND.NAME as a name; "" if it is wrong. usage says how it is written.
+func (l *loader) nameReference(expr hcl.Expression, kind string, known []string, usage string) string {
+	t, diags := hcl.AbsTraversalForExpr(expr)
 	name, ok := "", false
-	if !diags.HasErrors() && t.RootName() == "runbook" && len(t) == 2 {
+	if !diags.HasErrors() && t.RootName() == kind && len(t) == 2 {
 		name, ok = step(t, 1)
 	}
 	if !ok {
-		l.report(diag.Error("Invalid runbook", "The runbook of a schedule is written runbook = runbook.<name>.", attr.Expr.Range()))
+		l.report(diag.Error("Invalid "+kind, usage, expr.Range()))
 		return ""
 	}
-	l.report(l.checkStep(t, "runbook", append(slices.Clone(l.decls.runbooks.order), stockNames()...)))
+	if unknown := l.checkStep(t, kind, known); unknown != nil {
+		l.report(unknown)
+		return ""
+	}
 	return name
 }
 
-func (l *loader) loadNotifies() {
-	// Who runs no runbook may do without: somebody who looks after a cluster in need does not have every secret at hand.
-	l.optional = l.opts.SecretsOf != nil && len(l.opts.SecretsOf) == 0
-	defer func() { l.optional = false }()
-	for _, name := range l.decls.notifies.order {
-		b := l.decls.notifies.byName[name]
-		content, diags := contentOf(b, notifySchema)
-		l.report(diags)
-		n := Notify{Name: name, On: []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}, Range: b.DefRange}
-		a := l.attributes(content, scope{})
-		a.secretText("url", &n.URL)
-		if at, ok := a.texts("on", &n.On); ok {
-			for _, word := range n.On {
-				if !slices.Contains(event.Moments(), word) {
-					l.report(diag.Error("Invalid value", fmt.Sprintf("on lists moments of runs: %s, not %q.%s", either(event.Moments()), word, diag.DidYouMean(word, event.Moments())), at))
-				}
-			}
+// cluster is the cluster that a schedule names, else that of its runbook.
+func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
+	if attr != nil {
+		if c := l.clusterReference(attr); c != nil {
+			return c.name
 		}
-		l.notifies = append(l.notifies, n)
+		return ""
 	}
+	if b, own := l.decls.runbooks.get(s.Runbook); own {
+		content, _ := contentOf(b, runbookSchema) // reported with the runbook
+		var c *clusterDecl
+		if l.quietly(func() { c = l.runbookCluster(content, b.Body) }); c != nil {
+			return c.name
+		}
+		return ""
+	}
+	names := l.skeleton.clusterNames()
+	if len(names) == 1 {
+		return names[0]
+	}
+	if s.Runbook != "" {
+		l.report(diag.Warning("Schedule without a cluster", fmt.Sprintf("The runbook %q works on one cluster, so this schedule will fail. Add cluster = cluster.<name>.", s.Runbook), s.Range))
+	}
+	return ""
+}
+
+// quietly reads something again whose problems were reported already.
+func (l scheduleLoader) quietly(read func()) {
+	known := len(l.diags)
+	read()
+	l.diags = l.diags[:known]
+}
+
+// arguments checks the arguments of a schedule against its runbook, and writes them as --arg takes them.
+func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
+	var values map[string]cty.Value
+	a.object("arguments", &values)
+	b, ok := l.decls.runbooks.get(s.Runbook)
+	if !ok && len(values) > 0 {
+		b, ok = l.stockRunbook(s.Runbook)
+	}
+	if !ok {
+		return nil
+	}
+	declared, known := l.declared[s.Runbook]
+	if !known {
+		content, _ := contentOf(b, runbookSchema) // reported with the runbook
+		l.quietly(func() { declared = l.declareArguments(content) })
+		l.declared[s.Runbook] = declared
+	}
+	for _, v := range declared {
+		if _, set := values[v.Name]; !set && v.Default == cty.NilVal {
+			l.report(diag.Warning("Missing argument", fmt.Sprintf("The runbook %q needs the argument %q, so this schedule will fail. Add it to arguments.", s.Runbook, v.Name), s.Range))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		value, at := values[name], a.from["arguments"].Expr.Range()
+		switch i := slices.Index(namesOf(declared), name); {
+		case i < 0:
+			l.report(diag.Error("Unknown argument", fmt.Sprintf("The runbook %q has no argument %q.%s", s.Runbook, name, suggestion(name, namesOf(declared))), at))
+		case value.ContainsMarked() || declared[i].Sensitive:
+			l.report(diag.Error("Secret argument", fmt.Sprintf("%s is secret, and the arguments of a schedule are recorded on the nodes. Use secret.<name> inside the runbook instead.", name), at))
+		case value.IsWhollyKnown() && !value.IsNull():
+			l.report(declared[i].accept(given{value: value, from: "the schedule", at: at}, l.functions(declared[i].Range.Filename)))
+			texts = append(texts, name+"="+argumentText(value))
+		}
+	}
+	return texts
+}
+
+func argumentText(v cty.Value) string {
+	if v.Type() == cty.String {
+		return v.AsString()
+	}
+	return string(hclwrite.TokensForValue(v).Bytes())
 }

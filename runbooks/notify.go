@@ -1,0 +1,45 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// Notify tells somebody about runs.
+type Notify struct {
+	Name string
+	// URL is where to, as shoutrrr writes it. Secret, since most services put a token into it.
+	URL secret.String
+	// On are the moments of runs that are told: see event.Moments.
+	On    []string
+	Range diag.Range
+}
+
+var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url", Required: true}, {Name: "on"}}}
+
+func (l *loader) loadNotifies() {
+	// Who runs no runbook may do without: somebody who looks after a cluster in need does not have every secret at hand.
+	l.optional = l.opts.SecretsOf != nil && len(l.opts.SecretsOf) == 0
+	defer func() { l.optional = false }()
+	for _, name := range l.decls.notifies.order {
+		b := l.decls.notifies.byName[name]
+		content, diags := contentOf(b, notifySchema)
+		l.report(diags)
+		n := Notify{Name: name, On: []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}, Range: b.DefRange}
+		a := l.attributes(content, scope{})
+		a.secretText("url", &n.URL)
+		if at, ok := a.texts("on", &n.On); ok {
+			for _, word := range n.On {
+				if !slices.Contains(event.Moments(), word) {
+					l.report(diag.Error("Invalid value", fmt.Sprintf("on lists moments of runs: %s, not %q.%s", either(event.Moments()), word, diag.DidYouMean(word, event.Moments())), at))
+				}
+			}
+		}
+		l.notifies = append(l.notifies, n)
+	}
+}

@@ -1,0 +1,106 @@
+package runbooks
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/zclconf/go-cty/cty"
+)
+
+func (l scheduleLoader) blackout(b *hcl.Block, zone *time.Location) (all schedule.Blackout) {
+	content, diags := contentOf(b, blackoutSchema)
+	l.report(diags)
+	a := l.attributes(content, scope{})
+	var dates []string
+	at, _ := a.texts("dates", &dates)
+	for _, text := range dates {
+		p, err := schedule.ParseDates(text, zone)
+		if err != nil {
+			l.report(diag.Error("Invalid date", err.Error()+".", at))
+		}
+		all = append(all, p)
+	}
+	file := ""
+	if at, ok := a.text("calendar", &file); ok {
+		all = append(all, l.calendar(file, zone, at)...)
+	}
+	return all
+}
+
+// calendar reads an iCalendar file as file() finds it.
+func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range) schedule.Blackout {
+	key := [2]string{filepath.Join(filepath.Dir(at.Filename), file), zone.String()}
+	events, known := l.calendars[key]
+	if known {
+		return events
+	}
+	text, err := l.functions(at.Filename)["file"].Call([]cty.Value{cty.StringVal(file)})
+	if err == nil {
+		events, err = schedule.ParseCalendar(Normalize([]byte(text.AsString())), zone)
+	}
+	if err != nil {
+		l.report(diag.Error("Invalid calendar", fmt.Sprintf("%s: %v.", file, err), at))
+	}
+	l.calendars[key] = events
+	return events
+}
+
+func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
+	content, diags := contentOf(b, approvalSchema)
+	l.report(diags)
+	approval, a := &schedule.Approval{}, l.attributes(content, scope{})
+	a.duration("before", &approval.Before)
+	a.duration("timeout", &approval.Timeout)
+	if attr, ok := content.Attributes["ask"]; ok {
+		list, notList := hcl.ExprList(attr.Expr)
+		if notList.HasErrors() {
+			list = []hcl.Expression{attr.Expr}
+		}
+		for _, expr := range list {
+			approval.Ask = append(approval.Ask, l.nameReference(expr, "notify", l.decls.notifies.order, "Who is asked is written ask = [notify.<name>]."))
+		}
+	} else if len(l.decls.notifies.order) == 0 {
+		l.report(diag.Warning("Nobody is asked", "The site has no notify block, so the request for an approval reaches nobody.", b.DefRange))
+	}
+	return approval
+}
+
+func (l scheduleLoader) after(b *hcl.Block) *schedule.After {
+	content, diags := contentOf(b, afterSchema)
+	l.report(diags)
+	after, a := &schedule.After{SameVersions: true}, l.attributes(content, scope{})
+	if attr, ok := content.Attributes["schedule"]; ok {
+		after.Schedule = l.nameReference(attr.Expr, "schedule", l.decls.schedules.order, "The schedule that goes first is written schedule = schedule.<name>.")
+	}
+	a.whole("days", 0, 365, &after.Days)
+	a.flag("same_versions", &after.SameVersions)
+	return after
+}
+
+// checkAfter refuses after blocks that can never be met.
+func (l scheduleLoader) checkAfter() {
+	byName := map[string]Schedule{}
+	for _, s := range l.schedules {
+		byName[s.Name] = s
+	}
+	for _, s := range l.schedules {
+		if s.After == nil || s.After.Schedule == "" {
+			continue
+		}
+		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {
+			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("%q and %q do not work on two different clusters. Set same_versions = false in the after block.", s.Name, first.Name), s.Range))
+		}
+		chain := []string{s.Name}
+		for next := s; next.After != nil && len(chain) <= len(l.schedules); next = byName[next.After.Schedule] {
+			if chain = append(chain, next.After.Schedule); next.After.Schedule == s.Name {
+				l.report(diag.Error("Schedules wait for each other", "None of them can go first: "+strings.Join(chain, " → ")+".", s.Range))
+				break
+			}
+		}
+	}
+}
