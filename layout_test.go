@@ -56,6 +56,8 @@ var rules = []struct {
 	{"internal/report", []string{"runbooks", "modules/…", "internal/sshx", "internal/journal", "lab/…", "cli"}, "reports read events"},
 	{"internal/journal", []string{"runbooks", "modules/…", "internal/sshx", "internal/pve/…", "lab/…", "cli"}, "the journal reads events"},
 	{"internal/controller", []string{"internal/report", "internal/sshx", "lab/…", "github.com/spf13/…", "golang.org/x/term"}, "the controller knows no flags, terminal or lab"},
+	{"internal/schedule", []string{"os", "engine", "runbooks", "internal/controller", "internal/transport"}, "what is due is a pure function"},
+	{"internal/scheduler", []string{"internal/report", "internal/sshx", "lab/…", "github.com/spf13/…"}, "schedules run through the controller"},
 	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }

@@ -42,6 +42,8 @@ type Streams struct {
 	Send notify.Sender
 	// Signals starts the delivery of interrupts to a channel; stop ends it.
 	Signals func(chan<- os.Signal) (stop func())
+	// Spawn starts pxrun again, without input. With a log file the process writes there and outlives this one. May be nil.
+	Spawn func(args []string, log string) (wait func() error, err error)
 	// SurviveBrokenPipe makes writes to a closed Out or Err fail instead of ending the process; may be nil.
 	SurviveBrokenPipe func()
 }
@@ -77,7 +79,7 @@ func SystemStreams(modules module.Registry) Streams {
 			before, err := term.MakeRaw(fd)
 			return func() error { return term.Restore(fd, before) }, err
 		},
-		Signals: notifySignals,
+		Signals: notifySignals, Spawn: spawnSelf,
 		// Not signal.Ignore, which child processes would inherit.
 		SurviveBrokenPipe: func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) },
 	}

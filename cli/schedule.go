@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/spf13/cobra"
+)
+
+func newScheduleCommand(a *app) *cobra.Command {
+	o := &runOptions{}
+	cmd := &cobra.Command{
+		Use: "schedule", Short: "Run runbooks by the site's schedules", GroupID: groupRun,
+		Long: long(`Works on the schedule blocks of a site. A timer calls "pxrun schedule tick" every minute; no daemon is needed. Several machines may
+have the same files and timer: they agree through the cluster, and each firing runs once. See docs/unattended.md.
+
+  pxrun schedule install -i site.hcl
+  pxrun schedule list -i site.hcl
+  pxrun schedule pause weekly --until 2027-01-06 -i site.hcl`, exitOK),
+	}
+	o.site.flags(cmd.PersistentFlags())
+	cmd.PersistentFlags().BoolVar(&o.network.lab, "lab", false, "use the running lab of the site (pxrun lab up)")
+	cmd.AddCommand(
+		newScheduleListCommand(a, o), newScheduleNextCommand(a, o), newSchedulePlanCommand(a, o), newScheduleRunCommand(a, o),
+		newSchedulePauseCommand(a, o), newScheduleResumeCommand(a, o), newScheduleApproveCommand(a, o),
+		newScheduleTickCommand(a, o), newScheduleWorkCommand(a, o),
+	)
+	return cmd
+}
+
+// scheduling is the body of a command that needs the schedules' clusters.
+type scheduling func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error
+
+func (a *app) withScheduler(o *runOptions, body scheduling) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		ctx, signals, stop := twoStage(cmd.Context(), a.Streams)
+		defer stop()
+		s, err := scheduler.Open(ctx, a.controller(o.network), o.request(a))
+		if err != nil {
+			return err
+		}
+		return cmp.Or(body(ctx, s, args, signals), s.Close())
+	}
+}
+
+func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
+	return &cobra.Command{
+		Use: "plan NAME", Short: "Show what a schedule would change", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Shows the plan of a schedule's runbook, with its cluster and arguments. Nothing is changed.`, exitOK, exitFailed, exitUnreachable, exitRefused, exitInterrupted),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
+			found, err := s.Schedules(args[0])
+			if err != nil {
+				return err
+			}
+			plan, err := a.controller(o.network).Plan(ctx, s.Request(found[0]), "", signals)
+			if err != nil {
+				return err
+			}
+			return exitWith(plan.ExitCode(false))
+		}),
+	}
+}
+
+func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use: "run NAME", Short: "Run a schedule now", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Runs a schedule now, in your name, with a window that begins now. It shows the plan and asks, as apply does. The next firing still
+runs.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
+			return s.Run(ctx, args[0], force, signals)
+		}),
+	}
+	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking")
+	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause or an after block")
+	return cmd
+}
+
+func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
+	var until, reason string
+	cmd := &cobra.Command{
+		Use: "pause NAME", Short: "Skip the firings of a schedule", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Skips the firings of a schedule, on all controllers, until a time or until "pxrun schedule resume". A run that is under way goes on.`, exitOK, exitFailed, exitUnreachable),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
+			return a.showEdited(s.Pause(ctx, args[0], until, reason))
+		}),
+	}
+	cmd.Flags().StringVar(&until, "until", "", "`WHEN` the pause ends, in the schedule's time zone: 2027-01-06 (at 00:00), '2027-01-06 18:00', 36h or 14d")
+	cmd.Flags().StringVar(&reason, "reason", "", "a `TEXT` for your colleagues")
+	return cmd
+}
+
+func newScheduleResumeCommand(a *app, o *runOptions) *cobra.Command {
+	return &cobra.Command{
+		Use: "resume NAME", Short: "End the pause of a schedule", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Ends the pause of a schedule. Firings that were skipped do not run.`, exitOK, exitFailed, exitUnreachable),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
+			return a.showEdited(s.Resume(ctx, args[0]))
+		}),
+	}
+}
+
+func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
+	var reject bool
+	cmd := &cobra.Command{
+		Use: "approve NAME", Short: "Approve the firing that a schedule has asked about", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Answers the request of a schedule with an approval block, in your name. The run starts at its time, or at the next tick if that has
+passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
+			return a.showEdited(s.Approve(ctx, args[0], !reject))
+		}),
+	}
+	cmd.Flags().BoolVar(&reject, "reject", false, "skip this firing instead")
+	return cmd
+}

@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/spf13/cobra"
+)
+
+func newScheduleListCommand(a *app, o *runOptions) *cobra.Command {
+	return &cobra.Command{
+		Use: "list [NAME...]", Short: "Show the state of the schedules",
+		Long: long(`Shows each schedule with its state, its last firing and its next run, as its cluster knows them. For a schedule that is named it shows
+the recent firings too.`, exitOK, exitFailed, exitUnreachable),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, names []string, _ *controller.Interrupts) error {
+			all, err := s.List(ctx, names...)
+			if err != nil {
+				return err
+			}
+			if len(all) == 0 {
+				a.note("the site has no schedule block")
+			}
+			code := exitOK
+			for _, status := range all {
+				if err := a.showSchedule(status, len(names) > 0); err != nil {
+					return err
+				}
+				code = cmp.Or(code, exitCode(status.Err))
+			}
+			return exitWith(code)
+		}),
+	}
+}
+
+// scheduleObject is a schedule in the JSON form.
+type scheduleObject struct {
+	Type    string             `json:"type"`
+	Name    string             `json:"name"`
+	Runbook string             `json:"runbook"`
+	Cluster string             `json:"cluster,omitempty"`
+	State   string             `json:"state"`
+	Detail  string             `json:"detail,omitempty"`
+	Next    time.Time          `json:"next,omitzero"`
+	Pause   *schedule.Pause    `json:"pause,omitempty"`
+	History []schedule.Outcome `json:"history,omitempty"`
+}
+
+func (a *app) showEdited(s scheduler.Status, err error) error {
+	if err != nil || a.global.quiet {
+		return err
+	}
+	return a.showSchedule(s, false)
+}
+
+func (a *app) showSchedule(s scheduler.Status, history bool) error {
+	word, detail := s.State()
+	detail = a.secrets.Redact(detail)
+	next := s.NextRun()
+	if !s.Pause.Covers(s.Now) {
+		s.Pause = nil
+	}
+	if a.global.json {
+		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History})
+	}
+	lines := []string{strings.TrimSuffix(s.Name+": "+s.Runbook+" on "+s.Cluster, " on "), "  now   " + strings.ReplaceAll(cmp.Or(detail, word), "\n", "\n        ")}
+	if s.Pause != nil && word != "paused" {
+		lines = append(lines, "        "+s.Pause.Describe(s.Schedule))
+	}
+	if !next.IsZero() {
+		lines = append(lines, "  next  "+s.Stamp(next))
+	}
+	label := "  last  "
+	for _, o := range slices.Backward(s.History) {
+		lines, label = append(lines, label+s.Describe(o)), "        "
+		if !history {
+			break
+		}
+	}
+	_, err := fmt.Fprintln(a.Out, report.Clean(strings.Join(lines, "\n")))
+	return err
+}
+
+// firingObject is a future firing in the JSON form.
+type firingObject struct {
+	Type     string    `json:"type"`
+	Schedule string    `json:"schedule"`
+	Due      time.Time `json:"due"`
+	Until    time.Time `json:"until,omitzero"`
+	Blackout string    `json:"blackout,omitempty"`
+}
+
+func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
+	var count uint16
+	cmd := &cobra.Command{
+		Use: "next [NAME...]", Short: "Show the next firings",
+		Long: long(`Shows the next firings of the enabled schedules, with their windows and blackouts. It reads only the files, so it does not know of pauses.`, exitOK),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			s, err := scheduler.Load(cmd.Context(), a.controller(o.network), o.request(a))
+			if err != nil {
+				return err
+			}
+			schedules, err := s.Schedules(names...)
+			if err != nil {
+				return err
+			}
+			return a.showFirings(nextFirings(schedules, a.Now(), int(count)))
+		},
+	}
+	cmd.Flags().Uint16VarP(&count, "count", "n", 5, "show this `NUMBER` of firings for each schedule")
+	return cmd
+}
+
+func nextFirings(schedules []schedule.Schedule, now time.Time, count int) []firingObject {
+	var all []firingObject
+	for _, s := range schedules {
+		for n, due := 0, s.Next(now); s.Enabled && n < count && !due.IsZero(); n, due = n+1, s.Next(due) {
+			f := firingObject{Type: "firing", Schedule: s.Name, Due: due}
+			if f.Blackout, _ = s.Blackout.Covers(due); f.Blackout == "" {
+				f.Until = s.Deadline(due, due)
+			}
+			all = append(all, f)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b firingObject) int { return a.Due.Compare(b.Due) })
+	return all
+}
+
+func (a *app) showFirings(firings []firingObject) error {
+	if len(firings) == 0 {
+		a.note("no enabled schedule has a firing ahead")
+	}
+	var rows [][]string
+	for _, f := range firings {
+		if a.global.json {
+			if err := report.WriteObject(a.Out, f); err != nil {
+				return err
+			}
+			continue
+		}
+		window := "no limit"
+		if f.Blackout != "" {
+			window = "blackout: " + f.Blackout
+		} else if !f.Until.IsZero() {
+			window = "until " + f.Until.Format(schedule.TimeLayout)
+		}
+		rows = append(rows, []string{f.Due.Format(schedule.TimeLayout), f.Schedule, window})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	return report.Table(a.Out, []string{"due", "schedule", "window"}, rows, a.look())
+}

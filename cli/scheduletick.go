@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
+	var wait bool
+	var t scheduler.Ticker
+	cmd := &cobra.Command{
+		Use: "tick", Short: "Start what is due; a timer calls this every minute", Args: checked(cobra.NoArgs),
+		Long: long(`Starts a process for each schedule that is due, or whose run may need a takeover, and returns. When nothing is due it connects to
+nothing. The processes write to files under "schedules" in the state folder.
+
+With --wait they write to tick's own output, and tick stays until they have ended, looking again every minute. A systemd service needs
+that: its processes and credentials end with it.`, exitOK, exitFailed),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if t.MaxRuns < 1 {
+				return invalid("--max-runs must be at least 1")
+			}
+			if a.Spawn == nil {
+				return invalid("schedule tick cannot start processes inside a test: use schedule run")
+			}
+			a.InTerminal = false
+			t.Controller, t.Site = a.controller(o.network), o.request(a)
+			t.Spawn = func(name, log string) (func() error, error) {
+				if wait {
+					log = ""
+				}
+				return a.Spawn(append([]string{"schedule", "work", name}, inheritedFlags(cmd)...), log)
+			}
+			if !wait {
+				return t.Tick(cmd.Context())
+			}
+			ctx, stop := interruptible(cmd.Context(), a.Streams)
+			defer stop()
+			return t.Supervise(ctx)
+		},
+	}
+	cmd.Flags().BoolVar(&wait, "wait", false, "stay until everything that was started has ended")
+	cmd.Flags().IntVar(&t.MaxRuns, "max-runs", 16, "how many schedules this machine works on at once")
+	return cmd
+}
+
+// inheritedFlags are the flags of a command's parents that were given.
+func inheritedFlags(cmd *cobra.Command) (words []string) {
+	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if !f.Changed {
+			return
+		}
+		values := []string{f.Value.String()}
+		if several, ok := f.Value.(pflag.SliceValue); ok {
+			values = several.GetSlice()
+		}
+		for _, v := range values {
+			words = append(words, "--"+f.Name+"="+v)
+		}
+	})
+	return words
+}
+
+// newScheduleWorkCommand is what a tick starts. A tick of an older pxrun may start it, so its words must not change.
+func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
+	return &cobra.Command{
+		Use: "work NAME", Short: "Work on the pending firing of a schedule", Hidden: true, Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Works on the pending firing of a schedule. "pxrun schedule tick" starts it.`, exitOK, exitFailed),
+		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
+			a.still = true // several share one output
+			return s.Work(ctx, args[0], signals)
+		}),
+	}
+}

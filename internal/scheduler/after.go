@@ -1,0 +1,147 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/pool"
+)
+
+// unmet says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
+// out the days is normal. Everything else would keep the cluster from its updates unnoticed.
+func (w *worker) unmet(ctx context.Context) (reason, moment string) {
+	if w.sch.After == nil {
+		return "", ""
+	}
+	first, err := w.find(w.sch.After.Schedule)
+	if err != nil {
+		return err.Error(), event.MomentAttention
+	}
+	st := w.store(first.Cluster)
+	defer st.close()
+	b, now, err := st.read(ctx)
+	if err != nil {
+		return "schedule " + first.Name + ": " + err.Error(), event.MomentAttention
+	}
+	switch e := b.Entry(first.Name); {
+	case e.Claim != nil:
+		return "the last run of schedule " + first.Name + " has not ended", event.MomentAttention
+	case e.Green == nil:
+		return "schedule " + first.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
+	case now.Before(w.sch.Ready(*e.Green)):
+		return fmt.Sprintf("schedule %s is green only since %s", first.Name, w.sch.Stamp(e.Green.Since)), event.MomentSkipped
+	case w.sch.After.SameVersions:
+		if err := w.sameVersions(ctx, first, *e.Green); err != nil {
+			return err.Error(), event.MomentAttention
+		}
+	}
+	return "", ""
+}
+
+// refreshLists fetches the package lists and dates them, so that the run installs from the lists that were compared.
+var refreshLists = transport.Command{
+	Script:  `if apt-get -q -o APT::Update::Error-Mode=any update; then touch -c /var/lib/apt/lists; else touch -c -d @0 /var/lib/apt/lists; exit 1; fi`,
+	Mutates: true, Timeout: 10 * time.Minute,
+}
+
+// sameVersions fails unless this schedule would install the versions that the first one has been running.
+func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, green schedule.Green) error {
+	tested, err := w.installed(ctx, first.Cluster)
+	if err != nil {
+		return err
+	}
+	if tested.Fingerprint() != green.Versions {
+		return fmt.Errorf("the packages of cluster %s are not those that schedule %s last recorded", first.Cluster, first.Name)
+	}
+	states, err := w.readPackages(ctx, w.sch.Cluster, refreshLists)
+	if err != nil {
+		return err
+	}
+	for _, host := range slices.Sorted(maps.Keys(states)) {
+		if why := states[host].Unknown; why != "" {
+			return fmt.Errorf("%s: %s", host, why)
+		}
+		updates := map[string]string{}
+		for _, c := range states[host].Upgrade.Installs {
+			updates[c.Name] = c.To
+		}
+		if untested := tested.Untested(updates); len(untested) > 0 {
+			return fmt.Errorf("%s would install %s that schedule %s has not tested, such as %s", host, packages.Count(len(untested)), first.Name, untested[0])
+		}
+	}
+	return nil
+}
+
+// fingerprint identifies the packages after a run; "" if no other schedule depends on them.
+func (w *worker) fingerprint(ctx context.Context) string {
+	if !slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
+		return other.After != nil && other.After.Schedule == w.sch.Name && other.After.SameVersions
+	}) {
+		return ""
+	}
+	versions, err := w.installed(ctx, w.sch.Cluster)
+	if err != nil {
+		w.c.View.Warn("the schedules after " + w.sch.Name + " will wait for its next run: " + err.Error())
+		return ""
+	}
+	return versions.Fingerprint()
+}
+
+func (w *worker) installed(ctx context.Context, cluster string) (schedule.Versions, error) {
+	states, err := w.readPackages(ctx, cluster)
+	versions := schedule.Versions{}
+	for host, state := range states {
+		versions[host] = state.Versions
+	}
+	return versions, err
+}
+
+// readPackages reads all nodes of a cluster at once, after running some commands on each.
+func (w *worker) readPackages(ctx context.Context, cluster string, before ...transport.Command) (map[string]packages.State, error) {
+	var mu sync.Mutex
+	states := map[string]packages.State{}
+	p := pool.New().WithErrors().WithFirstError().WithMaxGoroutines(maxConnections)
+	for _, h := range w.hosts(cluster) {
+		p.Go(func() error {
+			state, err := w.packagesOf(ctx, h, before)
+			if err != nil {
+				return fmt.Errorf("read the packages of %s: %w", h.Name, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			states[h.Name] = state
+			return nil
+		})
+	}
+	return states, p.Wait()
+}
+
+func (w *worker) packagesOf(ctx context.Context, h inventory.Host, before []transport.Command) (packages.State, error) {
+	conn, err := w.net.Open(ctx, h)
+	if err != nil {
+		return packages.State{}, err
+	}
+	defer func() { _ = conn.Close() }() // every command has answered
+	for _, c := range before {
+		r, err := conn.Run(ctx, c)
+		if err = cmp.Or(err, r.Err(c)); err != nil {
+			return packages.State{}, err
+		}
+	}
+	r, err := conn.Run(ctx, packages.Probe())
+	if err != nil {
+		return packages.State{}, err
+	}
+	return packages.Read(r.Stdout)
+}

@@ -1,0 +1,75 @@
+package scheduler
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/gofrs/flock"
+	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/schedule"
+)
+
+// cursor is how far this machine has followed a schedule. It only saves connections: the board decides.
+type cursor struct {
+	// Timing is the schedule as it was. After a change, its past firings are not missed ones.
+	Timing  string    `json:"timing"`
+	Settled time.Time `json:"settled"`
+	// NotBefore is when the pending firing needs the next look.
+	NotBefore time.Time `json:"not_before,omitzero"`
+}
+
+// firstLookBack lets the first tick of a schedule see a firing of the same minute.
+const firstLookBack = 90 * time.Second
+
+// folder holds this machine's files about the site's schedules. Sites may share a state folder.
+func (s *Scheduler) folder() (string, error) {
+	state, err := s.c.StateDir()
+	if err != nil {
+		return "", err
+	}
+	paths, err := controller.Absolute(s.site.Paths())
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(state, "schedules", fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, paths, s.site.Lab))))
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+// loadCursor reads a cursor, or starts one now.
+func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
+	timing := fmt.Sprintf("%s %s %s %t", sch.Cron, sch.Location, sch.Cluster, sch.Enabled)
+	var c cursor
+	text, err := os.ReadFile(filepath.Join(dir, sch.Name+".json"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return c, err
+	}
+	ahead := time.Hour // a cursor further in the future was written while the clock was wrong
+	if sch.Approval != nil {
+		ahead += sch.Approval.Before
+	}
+	if json.Unmarshal(text, &c) == nil && c.Timing == timing && max(c.Settled.Sub(now), c.NotBefore.Sub(now)) < ahead {
+		return c, nil
+	}
+	c = cursor{Timing: timing, Settled: now.Add(-firstLookBack)}
+	return c, c.save(dir, sch.Name)
+}
+
+func (c cursor) save(dir, name string) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return renameio.WriteFile(filepath.Join(dir, name+".json"), text, 0o600)
+}
+
+// workLock is held by the process of this machine that works on a schedule.
+func workLock(dir, name string) *flock.Flock {
+	return flock.New(filepath.Join(dir, name+".lock"), flock.SetPermissions(0o600))
+}

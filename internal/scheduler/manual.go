@@ -1,0 +1,135 @@
+package scheduler
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/schedule"
+)
+
+// edit changes the entry of a schedule.
+func (s *Scheduler) edit(ctx context.Context, name string, change func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error) (status Status, err error) {
+	sch, err := s.find(name)
+	if err != nil {
+		return status, err
+	}
+	st := s.store(sch.Cluster)
+	defer st.close()
+	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
+		err := change(sch, b.Entry(name), now)
+		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now}
+		return err
+	})
+	return status, err
+}
+
+// Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
+// is under way goes on.
+func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Status, error) {
+	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) (err error) {
+		e.Pause = &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)}
+		if until != "" {
+			e.Pause.Until, err = parseUntil(until, now.In(sch.Location))
+		}
+		return err
+	})
+}
+
+func parseUntil(text string, now time.Time) (until time.Time, _ error) {
+	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", "2006-01-02T15:04", time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			until = t
+		}
+	}
+	if d, err := time.ParseDuration(text); err == nil {
+		until = now.Add(d)
+	}
+	if number, ok := strings.CutSuffix(text, "d"); ok {
+		if days, err := strconv.ParseUint(number, 10, 16); err == nil {
+			until = now.AddDate(0, 0, int(days))
+		}
+	}
+	switch {
+	case until.IsZero():
+		return until, controller.Invalid(`invalid --until %q: use a date (2027-01-06), a time ("2027-01-06 18:00") or a duration (36h, 14d)`, text)
+	case !until.After(now):
+		return until, controller.Invalid("--until %s is in the past", text)
+	}
+	return until.In(now.Location()), nil
+}
+
+// Resume lifts a pause.
+func (s *Scheduler) Resume(ctx context.Context, name string) (Status, error) {
+	return s.edit(ctx, name, func(_ schedule.Schedule, e *schedule.Entry, _ time.Time) error {
+		e.Pause = nil
+		return nil
+	})
+}
+
+// Approve answers the open question of a schedule. An approval can be withdrawn until the run starts.
+func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status, error) {
+	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error {
+		q := e.Question
+		switch {
+		case q == nil:
+			return controller.Invalid("schedule %s is not waiting for an approval", name)
+		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
+			return refused("the run has started already, approved by %s", q.By)
+		case yes && !now.Before(q.Until):
+			return refused("the time for an approval ended %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
+		case yes && q.By != "" && !q.Yes && q.By != s.c.Owner:
+			return refused("%s has rejected it", q.By)
+		}
+		q.By, q.Yes = s.c.Owner, yes
+		return nil
+	})
+}
+
+// Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause and an after block.
+func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *controller.Interrupts) error {
+	sch, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	if !s.site.AutoApprove && s.c.Prompter == nil {
+		return controller.Invalid("schedule run changes hosts, and nobody is there to be asked.\nSay --auto-approve")
+	}
+	w := &worker{Scheduler: s, sch: sch, board: s.store(sch.Cluster), signals: signals}
+	defer w.board.close()
+	heldBack := func(reason string) error {
+		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
+	}
+	if !force {
+		if reason, _ := w.unmet(ctx); reason != "" {
+			return heldBack(reason)
+		}
+	}
+	var claim schedule.Claim
+	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		e := b.Entry(name)
+		if other := b.Busy(now); other != "" {
+			return refused("schedule %s has the cluster\nSee: %s", other, s.command("schedule list"))
+		}
+		if reason := sch.Blocked(e, now); reason != "" && !force {
+			return heldBack(reason)
+		}
+		if dead := e.Claim; dead != nil {
+			e.Settle(schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped"})
+		}
+		claim = e.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.c.Owner}, Deadline: sch.Deadline(now, now)}, now, s.me)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return w.perform(ctx, claim)
+}
+
+func refused(format string, args ...any) error {
+	return controller.Fail(engine.ExitRefused, fmt.Errorf(format, args...))
+}

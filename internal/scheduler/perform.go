@@ -1,0 +1,122 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc"
+)
+
+var errClaimLost = errors.New("another controller has taken the firing over")
+
+// settleWithin bounds what is done for a firing after its run, also after an interrupt.
+const settleWithin = 5 * time.Minute
+
+// perform starts or resumes the run of a claim that this process holds, and settles the firing.
+func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
+	holding, release := context.WithCancel(context.WithoutCancel(ctx))
+	var renewer conc.WaitGroup
+	renewer.Go(func() { w.keep(holding) })
+	defer renewer.Wait()
+	defer release()
+
+	o, moment, failure := w.run(ctx, claim)
+	if o.Status == "" { // the claim expires, and the run gets another try
+		return failure
+	}
+	ctx, cancel := context.WithTimeout(holding, settleWithin)
+	defer cancel()
+	if o.Succeeded() {
+		o.Versions = w.fingerprint(ctx)
+	}
+	o.Reason = w.c.Secrets.Redact(o.Reason)
+	err := w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+		o.Ended = now
+		e.Settle(o)
+	})
+	if moment != "" && claim.StartedBy == "" && !errors.Is(err, errClaimLost) {
+		w.report(ctx, o, moment)
+	}
+	return cmp.Or(failure, err)
+}
+
+// run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
+func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
+	o.Firing = claim.Firing
+	r := w.Request(w.sch)
+	r.BeginBy = claim.Deadline.In(w.sch.Location)
+	if claim.StartedBy == "" {
+		r.Schedule, r.AutoApprove = w.sch.Name, true
+	}
+	started := false
+	r.Starting = func(ctx context.Context, id string) error {
+		started = true
+		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
+	}
+	if claim.Run != "" {
+		r.Arguments = nil // the run keeps those that it began with
+		err = w.c.Resume(ctx, claim.Run, r, w.signals)
+		o.Status = w.status(o.Run)
+		return o, "", err
+	}
+	if claim.StartedBy == "" {
+		if o.Reason, moment = w.unmet(ctx); o.Reason != "" {
+			o.Status = event.Skipped
+			return o, moment, nil
+		}
+	}
+	o.Run, err = w.c.Apply(ctx, r, w.signals)
+	switch o.Status = w.status(o.Run); {
+	case o.Run == "" && err != nil:
+		o.Status, o.Reason, moment = event.Failed, "it could not start: "+transport.Explain(err), string(event.Failed)
+	case !started && claim.StartedBy != "":
+		o.Status, o.Reason = event.Skipped, "the plan was not applied"
+	}
+	return o, moment, err
+}
+
+// status is how a run of this machine ended; "" if it has not, or that cannot be read.
+func (w *worker) status(id string) event.Status {
+	runs, err := w.c.Store()
+	if err != nil || id == "" {
+		return ""
+	}
+	record, err := runs.Load(id)
+	if err != nil || record.State != journal.Over {
+		return ""
+	}
+	return record.History.Status
+}
+
+// keep renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
+// the lease keeps it apart from its successor.
+func (w *worker) keep(ctx context.Context) {
+	for pause := schedule.RenewEvery; sleep(ctx, pause) == nil; {
+		switch err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
+		case errors.Is(err, errClaimLost):
+			return
+		case err != nil:
+			pause = watchEvery
+		default:
+			pause = schedule.RenewEvery
+		}
+	}
+}
+
+// holding changes the schedule's entry if this process still holds its claim.
+func (w *worker) holding(ctx context.Context, change func(e *schedule.Entry, now time.Time)) error {
+	return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		e := b.Entry(w.sch.Name)
+		if e.Claim == nil || e.Claim.Token != w.me.Token {
+			return errClaimLost
+		}
+		change(e, now)
+		return nil
+	})
+}
