@@ -101,6 +101,15 @@ func selectable(site *inventory.Site) []string {
 	return names
 }
 
+func (c complete) schedules(cmd *cobra.Command, _ []string) (names []string) {
+	if doc := c.site(cmd, nil); doc != nil {
+		for _, s := range doc.Schedules {
+			names = append(names, s.Name+"\t"+s.Runbook)
+		}
+	}
+	return names
+}
+
 func (c complete) clusters(cmd *cobra.Command, args []string) []string {
 	doc := c.site(cmd, args)
 	if doc == nil {
@@ -210,10 +219,13 @@ func (c complete) labHosts(cmd *cobra.Command, args []string) []string {
 // completions tells cobra what may stand where.
 func completions(a *app, root *cobra.Command) {
 	c := complete{a}
+	oneSchedule := c.words(first(c.schedules), false)
 	for path, list := range map[string]cobra.CompletionFunc{
 		"plan": c.words(c.runbooks, true), "apply": c.words(c.runbooks, true), "resume": c.words(first(c.runs), false), "release": c.words(c.released, false),
 		"runs show": c.words(first(c.runs), false), "report": c.words(first(c.runs), false), "exec": c.separated(c.hosts), "lab ssh": c.words(c.labHosts, false), "lab fault add": c.words(c.faults, false),
 		"lab guest add": c.words(c.labHosts, false), "lab guest remove": c.words(c.labHosts, false),
+		"schedule list": c.words(c.schedules, false), "schedule next": c.words(c.schedules, false), "schedule plan": oneSchedule, "schedule run": oneSchedule,
+		"schedule pause": oneSchedule, "schedule resume": oneSchedule, "schedule approve": oneSchedule,
 		"run": luaFiles,
 	} {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 {

@@ -28,6 +28,8 @@ type Ticker struct {
 
 const (
 	tickEvery = time.Minute
+	// refillAfter lets processes that end together share one reading of the site.
+	refillAfter = time.Second
 	// retryAfter is the least time between two processes for a firing. It is below tickEvery, since timers are not exact.
 	retryAfter = 30 * time.Second
 )
@@ -55,9 +57,9 @@ func (t Ticker) Supervise(ctx context.Context) error {
 	defer waiters.Wait()
 	running, ended := map[string]bool{}, make(chan end)
 	watch := func(name string, wait func() error) { waiters.Go(func() { ended <- end{name, wait()} }) }
-	minute := time.NewTicker(tickEvery)
-	defer minute.Stop()
-	failed := map[string]bool{}
+	next := time.NewTimer(tickEvery)
+	defer next.Stop()
+	failed, freed := map[string]bool{}, false
 	err := t.tick(ctx, running, watch)
 	for len(running) > 0 {
 		select {
@@ -66,8 +68,17 @@ func (t Ticker) Supervise(ctx context.Context) error {
 			if e.err != nil {
 				failed[e.name] = true
 			}
-		case <-minute.C:
+			if !freed {
+				freed = true
+				next.Reset(refillAfter)
+			}
+			if len(running) > 0 {
+				continue
+			}
+		case <-next.C:
 		}
+		freed = false
+		next.Reset(tickEvery)
 		if ctx.Err() == nil {
 			err = t.tick(ctx, running, watch)
 		}
