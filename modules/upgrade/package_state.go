@@ -70,7 +70,7 @@ func plannedBy(t module.Target, modules ...string) string {
 func old(age time.Duration) string {
 	switch {
 	case age > 1000*24*time.Hour:
-		return "older than the last change of the repositories"
+		return "older than the last change of the repositories, or missing"
 	case age > 48*time.Hour:
 		return fmt.Sprintf("%d days old", int(age.Hours()/24))
 	case age > 2*time.Hour:

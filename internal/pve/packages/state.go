@@ -28,7 +28,7 @@ type State struct {
 	Indexes []pve.Index
 	// Subscribed tells that there is a subscription key or a login for the enterprise server, valid or not.
 	Subscribed bool
-	// ListAge is how old the package lists are; those from before the last change of the repositories are very old.
+	// ListAge is how old the package lists are; missing ones, and those from before the last change of the repositories, are very old.
 	ListAge time.Duration
 	// Upgrade is what apt-get dist-upgrade would do with these lists, and Unknown why that is not known.
 	Upgrade Simulation
@@ -159,6 +159,9 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 		return s, fmt.Errorf("look at the packages: the age of the lists is not understood: %q", text("age"))
 	}
 	s.ListAge = time.Duration(min(max(seconds, 0), 1<<31)) * time.Second
+	if s.listsMissing() {
+		s.ListAge = neverFetched
+	}
 	s.simulation(frames["simulation"])
 	s.Loose = nicsOf(text("nics"))
 	if frames["uris"].RC == 0 {
