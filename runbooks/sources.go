@@ -42,9 +42,13 @@ func readSources(paths []string, base string, unsaved map[string][]byte) *source
 	if len(paths) == 0 {
 		s.diags = diag.Error("No files", "No file or folder was given to read.", diag.Range{})
 	}
+	seen := map[string]bool{} // by absolute path: resume has those of its run, and -i may name the same files again
 	for _, p := range paths {
 		for _, name := range s.expand(p) {
-			s.read(name)
+			if abs, err := filepath.Abs(s.open(name)); err != nil || !seen[abs] {
+				seen[abs] = true
+				s.read(name)
+			}
 		}
 	}
 	return s
