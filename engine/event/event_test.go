@@ -91,6 +91,7 @@ func every() []event.Event {
 		module.KeptFile{Path: "/etc/issue", New: "/etc/issue.dpkg-dist"},
 		event.Interrupted{Count: 1},
 		event.RunDone{Status: event.Failed, Summary: summary, Duration: time.Minute},
+		module.RebootCheck{Reasons: []string{"a newer kernel"}},
 	}
 	var all []event.Event
 	for i, b := range bodies {

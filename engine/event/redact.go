@@ -68,6 +68,9 @@ func redactBody(body Body, redact func(string) string) Body {
 	case module.Reading:
 		b.Saw, b.Want = redact(b.Saw), redact(b.Want)
 		return b
+	case module.RebootCheck:
+		b.Reasons = redactAll(b.Reasons, redact)
+		return b
 	case RunDone:
 		b.Summary, b.Reason = b.Summary.redacted(redact), redact(b.Reason)
 		return b
@@ -136,7 +139,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 }
 
 func redactUndo(u module.Undo, redact func(string) string) module.Undo {
-	u.Summary = redact(u.Summary)
+	u.Summary, u.State = redact(u.Summary), redact(u.State)
 	u.Command.Argv = redactAll(u.Command.Argv, redact)
 	u.Command.Script = redact(u.Command.Script)
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))

@@ -125,6 +125,8 @@ type Change struct {
 	Slots map[string]int `json:"-"`
 	// Undo, if set, is registered in the journal before Apply is called: the change is temporary.
 	Undo *Undo `json:"undo,omitempty"`
+	// CacheOnly marks a change that only fills a cache, such as package lists. A scheduled run with no other change is not worth a message.
+	CacheOnly bool `json:"-"`
 	// Prepares marks a change with an Undo that only prepares the next one. If a rolling block fails on the host before any other
 	// work was begun, it is reverted and the host returns to service.
 	Prepares bool `json:"-"`
@@ -161,6 +163,8 @@ type Undo struct {
 	Anywhere bool
 	// Apart says that it does not rest on what was done after it for the same host: it is taken back although that could not be.
 	Apart bool
+	// State is what holds until it is reverted, where that matters to the person on call: "pve3 is in maintenance".
+	State string
 	// ByHand is what a person types to the same end, where that is shorter than the command.
 	ByHand string
 	// Guest is, for the report, the guest that it moves back, or starts again where From is To; nil if it is about something else.

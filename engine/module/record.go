@@ -64,6 +64,10 @@ type (
 		Path string `json:"path"`
 		New  string `json:"new"`
 	}
+	// RebootCheck is a reading of whether a host needs a reboot: it does if there are reasons. The latest one counts.
+	RebootCheck struct {
+		Reasons []string `json:"reasons,omitempty"`
+	}
 )
 
 // Kind names the record.
@@ -74,3 +78,6 @@ func (Reading) Kind() string  { return "reading" }
 func (Version) Kind() string  { return "package_version" }
 func (Phase) Kind() string    { return "phase" }
 func (KeptFile) Kind() string { return "kept_file" }
+
+// Kind names the record.
+func (RebootCheck) Kind() string { return "reboot_check" }

@@ -19,12 +19,13 @@ type undoJSON struct {
 	Apart    bool          `json:"apart,omitempty"`
 	ByHand   string        `json:"by_hand,omitempty"`
 	Guest    *Moved        `json:"guest,omitempty"`
+	State    string        `json:"state,omitempty"`
 }
 
 // MarshalJSON writes the parts that another run needs to take the change back.
 func (u Undo) MarshalJSON() ([]byte, error) {
 	c := u.Command
-	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest})
+	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest, u.State})
 }
 
 // UnmarshalJSON reads them back. The command is marked as mutating, whatever it was.
@@ -33,7 +34,7 @@ func (u *Undo) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &j); err != nil {
 		return err
 	}
-	*u = Undo{Host: j.Host, Summary: j.Summary, Anywhere: j.Anywhere, Apart: j.Apart, ByHand: j.ByHand, Guest: j.Guest, Command: transport.Command{
+	*u = Undo{Host: j.Host, Summary: j.Summary, Anywhere: j.Anywhere, Apart: j.Apart, ByHand: j.ByHand, Guest: j.Guest, State: j.State, Command: transport.Command{
 		Argv: j.Argv, Script: j.Script, Mutates: true, Timeout: j.Timeout,
 	}}
 	if j.Stdin != "" {

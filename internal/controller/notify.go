@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/iter"
 )
 
 // Notify redacts a message and sends it now to the notify blocks that ask for its moment. If only names blocks, it goes to those
@@ -70,13 +72,57 @@ func notifyTargets(doc *runbooks.Document, names []string) ([]notify.Target, err
 	return targets, nil
 }
 
-// notifier tells those whom the site's notify blocks name; nil if there are none, or if nothing real happens. past is nil unless the run is resumed.
+// Delivery is what became of a test message.
+type Delivery struct {
+	Name string
+	Err  error
+}
+
+// NotifyTest sends a test message to the named notify blocks, or to all.
+func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) ([]Delivery, error) {
+	if c.Sandboxed {
+		return nil, Invalid("no messages are sent from inside a test")
+	}
+	r.SecretsOf = []string{}
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	to, err := notifyTargets(doc, names)
+	if err != nil {
+		return nil, err
+	}
+	if len(to) == 0 {
+		return nil, Invalid("the site has no notify block.\nSee: docs/notifications.md")
+	}
+	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
+	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
+		body := fmt.Sprintf("This is a test of notify %q by %s. No action needed.\nIt gets these messages: %s.",
+			t.Name, c.Owner, cmp.Or(strings.Join(notify.Moments(all, *t), ", "), "none"))
+		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
+	}), nil
+}
+
+// notifier sends the messages of a run; nil if the site has no notify block, or in a test or rehearsal. past is nil unless the run is resumed.
 func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
-	if len(s.doc.Notifies) == 0 || s.c.Sandboxed {
+	m := run.Meta()
+	if len(s.doc.Notifies) == 0 || s.c.Sandboxed || m.Command == "rehearse" {
 		return nil
 	}
-	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Runbook: s.book.Name, Cluster: run.Meta().Cluster, Flags: s.c.Flags}
-	o.Failing = past != nil && past.Status != event.Deferred || s.failedBefore(run.ID())
+	about := notify.Run{
+		Runbook: s.book.Name, Cluster: m.Cluster, Command: m.Command, Schedule: s.req.Schedule, Controller: s.c.Owner, Lab: s.req.Lab,
+		Flags: s.c.Hint(s.req), SharedFlags: s.c.Hint(s.req),
+	}
+	if m.Cluster != "" && !s.req.Lab { // the cluster has the record, and a colleague does not have this state folder
+		about.SharedFlags = strings.TrimSuffix(about.Flags, s.c.Flags)
+	}
+	if store, err := s.c.Store(); err == nil {
+		about.FailedBefore = failedBefore(store, m)
+		if record, err := store.Load(m.ID); err == nil && past != nil {
+			about.Past, about.StartedBy = record.Events, notify.Actor(m.Schedule, m.Controller)
+		}
+	}
+	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about}
 	for _, n := range s.doc.Notifies {
 		if n.URL.Empty() {
 			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so nobody is told", n.Name))
@@ -87,25 +133,13 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	return notify.New(o)
 }
 
-// failedBefore reports whether the last run of the same runbook and cluster before this one did not end well.
-func (s *session) failedBefore(id string) bool {
-	store, err := s.c.Store()
-	if err != nil {
-		return false
+// failedBefore reports whether the last other run of the same runbook and cluster did not end well.
+func failedBefore(store *journal.Store, m journal.Meta) bool {
+	last, found := store.Latest(func(r journal.Meta) bool {
+		return r.ID != m.ID && r.Runbook == m.Runbook && r.Cluster == m.Cluster && r.Lab == m.Lab && r.Command != "release"
+	})
+	if last.Ended == nil {
+		return found && last.Schedule == "" // another controller has taken a scheduled one over
 	}
-	runs, err := store.List()
-	if err != nil {
-		return false
-	}
-	cluster := ""
-	if s.book.Cluster != nil {
-		cluster = s.book.Cluster.Name
-	}
-	for _, r := range runs {
-		if r.ID == id || r.Runbook != s.book.Name || r.Cluster != cluster || r.Command == "release" {
-			continue
-		}
-		return r.Ended == nil || r.Ended.Status != event.OK && r.Ended.Status != event.Changed && r.Ended.Status != event.Deferred
-	}
-	return false
+	return notify.Failure(last.Ended.Status)
 }

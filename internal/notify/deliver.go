@@ -33,11 +33,19 @@ func Recipients(all []Target, moment string) []Target {
 
 // wants reports whether t hears of a moment. Moments that must not go unnoticed go with failures unless a target asks for them.
 func wants(all []Target, t Target, moment string) bool {
-	routed := slices.ContainsFunc(all, func(other Target) bool { return slices.Contains(other.On, moment) })
-	if !routed && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention}, moment) {
+	if !routed(all, moment) && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention}, moment) {
 		moment = string(event.Failed)
 	}
 	return slices.Contains(t.On, moment)
+}
+
+func routed(all []Target, moment string) bool {
+	return slices.ContainsFunc(all, func(t Target) bool { return slices.Contains(t.On, moment) })
+}
+
+// Moments are those that t hears of.
+func Moments(all []Target, t Target) []string {
+	return slices.DeleteFunc(event.Moments(), func(moment string) bool { return !wants(all, t, moment) })
 }
 
 // Deliver sends a message to all targets at once, so that one that hangs does not hold up the others.

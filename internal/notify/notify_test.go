@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -65,23 +67,30 @@ func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
 		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2"}},
 	}})
-	failed := "pxrun: weekly on lab failed | weekly/evacuate on pve2: no room / 1 changes in 0s. / Left in place on pve1; to take it back: end the maintenance of pve2 / pxrun runs show 01RUN"
-	require.Equal(t, []string{
+	slices.Sort(b.sent)
+	failed := "pxrun: weekly on lab failed at pve2: temporary changes are in place; "
+	require.Len(t, b.sent, 4)
+	for i, want := range []string{
 		"a:// | pxrun: weekly on lab began | 6 tasks on pve1, pve2.",
-		"a:// | pxrun: weekly on lab waits | an approval is needed before pve2. / pxrun approve 01RUN",
-		"a:// | " + failed, "b:// | " + failed,
-		"b:// | " + strings.Replace(failed, "failed |", "left something in place |", 1),
-	}, b.sent)
+		"a:// | " + failed,
+		"a:// | pxrun: weekly on lab waits: an approval is needed before pve2 | The run waits: an approval is needed before pve2. To approve: pxrun approve 01RUN",
+		"b:// | " + failed,
+	} {
+		require.Contains(t, b.sent[i], want)
+	}
 	require.Empty(t, b.troubles)
 }
 
 func TestARunThatWorksAgainIsTold(t *testing.T) {
-	b := &box{err: errors.New("503")}
-	s := notify.New(notify.Options{Targets: []notify.Target{{Name: "team", URL: secret.New("a://"), On: []string{"recovered"}}}, Send: b.send, Failing: true, Trouble: b.trouble})
-	story(t, s, event.RunDone{Status: event.Changed})
-	require.Len(t, b.sent, 1)
-	require.Contains(t, b.sent[0], "weekly on lab works again")
-	require.Equal(t, []string{`notify "team": recovered was not told: 503`}, b.troubles)
+	synctest.Test(t, func(t *testing.T) {
+		b := &box{err: errors.New("503")}
+		team := notify.Target{Name: "team", URL: secret.New("a://"), On: []string{"recovered"}}
+		s := notify.New(notify.Options{Targets: []notify.Target{team}, Send: b.send, Run: notify.Run{FailedBefore: true}, Trouble: b.trouble})
+		story(t, s, event.RunDone{Status: event.Changed})
+		require.Len(t, b.sent, 3, "attempts")
+		require.Contains(t, b.sent[0], "weekly on lab works again")
+		require.Equal(t, []string{`notify "team": recovered was not told: 503`}, b.troubles)
+	})
 }
 
 // A webhook gets the message; an address that nobody serves is an error without the address, which may hold a token.
@@ -115,15 +124,17 @@ func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {
 		story(t, notify.New(notify.Options{Send: b.send, Targets: []notify.Target{
 			{URL: secret.New("pager"), On: []string{"failed"}}, {URL: secret.New("chat"), On: []string{on}},
 		}}), event.RunDone{Status: event.Deferred, Reason: "2 left"})
-		require.Equal(t, []string{to + " | pxrun: weekly on lab deferred | 2 left / 0 changes in 0s. / To go on: pxrun resume 01RUN / pxrun runs show 01RUN"}, b.sent)
+		require.Len(t, b.sent, 1)
+		require.Regexp(t, "^"+to+" . pxrun: weekly on lab deferred.*: pxrun resume 01RUN / 2 left / ", b.sent[0])
 	}
 }
 
 func TestAFailedReleaseNamesItsRunAndItsReason(t *testing.T) {
 	b := &box{}
-	s := notify.New(notify.Options{Send: b.send, Runbook: "release", Cluster: "lab", Targets: []notify.Target{{URL: secret.New("a"), On: []string{"failed"}}}})
+	s := notify.New(notify.Options{Send: b.send, Run: notify.Run{Command: "release", Runbook: "release", Cluster: "lab"}, Targets: []notify.Target{{URL: secret.New("a"), On: []string{"failed"}}}})
 	why := &module.Refusal{Host: "pve3", Gate: "release", Saw: "no quorum", Want: "quorum"}
 	require.NoError(t, s.Handle(t.Context(), event.Event{Run: "01RUN", Body: event.RunDone{Status: event.Failed, Reason: why.Error()}}))
 	require.NoError(t, s.Close())
-	require.Equal(t, []string{"a | pxrun: release on lab failed | pve3: refused: release: no quorum / 0 changes in 0s. / pxrun runs show 01RUN"}, b.sent)
+	require.Len(t, b.sent, 1)
+	require.Regexp(t, "pxrun: release on lab failed.*: pxrun release / pve3: refused: release: no quorum / .*pxrun runs show 01RUN", b.sent[0])
 }

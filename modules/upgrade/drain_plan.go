@@ -208,7 +208,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 		Summary: "put " + e.node + " into maintenance, and follow its HA guests to other nodes",
 	}
 	if enter {
-		c.Undo = &module.Undo{Host: actor, Summary: "end the maintenance of " + e.node, Command: transport.Command{
+		c.Undo = &module.Undo{Host: actor, Summary: "end the maintenance of " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
 			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 12 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
 	} else {
@@ -332,7 +332,7 @@ func (e emptying) stop(g guest.Guest) module.Change {
 		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: e.node + "/stop",
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
-		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), Command: transport.Command{
+		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
 		}, Apart: true, Guest: e.startedHere(g)},
 		Apply: func(ctx context.Context, t module.Target) error { return e.shutDown(ctx, t, g) },

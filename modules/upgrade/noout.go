@@ -55,7 +55,7 @@ func (e emptying) noout(buckets []string) module.Change {
 	actor := e.w.ceph.From
 	return module.Change{
 		ID: e.node + "/noout", Host: e.node, Action: module.Update, Summary: "set noout for the OSDs of " + e.node,
-		Undo: &module.Undo{Host: actor, Summary: "unset noout for the OSDs of " + e.node, Command: transport.Command{
+		Undo: &module.Undo{Host: actor, Summary: "unset noout for the OSDs of " + e.node, State: "noout is set for " + e.node, Command: transport.Command{
 			Script: unsetNooutScript, Argv: buckets, Mutates: true, Timeout: time.Duration(1+len(buckets)) * time.Minute,
 		}, Apart: true, ByHand: "ceph osd unset-group noout " + strings.Join(buckets, " ")},
 		Apply: func(ctx context.Context, t module.Target) error { return e.setNoout(ctx, t, actor, buckets) },

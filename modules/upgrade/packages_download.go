@@ -63,7 +63,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 			return nil, rs
 		}
 	}
-	c := module.Change{ID: host + "/download", Host: host, Action: module.Update, Apply: func(ctx context.Context, t module.Target) error {
+	c := module.Change{ID: host + "/download", Host: host, Action: module.Update, CacheOnly: true, Apply: func(ctx context.Context, t module.Target) error {
 		return module.Untouched(args.download(ctx, t, host, gate)) // it only fills apt's cache
 	}}
 	switch {

@@ -133,6 +133,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if err != nil {
 		return nil, err
 	}
+	t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Reasons())})
 	next, err := decide(s, args, t.Run(), coming(t, host))
 	if err != nil || !next.restart && !next.unpin {
 		return nil, withHost(host, err)

@@ -109,6 +109,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 		changes = append(changes, c)
 	}
 	if len(changes) == 0 {
+		t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Boot.Reasons())})
 		return nil, nil
 	}
 	objections := s.Objections(args.limits())

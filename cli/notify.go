@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pxrun/pxrun/internal/report"
+	"github.com/spf13/cobra"
+)
+
+func newNotifyCommand(a *app) *cobra.Command {
+	var o siteOptions
+	cmd := &cobra.Command{
+		Use: "notify", Short: "Test the notify blocks of a site", GroupID: groupLook,
+		Long: long(`A notify block says who gets messages about runs and schedules. See docs/notifications.md.`, exitOK),
+		Args: checked(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	test := &cobra.Command{
+		Use: "test [NAME...]", Short: "Send a test message to each notify block",
+		Long: long(`Sends a test message to the named notify blocks, or to all, whatever moments they ask for, and says for each whether its service
+accepted it. It fails unless all did. No host is contacted.
+
+  pxrun notify test -i site.hcl
+  pxrun notify test pager -i site.hcl --json`, exitOK, exitFailed),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			ctx, stop := interruptible(cmd.Context(), a.Streams)
+			defer stop()
+			return runNotifyTest(ctx, a, o, names)
+		},
+	}
+	o.flags(test.Flags())
+	cmd.AddCommand(test)
+	return cmd
+}
+
+// notifyTestObject is the result for one block in JSON.
+type notifyTestObject struct {
+	Type  string `json:"type"`
+	Name  string `json:"name"`
+	Sent  bool   `json:"sent"`
+	Error string `json:"error,omitempty"`
+}
+
+func runNotifyTest(ctx context.Context, a *app, o siteOptions, names []string) error {
+	deliveries, err := a.controller(networkOptions{}).NotifyTest(ctx, o.request(a), names)
+	if err != nil {
+		return err
+	}
+	var outcome error
+	for _, d := range deliveries {
+		result, text := notifyTestObject{Type: "notify_test", Name: d.Name, Sent: d.Err == nil}, "sent"
+		if d.Err != nil {
+			result.Error = a.secrets.Redact(d.Err.Error())
+			text, outcome = "not sent: "+report.Clean(result.Error), exitWith(exitFailed)
+		}
+		if a.global.json {
+			err = report.WriteObject(a.Out, result)
+		} else {
+			_, err = fmt.Fprintf(a.Out, "%s: %s\n", d.Name, text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return outcome
+}

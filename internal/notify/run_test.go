@@ -1,0 +1,111 @@
+package notify_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/stretchr/testify/require"
+)
+
+func attempt(bodies ...event.Body) []event.Event {
+	events := []event.Event{{Run: "01RUN", Body: event.RunStarted{Runbook: "weekly", Cluster: "prod"}}}
+	for _, b := range bodies {
+		events = append(events, event.Event{Run: "01RUN", Host: "pve2", Body: b})
+	}
+	return events
+}
+
+// hear plays a run to targets that are named by their moments: "failed+leftover".
+func hear(t *testing.T, run notify.Run, events []event.Event, targets ...string) []string {
+	t.Helper()
+	b := &box{}
+	o := notify.Options{Send: b.send, Run: run}
+	for _, on := range targets {
+		o.Targets = append(o.Targets, notify.Target{URL: secret.New(on), On: strings.Split(on, "+")})
+	}
+	s := notify.New(o)
+	for _, e := range events {
+		require.NoError(t, s.Handle(t.Context(), e))
+	}
+	require.NoError(t, s.Close())
+	return slices.Sorted(slices.Values(b.sent))
+}
+
+func TestWhoHearsOfARun(t *testing.T) {
+	night := notify.Run{Schedule: "night"}
+	after := func(past ...event.Body) notify.Run { return notify.Run{Schedule: "night", Past: attempt(past...)} }
+	end := func(s event.Status) event.Body { return event.RunDone{Status: s} }
+	change, lists := event.ChangeStarted{}, event.ChangeStarted{Change: module.Change{CacheOnly: true}}
+	due, kept := module.RebootCheck{Reasons: []string{"a new kernel"}}, module.KeptFile{Path: "/etc/a", New: "/etc/a.new"}
+	for name, c := range map[string]struct {
+		run        notify.Run
+		events     []event.Event
+		more, want string
+	}{
+		"empty plan":             {night, attempt(end(event.OK)), "", "ok"},
+		"only package lists":     {night, attempt(lists, end(event.Changed)), "", "ok"},
+		"good night":             {night, attempt(due, change, change, module.RebootCheck{}, end(event.Changed)), "", "changed started"},
+		"taken over":             {after(change), attempt(change, end(event.Changed)), "", "changed"},
+		"kept before a takeover": {after(change, kept), attempt(end(event.OK)), "", "changed failed"},
+		"resumed after failing":  {after(change, end(event.Failed)), attempt(end(event.OK)), "", "changed recovered"},
+		"reboot due":             {night, attempt(due, end(event.OK)), "", "failed ok"},
+		"attention is routed":    {night, attempt(due, end(event.OK)), "attention", "attention ok"},
+		"node left out":          {night, attempt(end(event.Deferred)), "attention", "attention failed"},
+		"deferred is routed":     {night, attempt(end(event.Deferred)), "deferred", "deferred"},
+		"cancelled night":        {night, attempt(end(event.Cancelled)), "", "failed"},
+		"cancelled by a person":  {notify.Run{}, attempt(end(event.Cancelled)), "", "started"},
+		"a person sees chores":   {notify.Run{}, attempt(due, kept, end(event.Changed)), "", "changed started"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var heard []string
+			for _, m := range hear(t, c.run, c.events, strings.Fields("started ok changed recovered failed "+c.more)...) {
+				heard = append(heard, strings.Fields(m)[0])
+			}
+			require.Equal(t, c.want, strings.Join(heard, " "))
+		})
+	}
+}
+
+func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
+	run := notify.Run{Schedule: "night", Controller: "pxrun@ops", Flags: " -i /site --state-dir /s", SharedFlags: " -i /site"}
+	done := event.RunDone{Status: event.Failed, Summary: event.Summary{
+		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
+		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2", State: "pve2 is in maintenance"}},
+	}}
+	require.Equal(t, []string{"failed+leftover | pxrun: weekly on prod failed at pve2: pve2 is in maintenance; fix the cause, then resume | " + strings.Join([]string{
+		"The run failed at pve2; pve2 is in maintenance. Fix the cause, then resume: pxrun resume 01RUN -i /site",
+		"weekly/evacuate on pve2: no room",
+		"To revert the temporary changes instead: pxrun release 01RUN -i /site",
+		"Left in place on pve1; to take it back: end the maintenance of pve2",
+		"Not done: pve2.", "1 change in 0s.",
+		`Started by schedule "night" on pxrun@ops.`,
+		"Details, on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
+	}, " / ")}, hear(t, run, attempt(event.ChangeStarted{}, done), "failed+leftover"))
+}
+
+func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		flaky, hung := 0, 0
+		err := notify.Deliver(t.Context(), func(ctx context.Context, url secret.String, _, _ string) error {
+			if url.Reveal() == "hung" {
+				hung++
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			if flaky++; flaky == 1 {
+				return errors.New("503")
+			}
+			return nil
+		}, []notify.Target{{Name: "a", URL: secret.New("hung")}, {Name: "b", URL: secret.New("flaky")}}, notify.Message{Moment: "missed"})
+		require.EqualError(t, err, `notify "a": missed was not told: context deadline exceeded`)
+		require.Equal(t, []int{1, 2}, []int{hung, flaky})
+	})
+}
