@@ -122,7 +122,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 			about.Past, about.StartedBy = record.Events, notify.Actor(m.Schedule, m.Controller)
 		}
 	}
-	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about}
+	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about, Superseded: s.req.Superseded}
 	for _, n := range s.doc.Notifies {
 		if n.URL.Empty() {
 			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so nobody is told", n.Name))

@@ -41,6 +41,8 @@ type Request struct {
 	BeginBy time.Time
 	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
 	Starting func(ctx context.Context, id string) error
+	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.
+	Superseded func(ctx context.Context) bool
 
 	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
 	Lab bool

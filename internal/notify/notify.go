@@ -68,6 +68,8 @@ type Options struct {
 	Targets []Target
 	Send    Sender
 	Run     Run
+	// Superseded is asked before a failure is sent: whoever has taken the run over reports its end. May be nil.
+	Superseded func(ctx context.Context) bool
 	// Trouble is told of messages that could not be sent.
 	Trouble func(text string)
 }
@@ -79,6 +81,7 @@ type Sink struct {
 	queues  []chan Message // one for each target, so that one that hangs does not hold up the others
 	sending conc.WaitGroup
 	run     *tracker
+	failure []Message // held until Close, since Superseded may take its time
 }
 
 // New makes a sink. Close must be called.
@@ -102,6 +105,15 @@ func New(o Options) *Sink {
 // Handle takes an event. It never waits: who is slow to be told does not slow the run.
 func (s *Sink) Handle(_ context.Context, e event.Event) error {
 	alternatives := s.run.messages(e, s.o.Targets)
+	if done, ok := e.Body.(event.RunDone); ok && Failure(done.Status) && s.o.Superseded != nil {
+		s.failure = alternatives
+		return nil
+	}
+	s.enqueue(alternatives)
+	return nil
+}
+
+func (s *Sink) enqueue(alternatives []Message) {
 	for i, t := range s.o.Targets {
 		first := slices.IndexFunc(alternatives, func(m Message) bool { return wants(s.o.Targets, t, m.Moment) })
 		if first < 0 {
@@ -113,11 +125,15 @@ func (s *Sink) Handle(_ context.Context, e event.Event) error {
 			s.o.Trouble(fmt.Sprintf("notify %q: too many messages wait; one was left out: %s", t.Name, alternatives[first].Subject))
 		}
 	}
-	return nil
 }
 
 // Close sends what waits, for a while.
 func (s *Sink) Close() error {
+	asking, cancel := context.WithTimeout(context.Background(), sendWithin)
+	defer cancel()
+	if s.failure != nil && !s.o.Superseded(asking) {
+		s.enqueue(s.failure)
+	}
 	for _, queue := range s.queues {
 		close(queue)
 	}

@@ -109,3 +109,14 @@ func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {
 		require.Equal(t, []int{1, 2}, []int{hung, flaky})
 	})
 }
+
+func TestAControllerThatWasReplacedDoesNotReportItsFailure(t *testing.T) {
+	for superseded, want := range map[bool]int{true: 0, false: 1} {
+		b := &box{}
+		story(t, notify.New(notify.Options{
+			Send: b.send, Targets: []notify.Target{{URL: secret.New("pager"), On: []string{"failed"}}},
+			Superseded: func(context.Context) bool { return superseded },
+		}), event.RunDone{Status: event.Failed})
+		require.Len(t, b.sent, want)
+	}
+}

@@ -59,6 +59,9 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		started = true
 		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
 	}
+	r.Superseded = func(ctx context.Context) bool {
+		return errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
+	}
 	if claim.Run != "" {
 		r.Arguments = nil // the run keeps those that it began with
 		err = w.c.Resume(ctx, claim.Run, r, w.signals)
