@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,7 @@ schedule "night" {
   arguments = { reboot = %q, containers = "restart_container", return_within = "8m" }
 }`, reboot)
 		}), 1)
+		w.watch.end() // other tests watch the cluster
 		c, due := w.controller(), time.Now().Truncate(time.Hour).Add(30*time.Minute)
 		play(t, c, func() map[string][]string {
 			require.NoError(t, w.lab.Clock().Sleep(t.Context(), time.Until(due)))
@@ -46,8 +48,9 @@ schedule "night" {
 			var mu sync.Mutex
 			var out bytes.Buffer
 			sent := map[string][]string{}
-			cli.Main([]string{"schedule", "tick", "--wait", "-i", w.path("site.hcl"), "--state-dir", c.state}, cli.Streams{
+			cli.Main([]string{"schedule", "work", "night", "-i", w.path("site.hcl"), "--state-dir", c.state}, cli.Streams{
 				Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
+				Signals: func(chan<- os.Signal) func() { return func() {} },
 				Send: func(_ context.Context, url secret.String, subject, body string) error {
 					mu.Lock()
 					defer mu.Unlock()

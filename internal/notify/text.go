@@ -70,7 +70,11 @@ func (t *tracker) ended(b event.RunDone) Message {
 		topics, chores = including(topics, c.topic), append(chores, c.text)
 	}
 	for _, u := range b.Summary.Left {
-		left = append(left, fmt.Sprintf("Left in place on %s; to take it back: %s", u.Host, u.Summary))
+		where := " on " + u.Host
+		if u.Anywhere { // its host only runs the command
+			where = ""
+		}
+		left = append(left, "Left in place"+where+"; to revert: "+u.Summary)
 	}
 	var what string
 	var lines []string
@@ -114,7 +118,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		what, first = what+" at "+list(hosts, 3), first+" at "+list(hosts, 3)
 	}
 	situation := state(b.Summary.Left)
-	if situation == "" && !t.changed && t.reverted == 0 && len(t.Past) == 0 {
+	if situation == "" && t.Command == "apply" && !t.changed && len(t.Past) == 0 {
 		situation = "nothing was changed"
 	}
 	if situation != "" {
@@ -197,7 +201,7 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 		}
 	}
 	if len(t.nodesDone) > 0 {
-		lines = append(lines, "Nodes done: "+list(t.nodesDone, maxItems)+".")
+		lines = append(lines, "Nodes done: "+list(slices.Sorted(slices.Values(t.nodesDone)), maxItems)+".")
 	}
 	if len(open) > 0 {
 		lines = append(lines, "Not done: "+list(open, maxItems)+".")
