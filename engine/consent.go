@@ -13,7 +13,7 @@ import (
 // allowed decides whether a host may be begun now: by the hours, by what is left of the time, and by whoever must approve. It
 // waits for what comes; waited says that it did, so that everything must be read anew.
 func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration) (waited, ok bool) {
-	if slices.Contains(g.r.e.cfg.mustFinish(), host) {
+	if g.r.e.cfg.mustFinish(g.b, host) >= 0 {
 		return false, true
 	}
 	now := g.r.e.cfg.Clock.Now()
@@ -46,12 +46,17 @@ func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration)
 	return g.ask(ctx, host)
 }
 
-// mustFinish are the hosts that no window holds back.
-func (c Config) mustFinish() []string {
+// mustFinish is the index of the first of hosts whose turn in a block was cut off; -1 if there is none. No window holds it back.
+func (c Config) mustFinish(b *Rolling, hosts ...string) int {
 	if c.BeginBy.IsZero() || c.Past == nil {
-		return nil
+		return -1
 	}
-	return c.Past.InTurn
+	return slices.IndexFunc(hosts, func(host string) bool { return slices.Contains(c.Past.InTurn, event.Turn{Block: b.Name, Host: host}) })
+}
+
+// first is the candidate to begin next.
+func (g *rolling) first(candidates []string) string {
+	return candidates[max(0, g.r.e.cfg.mustFinish(g.b, candidates...))]
 }
 
 // earliest is the first moment from now on at which the block's own hours let a host begin.

@@ -295,7 +295,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	r, w := g.r, g.w
 	n, _ := r.b.roller(g.b)
 	if n == nil {
-		return w.left[0], 0, true
+		return g.first(w.left), 0, true
 	}
 	r.e.links.forget(everyHost)
 	t := &target{e: r.e, b: r.b, run: r, block: r.blockOf(g.b, "")}
@@ -315,7 +315,8 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {
 	case len(next) > 0:
-		return next[0], course.Takes[next[0]], true
+		host = g.first(next)
+		return host, course.Takes[host], true
 	case len(w.away) == 0:
 		w.refuse(course.Why)
 	}

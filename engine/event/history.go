@@ -74,7 +74,7 @@ type History struct {
 	Undone   []Undone       // of other runs
 	Takings  []Taking       // what was to take temporary changes back, of this run or others
 	Owed     []Owed         // hosts that tasks have changed since what their hooks do afterwards was last done
-	InTurn   []string       // hosts whose turn in a rolling block was begun and has not ended
+	InTurn   []Turn         // begun and not ended
 	Looked   []string       // hosts that tasks looked at: no others can have a lease of the run
 	Stages   map[string]any // what the stages that are over returned
 	Ended    bool
@@ -83,6 +83,9 @@ type History struct {
 	Duration time.Duration
 	Censuses []module.Census // which guests ran where, oldest first
 }
+
+// Turn is that of a host in a rolling block.
+type Turn struct{ Block, Host string }
 
 // Undone is a temporary change of another run that this one took back.
 type Undone struct{ Run, Host, ID string }
@@ -164,9 +167,9 @@ func (f *Folding) Add(e Event) {
 	case StageStarted, Paused:
 		h.Began = true
 	case NodeStarted:
-		h.InTurn = append(h.InTurn, e.Host)
+		h.InTurn = append(h.InTurn, Turn{b.Block, e.Host})
 	case NodeDone:
-		h.InTurn = slices.DeleteFunc(h.InTurn, func(host string) bool { return host == e.Host })
+		h.InTurn = slices.DeleteFunc(slices.Clone(h.InTurn), func(t Turn) bool { return t == Turn{b.Block, e.Host} })
 	case StageDone:
 		f.stages[b.Stage] = b.Result
 	case module.Census:
