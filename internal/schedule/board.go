@@ -28,6 +28,8 @@ type Entry struct {
 	Claim    *Claim    `json:"claim,omitempty"`
 	Green    *Green    `json:"green,omitempty"`
 	History  []Outcome `json:"history,omitempty"` // oldest first
+	// Forgotten is the end of the newest firing that History no longer holds.
+	Forgotten time.Time `json:"forgotten,omitzero"`
 }
 
 // Pause keeps firings from starting.
@@ -58,6 +60,9 @@ type Question struct {
 	Until time.Time `json:"until"`
 	By    string    `json:"by,omitempty"` // "" while nobody has answered
 	Yes   bool      `json:"yes,omitempty"`
+	// Resend is when the request is sent again; zero once it was delivered, or tried often enough.
+	Resend time.Time `json:"resend,omitzero"`
+	Tries  int       `json:"tries,omitempty"`
 }
 
 // Firing says who started what.
@@ -118,7 +123,21 @@ func (o Outcome) Succeeded() bool { return o.Status == event.OK || o.Status == e
 const (
 	historyLength = 20
 	reasonLength  = 400
+	maxOutcomes   = 400 // of all schedules together
 )
+
+// Trim shortens the histories of a board with many schedules.
+func (b *Board) Trim() {
+	for _, e := range b.Schedules {
+		e.keepLast(max(1, maxOutcomes/len(b.Schedules)))
+	}
+}
+
+func (e *Entry) keepLast(n int) {
+	if extra := len(e.History) - n; extra > 0 {
+		e.Forgotten, e.History = e.History[extra-1].Ended, e.History[extra:]
+	}
+}
 
 // Entry returns the state of a schedule, and adds it first if there is none.
 func (b *Board) Entry(name string) *Entry {
@@ -150,5 +169,6 @@ func (e *Entry) Settle(o Outcome) {
 		e.Green = &Green{Since: o.Ended, Versions: o.Versions}
 	}
 	o.Reason = fmt.Sprintf("%.*s", reasonLength, o.Reason)
-	e.History = append(e.History[max(0, len(e.History)+1-historyLength):], o)
+	e.History = append(e.History, o)
+	e.keepLast(historyLength)
 }

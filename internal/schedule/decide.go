@@ -44,6 +44,10 @@ const (
 	finishWithin = time.Hour
 	// maxTakeovers stops a run that kills its controllers.
 	maxTakeovers = 3
+	// askAgain is when a request for an approval that was not delivered, or held back by a pause, gets another try. maxAsks spares
+	// the recipients that it does reach.
+	askAgain = 10 * time.Minute
+	maxAsks  = 3
 )
 
 // Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
@@ -66,7 +70,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	}
 	if reason := s.Blocked(e, due); reason != "" {
 		if now.Before(due) { // a pause may be lifted until then
-			return Decision{Action: Wait, Until: due}
+			return Decision{Action: Wait, Until: sooner(due, now.Add(askAgain))}
 		}
 		return drop(event.Skipped, reason)
 	}
@@ -86,8 +90,12 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return drop(Missed, "no controller started it in time")
 	case s.Approval != nil && q == nil:
 		e.Question = &Question{Due: due, Until: s.answerBy(due, now)}
-		return Decision{Action: Ask, Question: *e.Question, Until: due}
-	case now.Before(due), q != nil && q.By == "", b.Busy(now) != "":
+		return e.Question.ask(now)
+	case q != nil && q.By == "" && !q.Resend.IsZero() && !now.Before(q.Resend):
+		return q.ask(now)
+	case q != nil && q.By == "":
+		return Decision{Action: Wait, Until: sooner(due, q.Resend)}
+	case now.Before(due), b.Busy(now) != "":
 		return Decision{Action: Wait, Until: due}
 	}
 	if reason := s.Blocked(e, now); reason != "" {
@@ -98,6 +106,23 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		f.ApprovedBy = q.By
 	}
 	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now)}, now, h)}
+}
+
+// ask counts an attempt to send the question.
+func (q *Question) ask(now time.Time) Decision {
+	q.Resend = time.Time{}
+	if q.Tries++; q.Tries < maxAsks {
+		q.Resend = now.Add(askAgain)
+	}
+	return Decision{Action: Ask, Question: *q, Until: sooner(q.Due, q.Resend)}
+}
+
+// sooner is the earlier of two times. b may be zero for never.
+func sooner(a, b time.Time) time.Time {
+	if b.IsZero() || a.Before(b) {
+		return a
+	}
+	return b
 }
 
 // Blocked says why nothing may start at t: a blackout or a pause. It is "" if something may.
@@ -133,7 +158,7 @@ func (e *Entry) Take(c Claim, now time.Time, h Holder) Claim {
 // Busy names the schedule that has the cluster at now; "" if none has.
 func (b *Board) Busy(now time.Time) string {
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
-		if b.Entry(name).Claim.Live(now.Add(-takeoverGrace)) {
+		if c := b.Entry(name).Claim; c.Live(now) || c.Live(now.Add(-takeoverGrace)) && c.StartedBy == "" {
 			return name
 		}
 	}

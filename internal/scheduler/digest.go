@@ -68,9 +68,14 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 // digestOf tells what the schedules of one cluster have done since a time. runs is the command that lists their runs.
 func digestOf(week []Status, since time.Time, runs string) notify.Message {
 	var body strings.Builder
-	firings, succeeded := 0, 0
+	firings, succeeded, which, interrupted := 0, 0, "", false
 	for _, s := range week {
 		fmt.Fprintf(&body, "\n%s (%s)\n", s.Name, s.Runbook)
+		if s.Forgotten.After(since) {
+			which = "the last "
+			fmt.Fprintf(&body, "  earlier runs: %s\n", runs)
+		}
+		interrupted = interrupted || s.Claim != nil && !s.Claim.Live(s.Now)
 		for _, o := range s.History {
 			if o.Ended.After(since) {
 				if firings++; o.Succeeded() {
@@ -86,8 +91,8 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 			fmt.Fprintf(&body, "  next: %s\n", s.Stamp(next))
 		}
 	}
-	verdict, advice := fmt.Sprintf("%d of %d firings succeeded", succeeded, firings), "Nothing to do."
-	if succeeded < firings {
+	verdict, advice := fmt.Sprintf("%d of %s%d firings succeeded", succeeded, which, firings), "Nothing to do."
+	if succeeded < firings || interrupted {
 		advice = "See why below, and: " + runs
 	}
 	return notify.Message{Moment: event.MomentDigest, Subject: "pxrun: the week" + on(week[0].Cluster) + ": " + verdict, Body: verdict + ". " + advice + "\n" + body.String()}

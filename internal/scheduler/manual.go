@@ -82,7 +82,10 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 			return refused("the run has started already, approved by %s", q.By)
 		case yes && !now.Before(q.Until):
 			return refused("the time for an approval ended %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
-		case yes && q.By != "" && !q.Yes && q.By != s.c.Owner:
+		case q.By != "" && !q.Yes && q.By != s.c.Owner:
+			if !yes {
+				return nil // the rejection stays theirs to withdraw
+			}
 			return refused("%s has rejected it", q.By)
 		}
 		q.By, q.Yes = s.c.Owner, yes

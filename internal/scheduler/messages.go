@@ -49,7 +49,12 @@ func (w *worker) ask(ctx context.Context, q schedule.Question) error {
 	if !w.send(ctx, notify.Message{Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body}, w.sch.Approval.Ask...) {
 		return errors.New("the request for an approval did not reach everybody")
 	}
-	return nil
+	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+		if open := b.Entry(w.sch.Name).Question; open != nil && open.Due.Equal(q.Due) {
+			open.Resend = time.Time{}
+		}
+		return nil
+	})
 }
 
 // report tells of an outcome that no run has told of. moment may be "" for that of its status.
@@ -67,7 +72,11 @@ func (w *worker) report(ctx context.Context, o schedule.Outcome, moment string) 
 	}
 	if o.Run == "" {
 		what += ", nothing was changed"
-		body += ". To run it now: " + w.command("schedule run", w.sch.Name)
+		if o.Status == event.Skipped {
+			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
+		} else {
+			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
+		}
 	} else {
 		what += ", resume it"
 		body += fmt.Sprintf(". To finish it: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))

@@ -13,7 +13,10 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-var errClaimLost = errors.New("another controller has taken the firing over")
+var (
+	errClaimLost  = errors.New("another controller has taken the firing over")
+	errWindowOver = errors.New("the schedule's window ended before the run could start")
+)
 
 // settleWithin bounds what is done for a firing after its run, also after an interrupt.
 const settleWithin = 5 * time.Minute
@@ -56,6 +59,9 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	}
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
+		if claim.Run == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks
+			return errWindowOver
+		}
 		started = true
 		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
 	}
@@ -76,6 +82,8 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	}
 	o.Run, err = w.c.Apply(ctx, r, w.signals)
 	switch o.Status = w.status(o.Run); {
+	case errors.Is(err, errWindowOver):
+		o.Status, o.Reason = schedule.Missed, err.Error()
 	case o.Run == "" && err != nil:
 		o.Status, o.Reason, moment = event.Failed, "it could not start: "+transport.Explain(err), string(event.Failed)
 	case !started && claim.StartedBy != "":

@@ -25,12 +25,15 @@ import (
 //
 // A read prints the node's time and the board. A node without quorum does not answer: its copy may be old. In /etc/pve the
 // comparison is guarded by a lock directory, which pmxcfs grants to one node and frees 120 s after its holder died.
+//
+// An upgrade may unmount /etc/pve between any two lines. That must not read as an empty board, nor create folders in the mount point.
 const boardScript = `# read or replace the board of schedules
 place=$1 old=$2 new=$3 size=$4
 trap '' HUP PIPE
 umask 077
+quorate() { [ "$place" = host ] || grep -qs '"quorate": 1' /etc/pve/.members || { echo 'it is not in a quorate cluster' >&2; exit 1; }; }
+quorate
 if [ "$place" = cluster ]; then
-	grep -qs '"quorate": 1' /etc/pve/.members || { echo 'it is not in a quorate cluster' >&2; exit 1; }
 	dir=/etc/pve/priv
 	[ -x "$dir" ] || { echo "$dir needs root" >&2; exit 1; }
 elif [ -O / ]; then dir=/var/lib/pxrun
@@ -39,12 +42,13 @@ fi
 file=$dir/pxrun-schedules.json
 if [ -z "$new" ]; then
 	date +%s
-	[ ! -e "$file" ] || cat "$file"
+	if [ -e "$file" ]; then cat "$file"; else quorate; fi
 	exit
 fi
 guard=
 trap 'rm -f "$file.$new"; [ -z "$guard" ] || rmdir "$guard"' EXIT
-mkdir -p "$dir/lock" && cat >"$file.$new" && [ "$(wc -c <"$file.$new")" -eq "$size" ] || exit 1
+if [ "$place" = host ]; then mkdir -p "$dir/lock"; else [ -d "$dir/lock" ] || mkdir "$dir/lock"; fi
+cat >"$file.$new" && [ "$(wc -c <"$file.$new")" -eq "$size" ] || exit 1
 lock=$dir/lock/pxrun-schedules n=0
 if [ "$place" = cluster ]; then
 	until mkdir "$lock" 2>/dev/null; do
@@ -58,7 +62,7 @@ else
 	exec 9>"$lock"
 	flock -w 5 9 || exit 1
 fi
-if [ -z "$old" ]; then [ ! -e "$file" ]; else grep -qsF "$old" "$file"; fi || exit 75
+if [ -z "$old" ]; then [ ! -s "$file" ]; else grep -qsF "$old" "$file"; fi || exit 75
 mv "$file.$new" "$file"
 `
 
@@ -119,6 +123,7 @@ func (st *store) update(ctx context.Context, change func(b *schedule.Board, now 
 		if err := change(b, now); err != nil || bytes.Equal(before, encode(b)) {
 			return err
 		}
+		b.Trim()
 		old := b.Revision
 		b.Revision = revision
 		text := encode(b)

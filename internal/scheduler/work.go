@@ -70,6 +70,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 // follow acts on a firing until it is Done, or must wait for a later tick.
 func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	done, wait := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
+	watched := false // the claim's holder has had a chance to renew it while the board could be read
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
 		err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
@@ -80,9 +81,16 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			if ctx.Err() != nil || !w.sch.TooLate(due, w.c.Now()) {
 				return wait, err
 			}
+			if watched = false; w.c.Now().Sub(began) < watchFor { // this machine may have just started
+				if err := sleep(ctx, schedule.RenewEvery); err != nil {
+					return wait, err
+				}
+				continue
+			}
 			w.reportUnknown(ctx, due, err)
 			return done, err
 		}
+		pause := watchEvery
 		switch d.Action {
 		case schedule.Done, schedule.Wait:
 			return d, nil
@@ -94,6 +102,10 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		case schedule.Start:
 			return wait, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
 		case schedule.Recover:
+			if !watched { // it may have expired only because its host was restarted, or quorum was lost
+				pause = schedule.RenewEvery
+				break
+			}
 			claim, err := w.takeOver(ctx, d.Claim)
 			if claim != nil {
 				return wait, w.perform(ctx, *claim)
@@ -103,10 +115,10 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 		case schedule.Watch:
 		}
-		if w.c.Now().Sub(began) > watchFor {
+		if watched = true; w.c.Now().Sub(began) > watchFor {
 			return wait, nil
 		}
-		if err := sleep(ctx, watchEvery); err != nil {
+		if err := sleep(ctx, pause); err != nil {
 			return wait, err
 		}
 	}
