@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -20,13 +21,13 @@ With runs or hosts, or --all, they are taken back, the newest first; the files o
 have left on the hosts is cleared away too, once they have ended. That nothing is left is what was wanted: the exit status is 0 then as well.
 
 Release is refused while another run is at work on the same cluster. The lease of a run that was killed on this machine is given back, so that
-the next run need not wait for its end.
+the next run need not wait for its end. With -i, runs of other machines are found on the nodes.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !all {
-				return a.listPending()
+				return a.listPending(cmd.Context(), o)
 			}
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
@@ -40,8 +41,8 @@ the next run need not wait for its end.
 	return cmd
 }
 
-func (a *app) listPending() error {
-	store, err := a.store()
+func (a *app) listPending(ctx context.Context, o runOptions) error {
+	store, err := a.runs(ctx, o, "")
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type reportOptions struct {
 	run            string
 	html, markdown bool
 	out            string
+	where          runOptions
 }
 
 func newReportCommand(a *app) *cobra.Command {
@@ -31,7 +32,7 @@ func newReportCommand(a *app) *cobra.Command {
 		Use: "report [RUN]", Short: "Make a page that tells of a run", GroupID: groupLook,
 		Long: long(`Makes a page of a run from its journal: how it ended, a picture of who did what when, the tasks on each host, where guests went and
 for how long they were down, votes, versions before and after, what the gates saw, and what was left behind. RUN is an id or the beginning
-or end of one; the default is the last. A run that was resumed is one page.
+or end of one; the default is the last. A run that was resumed is one page. With -i, runs of other machines are found on the nodes.
 
 The form is Markdown unless a flag or the ending of FILE (.html, .md, .json) says otherwise. The HTML page is one file that needs no
 network. See docs/reports.md.
@@ -39,14 +40,18 @@ network. See docs/reports.md.
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),
 		Args: checked(cobra.MaximumNArgs(1)),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				o.run = args[0]
+			}
+			if _, err := a.runs(cmd.Context(), o.where, o.run); err != nil {
+				return err
 			}
 			return runReport(a, o)
 		},
 	}
 	f := cmd.Flags()
+	o.where.recordFlags(f)
 	f.BoolVar(&o.html, "html", false, "write HTML")
 	f.BoolVar(&o.markdown, "markdown", false, "write Markdown")
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
@@ -140,7 +145,7 @@ func (a *app) page(word string) (*report.Page, error) {
 		return nil, err
 	}
 	return report.NewPage(report.PageOf{
-		Run: record.ID, Command: record.Command, Runbook: record.Runbook, Cluster: record.Cluster, By: record.Controller, Version: record.Version, Lab: record.Lab,
+		Run: record.ID, Command: record.Command, Runbook: record.Runbook, Cluster: record.Cluster, By: record.By(), Version: record.Version, Lab: record.Lab,
 		Running: record.State == journal.Running, Damaged: record.Damaged, Released: released, Location: time.Local, Flags: a.stateFlag(),
 		OutputRemoved: record.OutputRemoved,
 	}, record.Events), nil

@@ -15,7 +15,11 @@ which; with --auto-approve it takes the newest. --arg changes an argument of the
 What was to be done comes from the journal, how things are from the hosts: what is done already is not planned again. Works after an
 interrupt, a failure, a crash and kill -9. The plan is shown and asked about as with apply.
 
-Values of sensitive variables are not in the journal: give them again with --var, --var-file or the environment.`,
+With -i the run may be one of another machine: its record is read from the nodes. It is taken over only if its controller is dead, which
+takes up to two minutes to tell. See docs/records.md.
+
+Values of sensitive variables and arguments are not on record: resume asks for them, or give them again with --var, --var-file, the
+environment or --arg.`,
 			exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -25,7 +29,8 @@ Values of sensitive variables are not in the journal: give them again with --var
 		},
 	}
 	f := cmd.Flags()
-	o.site.flags(f)
+	o.recordFlags(f)
+	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "go on without asking")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")

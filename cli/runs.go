@@ -14,15 +14,16 @@ import (
 
 func newRunsCommand(a *app) *cobra.Command {
 	var most int
+	var o runOptions
 	cmd := &cobra.Command{
 		Use: "runs", Short: "List runs, or tell one again", GroupID: groupLook,
-		Long: long(`Lists the runs that the state folder records, the newest first. "pxrun runs show RUN" tells one again.`, exitOK),
+		Long: long(`Lists the runs that the state folder records, the newest first; with -i also those on the site's nodes. "pxrun runs show RUN" tells one again.`, exitOK),
 		Args: checked(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error { return runRunsList(a, most) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List runs",
-		Long: long("Lists the runs that the state folder records, the newest first.", exitOK),
+		Long: long("Lists the runs that the state folder records, the newest first; with -i also those on the site's nodes.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: cmd.RunE,
 	}
@@ -36,10 +37,11 @@ default is the last. With --json it writes the run's events. What commands print
 			if len(args) == 1 {
 				word = args[0]
 			}
-			return runRunsShow(cmd.Context(), a, word)
+			return runRunsShow(cmd.Context(), a, o, word)
 		},
 	}
 	cmd.PersistentFlags().IntVar(&most, "limit", 20, "how many runs are listed; 0 for all")
+	o.recordFlags(cmd.PersistentFlags())
 	cmd.AddCommand(list, show)
 	return cmd
 }
@@ -51,8 +53,8 @@ type runObject struct {
 	Status string `json:"status"`
 }
 
-func runRunsList(a *app, most int) error {
-	store, err := a.store()
+func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
+	store, err := a.runs(ctx, o, "")
 	if err != nil {
 		return err
 	}
@@ -85,13 +87,13 @@ func runRunsList(a *app, most int) error {
 		if r.OutputRemoved {
 			status += " (output removed)"
 		}
-		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took}
+		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took, r.LastBy()}
 	}
-	return report.Table(a.Out, []string{"run", "begun", "runbook", "cluster", "status", "changes", "time"}, rows, a.look())
+	return report.Table(a.Out, []string{"run", "begun", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look())
 }
 
-func runRunsShow(ctx context.Context, a *app, word string) error {
-	store, err := a.store()
+func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
+	store, err := a.runs(ctx, o, word)
 	if err != nil {
 		return err
 	}
@@ -132,6 +134,9 @@ func (a *app) aboutRun(r *journal.Record) error {
 	}
 	if r.OutputRemoved {
 		text += "The output of its commands was removed because of its age.\n"
+	}
+	if by := r.By(); by != "" {
+		text = "Started by " + by + ".\n" + text
 	}
 	if r.Damaged > 0 {
 		text += fmt.Sprintf("%s of the journal could not be read.\n", report.Count(r.Damaged, "line"))

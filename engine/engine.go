@@ -38,6 +38,9 @@ func New(cfg Config) *Engine {
 // Close gives back all connections. Call it when no Plan or Apply runs.
 func (e *Engine) Close() error { return e.links.close() }
 
+// Inherit replaces Config.Pending. Call it between Plan and Apply.
+func (e *Engine) Inherit(pending []event.Pending) { e.cfg.Pending = pending }
+
 // Abandon ends a run whose plan the user did not want.
 func (e *Engine) Abandon(ctx context.Context, reason string) event.Summary {
 	var s event.Summary

@@ -19,12 +19,16 @@ type Owner struct {
 	PID        int       `json:"pid"`
 	Runbook    string    `json:"runbook"`
 	Since      time.Time `json:"since"`
+	// Holder tells apart the state folders that have the run: "" is the one in which it began.
+	Holder string `json:"holder,omitempty"`
+	// Generation counts the processes that have worked on the run. The lease's number is at least that.
+	Generation int `json:"-"`
 }
 
 // Locker keeps two runs off the same hosts. Only runs that change something take it.
 type Locker interface {
 	// Acquire takes the lease on all the hosts or none. It returns a *LockedError when somebody else holds it.
-	// A lease that an earlier process of the same run holds is taken over.
+	// A lease that an earlier process of the same run and holder has is taken over.
 	Acquire(ctx context.Context, o Owner, cluster *inventory.Cluster, hosts []inventory.Host, c Connect) (Lease, error)
 }
 

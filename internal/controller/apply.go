@@ -66,7 +66,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the plan could not be recorded")
 		return err
 	}
-	if err := run.SetArguments(s.req.Arguments); err != nil {
+	if err := run.Update(func(m *journal.Meta) { m.Arguments, m.Withheld = s.publicArguments(), s.withheld() }); err != nil {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
 		return err
 	}
@@ -76,6 +76,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 			return err
 		}
 	}
+	s.inherit(ctx, run)
 	s.signals.SetWorking(true)
 	summary, err := s.engine.Apply(ctx, s.book, plan)
 	code := engine.ExitCode(summary, err)

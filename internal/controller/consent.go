@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,20 +13,49 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// Approve answers the question of the run that word names, or of the only one that waits.
-func (c *Controller) Approve(word string, yes bool) (id string, q journal.Question, err error) {
+// Approve answers the question of the run that word names, or of the only one that waits. If r names a site, the run may be another machine's.
+func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bool) (id string, q journal.Question, err error) {
 	store, err := c.Store()
 	if err != nil {
+		return "", q, err
+	}
+	id, err = waitingRun(store, word)
+	if err == nil {
+		q, err = store.Answer(id, yes, c.Owner)
+	}
+	if _, elsewhere := store.Waiting(id); err != nil && len(r.Files) == 0 && elsewhere && q.Number == 0 {
+		return id, q, Invalid("run %s waits on another machine: name its site with -i", id)
+	}
+	if err != nil && len(r.Files) > 0 {
+		r.Lab = r.Lab || isLabRun(store, id)
+		failed := c.visit(ctx, r, func(s *session) error {
+			id, q, err = s.answerOnNodes(ctx, store, word, yes)
+			return nil
+		})
+		err = cmp.Or(failed, err)
+	}
+	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
+		err = Invalid("%w", none)
+	}
+	return id, q, err
+}
+
+func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word string, yes bool) (id string, q journal.Question, err error) {
+	if err := s.c.tolerate(s.pull(ctx, s.nodes(), func(id string) bool { return word != "" && matching(word)(id) })); err != nil {
 		return "", q, err
 	}
 	if id, err = waitingRun(store, word); err != nil {
 		return "", q, err
 	}
-	q, err = store.Answer(id, yes, c.Owner)
-	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
-		err = Invalid("%w", none)
+	run, err := store.Info(id)
+	if err != nil {
+		return id, q, err
 	}
-	return id, q, err
+	q, waits := store.Waiting(id)
+	if !waits || run.Remote == nil || run.Lab != s.req.Lab {
+		return id, q, &journal.NoQuestionError{ID: id}
+	}
+	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
 }
 
 // waitingRun finds the run that a word means; without one, the only one that waits.
@@ -62,12 +92,16 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 			answer journal.Answer
 			err    error
 		}
-		replies := make(chan reply, 2)
+		replies := make(chan reply, 4)
 		var asking conc.WaitGroup
 		defer asking.Wait()
 		defer cancel()
+		q := journal.Question{Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now()}
 		asking.Go(func() {
-			q := journal.Question{Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now()}
+			answer, err := s.mirror.Ask(ctx, q)
+			replies <- reply{answer, err}
+		})
+		asking.Go(func() {
 			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep)
 			replies <- reply{answer, err}
 		})

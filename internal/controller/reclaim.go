@@ -12,7 +12,11 @@ import (
 // Gone reports whether the process of a run that holds a lease is known to be over: it was one of this machine, and nobody holds its journal.
 func (c *Controller) Gone(o engine.Owner) bool {
 	store, err := c.Store()
-	return err == nil && o.Controller == c.Owner && store.Dead(o.Run, o.Controller)
+	if err != nil {
+		return false
+	}
+	local, err := store.Info(o.Run)
+	return err == nil && o.Controller == c.Owner && o.Holder == local.Holder && store.Dead(o.Run, o.Controller)
 }
 
 // reclaim gives back the leases of runs of this machine that ended without doing so, and tells of each.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -86,13 +87,16 @@ func (r Request) onSite(m journal.Meta) Request {
 
 // resuming is the request of a recorded run, with the values of r on top.
 func (r Request) resuming(m journal.Meta) Request {
+	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, missing)) {
+		m.Files = nil // they only say where the site was when the record was read
+	}
 	r = r.onSite(m)
 	r.Limit, r.Tags, r.SkipTags = m.Limit, m.Tags, m.SkipTags
 	if m.Command != "run" {
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
 	}
-	r.Script = Script{File: m.Extra[extraScript], Words: m.Arguments, Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: m.Arguments, Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
 	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
 		r.Script.Timeout = d
 	}
@@ -115,7 +119,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	}
 	m := journal.Meta{
 		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
-		SkipTags: s.req.SkipTags, Arguments: s.req.Arguments, Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
+		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
 	}
 	if s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name

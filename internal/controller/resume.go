@@ -3,8 +3,13 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/journal"
 )
 
 // Resume continues the run that word names, or the unfinished one if it is "". What r sets wins over what was recorded.
@@ -16,9 +21,95 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 	if err != nil {
 		return err
 	}
-	id, err := c.chooseRun(ctx, store, word, r.AutoApprove)
+	if r.Files, err = Absolute(r.Files); err != nil {
+		return err
+	}
+	id, err := c.findRun(ctx, store, word, r)
 	if err != nil {
 		return err
+	}
+	if err = c.resume(ctx, store, id, r, signals); errors.Is(err, errOutdated) {
+		err = c.resume(ctx, store, id, r, signals)
+	}
+	return err
+}
+
+// errOutdated says that the invocation must be read again.
+var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has resumed the run meanwhile; try again"))
+
+// resumable refuses runs that cannot be resumed as r asks.
+func (c *Controller) resumable(run journal.Info, r Request) error {
+	switch {
+	case run.State == journal.Running && run.Remote == nil:
+		return RecordError(&journal.BusyError{ID: run.ID})
+	case run.Command == "release":
+		return Invalid("run %s took temporary changes back; what is left of them: pxrun release", run.ID)
+	case run.Command == replName:
+		return Invalid("run %s was typed at a prompt, so nobody knows how it goes on; what is left of it: pxrun release", run.ID)
+	case run.Command == "run" && len(r.Arguments) > 0:
+		return Invalid("run %s is a script, which takes no --arg", run.ID)
+	case run.Command != "run" && r.Script.File != "":
+		return Invalid("run %s is not a script: leave --script out", run.ID)
+	case r.Lab && !run.Lab && !c.Sandboxed:
+		return Invalid("run %s changed real hosts, which --lab does not reach", run.ID)
+	}
+	return nil
+}
+
+func (c *Controller) resume(ctx context.Context, store *journal.Store, id string, r Request, signals *Interrupts) error {
+	info, err := store.Info(id)
+	if err != nil {
+		return RecordError(err)
+	}
+	if err := c.resumable(info, r); err != nil {
+		return err
+	}
+	if c.finishedElsewhere(info) {
+		return nil
+	}
+	if r, err = c.complete(ctx, r, info.Meta); err != nil {
+		return err
+	}
+	r = r.resuming(info.Meta)
+	var script *scriptRun
+	var s *session
+	if info.Command == "run" {
+		script, err = c.prepareScript(ctx, r)
+	} else {
+		s, err = c.prepare(ctx, r)
+	}
+	if err != nil {
+		return err
+	}
+	if script != nil {
+		s = script.session
+	}
+	return closing(s, s.takeOver(ctx, store, info, script, signals))
+}
+
+// finishedElsewhere reports, also to the user, that another controller has brought the run to a good end.
+func (c *Controller) finishedElsewhere(run journal.Info) bool {
+	finished := run.Remote != nil && run.Ended != nil && wentWell(run.Ended.Status)
+	if finished {
+		c.View.Info(fmt.Sprintf("Run %s was finished by %s. There is nothing to resume.", run.ID, run.LastBy()))
+	}
+	return finished
+}
+
+// takeOver continues a run from its newest journal. script is nil for a runbook.
+func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, script *scriptRun, signals *Interrupts) (err error) {
+	c, id := s.c, known.ID
+	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
+		return Invalid("run %s was made in a lab that no longer runs; there is nothing left to go on with", id)
+	}
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	switch newest, err := s.catchUp(ctx, store, id); {
+	case err != nil || c.finishedElsewhere(newest):
+		return err
+	case newest.Generation != known.Generation:
+		return errOutdated
 	}
 	run, record, err := store.Resume(id)
 	if err != nil {
@@ -30,34 +121,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 			err = errors.Join(err, run.Close())
 		}
 	}()
-	switch record.Meta.Command {
-	case "release":
-		return Invalid("run %s took temporary changes back; what is left of them: pxrun release", id)
-	case replName:
-		return Invalid("run %s was typed at a prompt, so nobody knows how it goes on; what is left of it: pxrun release", id)
-	}
-	if record.Meta.Command == "run" && len(r.Arguments) > 0 {
-		return Invalid("run %s is a script, which takes no --arg", id)
-	}
-	r = r.resuming(record.Meta)
-	var script *scriptRun
-	var s *session
-	if record.Meta.Command == "run" {
-		script, err = c.prepareScript(ctx, r)
-	} else {
-		s, err = c.prepare(ctx, r)
-	}
-	if err != nil {
-		return err
-	}
-	if script != nil {
-		s = script.session
-	}
-	defer func() { err = closing(s, err) }()
-	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
-		return Invalid("run %s was made in a lab that no longer runs; there is nothing left to go on with", id)
-	}
-	if err := s.connect(ctx); err != nil {
+	if err := s.noteResumption(run); err != nil {
 		return err
 	}
 	if err := s.awaitNodes(ctx, []string{id}, goesOn(record.History), restartWithin); err != nil {
@@ -79,4 +143,29 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 		s.clearOwnJobs(ctx, run.ID())
 	}
 	return nil
+}
+
+// noteResumption records who resumes, and for a record from the nodes what this machine has made of the invocation.
+func (s *session) noteResumption(run *journal.Run) error {
+	now, err := s.meta("resume")
+	if err != nil {
+		return err
+	}
+	script, err := filepath.Abs(s.req.Script.File)
+	if err != nil {
+		return err
+	}
+	return run.Update(func(m *journal.Meta) {
+		m.Resumed = append(slices.Clone(m.Resumed), journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule})
+		if m.Remote == nil {
+			return
+		}
+		m.Files, m.VarFiles, m.Vars, m.Unconfirmed = now.Files, slices.Compact(now.VarFiles), now.Vars, nil
+		if m.Command != "run" {
+			m.Arguments = now.Arguments
+			return
+		}
+		m.Extra = maps.Clone(m.Extra)
+		m.Extra[extraScript] = script
+	})
 }

@@ -13,17 +13,65 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 )
 
+// findRun is chooseRun after a look at the nodes, if r names a site and the state folder does not settle the matter.
+func (c *Controller) findRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
+	if run, known := namedRun(store, word); known {
+		return run.ID, nil
+	}
+	runs, err := candidates(store, r)
+	if err != nil {
+		return "", err
+	}
+	site := r
+	if open := unfinished(runs); len(open) > 0 && (word == "" || word == "last") {
+		// The run may supply variables, or the files that those of r only add to. A run of a lab never leads to real hosts.
+		if shareFiles(open[0].Files, r.Files) || len(r.Files) > 0 && !c.hasHosts(ctx, r) {
+			site = r.resuming(open[0].Meta)
+			site.Cluster = r.Cluster
+		}
+	}
+	if len(site.Files) == 0 && r.Schedule != "" {
+		site.Files = r.Paths()
+	}
+	if _, err := c.Runs(ctx, site, word); err != nil {
+		return "", err
+	}
+	return c.chooseRun(ctx, store, word, r)
+}
+
+// hasHosts reports whether the files of r are a site by themselves.
+func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
+	doc, problems, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, false)
+	return err == nil && !problems.HasErrors() && len(doc.Site.Hosts) > 0
+}
+
+// candidates are the runs that resume may mean: those of r's site if there are any. Whether another controller lives is found out later.
+func candidates(store *journal.Store, r Request) ([]journal.Info, error) {
+	runs, err := store.List()
+	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
+		return run.Command == "release" || run.Command == replName || r.Lab && !run.Lab
+	})
+	for i, run := range runs {
+		if run.State == journal.Running && run.Remote != nil {
+			runs[i].State = journal.Interrupted
+		}
+	}
+	if ofSite := slices.DeleteFunc(slices.Clone(runs), func(run journal.Info) bool { return !shareFiles(run.Files, r.Files) }); len(ofSite) > 0 {
+		return ofSite, err
+	}
+	return runs, err
+}
+
 // chooseRun finds the run that was named; without a name, the one that is unfinished.
-func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word string, newestWins bool) (string, error) {
+func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word string, req Request) (string, error) {
 	if word != "" {
 		id, err := store.Find(word)
 		return id, RecordError(err)
 	}
-	runs, err := store.List()
+	runs, err := candidates(store, req)
 	if err != nil {
 		return "", err
 	}
-	runs = slices.DeleteFunc(runs, func(r journal.Info) bool { return r.Command == "release" || r.Command == replName }) // neither can be resumed
 	open := unfinished(runs)
 	if len(open) == 0 {
 		return "", nothingToResume(runs)
@@ -37,7 +85,7 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if len(open) == 1 {
 		return newest.ID, nil
 	}
-	if newestWins {
+	if req.AutoApprove {
 		c.View.Warn(fmt.Sprintf("%d runs are unfinished; going on with the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
 		return newest.ID, nil
 	}

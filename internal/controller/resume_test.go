@@ -75,13 +75,13 @@ func TestBareResumeWithARunThatWaitsForItsWindow(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, waiting.SavePlan(func(io.Writer) error { return nil }))
 	c := &Controller{View: silent{}, Prompter: oldest{}}
-	_, err = c.chooseRun(t.Context(), store, "", true)
+	_, err = c.chooseRun(t.Context(), store, "", Request{AutoApprove: true})
 	require.ErrorContains(t, err, "still going on: "+waiting.ID())
 
 	require.NoError(t, waiting.Handle(t.Context(), event.Event{Body: event.RunDone{Status: event.Cancelled}}))
 	require.NoError(t, waiting.Close())
 	for unasked, want := range map[bool]string{true: waiting.ID(), false: killed.ID()} {
-		got, err := c.chooseRun(t.Context(), store, "", unasked)
+		got, err := c.chooseRun(t.Context(), store, "", Request{AutoApprove: unasked})
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}

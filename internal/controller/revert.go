@@ -22,13 +22,18 @@ type Selection struct {
 
 // Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
 func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
-	store, err := c.Store()
+	store, err := c.revertible(ctx, r, o)
 	if err != nil {
 		return err
 	}
 	pending, err := store.Pending()
 	if err != nil {
 		return err
+	}
+	if i := slices.Index(o.Words, "last"); i >= 0 { // reverting adds runs
+		if id, err := store.Find("last"); err == nil {
+			o.Words = slices.Replace(slices.Clone(o.Words), i, i+1, id)
+		}
 	}
 	chosen := choosePending(store, pending, o)
 	if err := notUnderWay(store, chosen); err != nil {
@@ -53,6 +58,44 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 	return cmp.Or(err, context.Cause(ctx))
 }
 
+// revertible is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
+func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	pending, err := store.Pending()
+	if err != nil {
+		return nil, err
+	}
+	for _, word := range slices.Concat(o.Words, runsOf(choosePending(store, pending, o))) {
+		r.Lab = r.Lab || isLabRun(store, word)
+	}
+	return c.Runs(ctx, r, "")
+}
+
+func runsOf(pending []event.Pending) (runs []string) {
+	for _, p := range pending {
+		if !slices.Contains(runs, p.Run) {
+			runs = append(runs, p.Run)
+		}
+	}
+	return runs
+}
+
+// stillPending chooses again from the newest journals of the same runs: another controller may have continued or reverted them.
+func (s *session) stillPending(ctx context.Context, store *journal.Store, o Selection, runs []string) ([]event.Pending, error) {
+	for _, id := range runs {
+		info, err := s.catchUp(ctx, store, id)
+		if err != nil {
+			return nil, err
+		}
+		s.reverted = append(s.reverted, info.Meta)
+	}
+	pending, err := store.Pending()
+	return slices.DeleteFunc(choosePending(store, pending, o), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
+}
+
 // takeBack undoes temporary changes in a run of its own, so that the journal knows what was taken back.
 func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending) (err error) {
 	r.SecretsOf = []string{} // none but the inventory's must be there
@@ -68,6 +111,9 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
+	if chosen, err = s.stillPending(ctx, store, o, runsOf(chosen)); err != nil {
+		return err
+	}
 	if err := c.reclaim(ctx, s.net, store, o.concerned(store, doc.Site, chosen)); err != nil {
 		return err
 	}
@@ -78,12 +124,7 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 		}
 		return err
 	}
-	var runs []string
-	for _, p := range chosen {
-		if !slices.Contains(runs, p.Run) {
-			runs = append(runs, p.Run)
-		}
-	}
+	runs := runsOf(chosen)
 	cut, err := cutOff(store, runs)
 	if err != nil {
 		return err

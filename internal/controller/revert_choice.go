@@ -41,7 +41,7 @@ func notUnderWay(store *journal.Store, chosen []event.Pending) error {
 		return err
 	}
 	for _, r := range runs {
-		if r.State == journal.Running && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
+		if r.State == journal.Running && (r.Remote == nil || r.Remote.Diverged) && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
 			return Fail(engine.ExitRefused, fmt.Errorf("run %s is still going on, and takes back itself what it has set\nSee: pxrun runs", r.ID))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/records"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -25,7 +27,9 @@ type session struct {
 	bus      *event.Bus
 	engine   *engine.Engine
 	signals  *Interrupts
-	recorded bool // the run is in the journal and ends with a summary
+	mirror   *records.Mirror // nil unless the run is recorded
+	reverted []journal.Meta  // the runs whose temporary changes this one reverts
+	recorded bool            // the run is in the journal and ends with a summary
 }
 
 // connect prepares the connections of the run.
@@ -37,7 +41,7 @@ func (s *session) connect(ctx context.Context) (err error) {
 // planOnly makes an engine that changes and records nothing.
 func (s *session) planOnly(signals *Interrupts) error {
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}})
-	return s.start(engine.Config{Command: "plan"}, bus, signals)
+	return s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
 }
 
 // begin creates a new run in the journal, and its engine.
@@ -46,6 +50,7 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 	if err != nil {
 		return nil, err
 	}
+	m.Generation = records.NextGeneration(m)
 	run, err := store.Create(m)
 	if err != nil {
 		return nil, err
@@ -60,7 +65,8 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
 	s.recorded = true
-	sinks := []event.Sink{run, c.View.Report(run)}
+	s.mirror = s.mirrorTo(run)
+	sinks := []event.Sink{run, s.mirror, c.View.Report(run)}
 	if told := s.notifier(run, past); told != nil {
 		sinks = append(sinks, told)
 	}
@@ -68,8 +74,10 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
 	cfg.Consent = s.consent(run)
 	cfg.Pending = s.leftBefore(run)
-	cfg.Locker, cfg.Gone = lease.New(lease.Config{}), c.Gone
+	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{})}
+	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
 	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
+	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
 	return s.start(cfg, bus, signals)
 }
 
@@ -91,10 +99,18 @@ func (s *session) leftBefore(run *journal.Run) []event.Pending {
 	mine := run.Meta()
 	same := map[string]bool{}
 	for _, r := range runs {
-		shares := slices.ContainsFunc(r.Files, func(f string) bool { return slices.Contains(mine.Files, f) })
-		same[r.ID] = r.ID != mine.ID && shares && r.Cluster == mine.Cluster && r.Lab == mine.Lab
+		same[r.ID] = r.ID != mine.ID && shareFiles(r.Files, mine.Files) && r.Cluster == mine.Cluster && r.Lab == mine.Lab
 	}
 	return slices.DeleteFunc(pending, func(p event.Pending) bool { return !same[p.Run] })
+}
+
+// shareFiles reports whether two sites have a file in common, named by itself or by its folder.
+func shareFiles(a, b []string) bool {
+	return slices.ContainsFunc(a, func(x string) bool {
+		return slices.ContainsFunc(b, func(y string) bool {
+			return x == y || filepath.Ext(x) != "" && filepath.Dir(x) == y || filepath.Ext(y) != "" && filepath.Dir(y) == x
+		})
+	})
 }
 
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
@@ -105,7 +121,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	}
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, source
-	cfg.Dial, cfg.BeginBy = s.net.Dial, s.req.BeginBy
+	cfg.BeginBy = s.req.BeginBy
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork
@@ -139,8 +155,11 @@ func (s *session) approve(ctx context.Context, question string) error {
 // Close ends the run: the engine's connections, the report, and a lab that was made for it.
 func (s *session) Close() error {
 	var err error
+	if s.mirror != nil {
+		err = s.mirror.Close()
+	}
 	if s.engine != nil {
-		err = s.engine.Close()
+		err = errors.Join(err, s.engine.Close())
 	}
 	if s.bus != nil {
 		err = errors.Join(err, s.bus.Close())

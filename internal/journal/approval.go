@@ -89,6 +89,9 @@ func (s *Store) Answer(id string, yes bool, by string) (Question, error) {
 
 // Waiting is what a run waits for, if it does.
 func (s *Store) Waiting(id string) (Question, bool) {
+	if m, err := s.readMeta(id); err == nil && m.Remote.live(s.now()) && m.Remote.Question != nil {
+		return *m.Remote.Question, true
+	}
 	var q Question
 	return q, readJSON(s.folder(id), questionFile, &q) == nil && s.busy(id)
 }

@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +23,8 @@ import (
 // Run is a run that this process is at. It is an event.Sink and an event.Syncer.
 type Run struct {
 	store *Store
-	meta  Meta
+	id    string
+	meta  Meta // guarded by mu
 	lock  *flock.Flock
 	file  *os.File
 	hosts *hostLogs
@@ -31,6 +32,7 @@ type Run struct {
 
 	mu      sync.Mutex
 	flushed *sync.Cond
+	size    int64  // of the journal, in bytes
 	written uint64 // events written
 	safe    uint64 // of which these are on disk
 	syncing bool
@@ -76,7 +78,11 @@ func (s *Store) open(m Meta) (*Run, error) {
 	if err := cutTornLine(file); err != nil {
 		return nil, errors.Join(fmt.Errorf("journal: run %s: %w", m.ID, err), file.Close(), lock.Close())
 	}
-	r := &Run{store: s, meta: m, lock: lock, file: file, hosts: newHostLogs(filepath.Join(dir, "hosts"))}
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("journal: run %s: %w", m.ID, err), file.Close(), lock.Close())
+	}
+	r := &Run{store: s, id: m.ID, size: size, meta: m, lock: lock, file: file, hosts: newHostLogs(filepath.Join(dir, "hosts"))}
 	r.flushed = sync.NewCond(&r.mu)
 	return r, nil
 }
@@ -106,22 +112,45 @@ func cutTornLine(f *os.File) error {
 }
 
 // ID is the run's id.
-func (r *Run) ID() string { return r.meta.ID }
+func (r *Run) ID() string { return r.id }
 
 // Meta is the invocation of the run.
-func (r *Run) Meta() Meta { return r.meta }
+func (r *Run) Meta() Meta {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.meta
+}
 
-// SetArguments records the runbook's arguments if they have changed, for the next resume.
-func (r *Run) SetArguments(args []string) error {
-	if slices.Equal(args, r.meta.Arguments) {
+// Update changes what is recorded of the invocation. change must replace slices and maps, not modify them.
+func (r *Run) Update(change func(*Meta)) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.meta
+	if change(&r.meta); reflect.DeepEqual(before, r.meta) {
 		return nil
 	}
-	r.meta.Arguments = args
 	return r.store.writeMeta(r.meta)
 }
 
+// Size is the length of the journal in bytes. It ends with a whole line.
+func (r *Run) Size() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.size
+}
+
+// ReadAt reads from the journal.
+func (r *Run) ReadAt(p []byte, offset int64) (int, error) { return r.file.ReadAt(p, offset) }
+
+// History is what the events so far say.
+func (r *Run) History() event.History {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.story.History()
+}
+
 // Dir is the run's folder.
-func (r *Run) Dir() string { return r.store.folder(r.meta.ID) }
+func (r *Run) Dir() string { return r.store.folder(r.id) }
 
 // Handle writes an event: commands and output to the log of their host, everything else to the journal.
 func (r *Run) Handle(_ context.Context, e event.Event) error {
@@ -148,6 +177,7 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 		return r.failed
 	}
 	r.written++
+	r.size += int64(len(line)) + 1
 	return nil
 }
 
@@ -227,16 +257,20 @@ func (r *Run) Close() error {
 	r.mu.Unlock()
 	err := errors.Join(r.file.Sync(), r.file.Close(), r.hosts.close())
 	if h := r.story.History(); h.Ended {
-		r.meta.Ended = &Ended{
-			At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
-			Pending: h.Pending, Undone: h.Undone,
-		}
+		r.meta.Ended = endOf(h)
 		err = errors.Join(err, r.store.writeMeta(r.meta))
 	}
 	if err != nil {
-		err = fmt.Errorf("journal: close run %s: %w", r.meta.ID, err)
+		err = fmt.Errorf("journal: close run %s: %w", r.id, err)
 	}
 	return errors.Join(err, r.lock.Close())
+}
+
+func endOf(h event.History) *Ended {
+	return &Ended{
+		At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
+		Pending: h.Pending, Undone: h.Undone,
+	}
 }
 
 // fileName makes a name that stays inside its folder.

@@ -52,6 +52,18 @@ type Meta struct {
 	Lab        bool              `json:"lab,omitempty"`
 	// Schedule names the schedule that started the run; "" if the person in Controller did.
 	Schedule string `json:"schedule,omitempty"`
+	// Resumed says who continued the run, the oldest first.
+	Resumed []Resumption `json:"resumed,omitempty"`
+	// Withheld are the sensitive values of the command line, which are not recorded: "--var NAME" or "--arg NAME".
+	Withheld []string `json:"withheld,omitempty"`
+	// Unconfirmed are flags that only a node's record has, and that could name a file or a program. Resuming needs them from the user.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
+	// Generation counts the processes that have written the run's record to nodes. The highest has the valid journal.
+	Generation int `json:"generation,omitempty"`
+	// Holder identifies this state folder among those that have the run; "" if the run began here.
+	Holder string `json:"holder,omitempty"`
+	// Remote is set while the journal is a copy of another controller's.
+	Remote *Remote `json:"remote,omitempty"`
 	// Extra is for whoever starts runs; the journal does not read it.
 	Extra map[string]string `json:"extra,omitempty"`
 	// Ended is set once the run is over.
@@ -179,7 +191,8 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, run.Close())
 	}
-	if len(record.History.Pending) > 0 { // other runs may have reverted some since
+	m, run.meta = record.Meta, record.Meta // as read under the lock
+	if len(record.History.Pending) > 0 {   // other runs may have reverted some since
 		pending, err := s.Pending()
 		if err != nil {
 			return nil, nil, errors.Join(err, run.Close())
@@ -193,6 +206,9 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 	}
 	// It is no longer over. What it left in place is in its journal.
 	run.meta.Ended = nil
+	if m.Remote != nil {
+		run.meta.Remote = &Remote{Holder: m.Remote.Holder, Sizes: m.Remote.Sizes, Diverged: true}
+	}
 	if err := s.writeMeta(run.meta); err != nil {
 		return nil, nil, errors.Join(err, run.Close())
 	}
@@ -249,7 +265,7 @@ func (s *Store) info(id string) (Info, error) {
 		_, err := os.Stat(filepath.Join(s.folder(id), "plan.json"))
 		info.Waited = err == nil
 	}
-	if s.busy(id) {
+	if s.busy(id) || m.Remote.live(s.now()) {
 		info.State = Running
 	}
 	return info, nil
@@ -279,7 +295,7 @@ func (s *Store) Bar(id string) (end func(), err error) {
 // Dead reports whether a run of this machine is known to be no longer at work. controller is this machine.
 func (s *Store) Dead(id, controller string) bool {
 	m, err := s.readMeta(id)
-	return err == nil && m.Controller == controller && !s.busy(id)
+	return err == nil && m.workedOnBy(controller) && !s.busy(id) && !m.Remote.live(s.now())
 }
 
 // Find gives the id of the run that a word means: an id, the beginning of one, its last characters, or "last".

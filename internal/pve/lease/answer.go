@@ -3,6 +3,7 @@ package lease
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/transport"
@@ -10,8 +11,9 @@ import (
 
 // answer is what the script said on a host.
 type answer struct {
-	boot  string // id of the host's boot
-	later bool   // the cluster's lease was left out
+	boot   string // id of the host's boot
+	number int    // of the lease, if it is higher than the caller's
+	later  bool   // the cluster's lease was left out
 	// local and cluster are how it stands there: ok, new, none or away; "" when nothing was said.
 	local, cluster string
 }
@@ -27,6 +29,9 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		switch place {
 		case "boot":
 			said.boot = word
+			continue
+		case "number":
+			said.number, _ = strconv.Atoi(word) // the script has checked it
 			continue
 		case "local":
 			said.local = word

@@ -18,6 +18,7 @@ import (
 type holding struct {
 	l       *Locker
 	run     string
+	holder  string
 	owner   []byte
 	hosts   []string // sorted
 	spare   []string // other nodes of the cluster, by which its lease is reached too
@@ -27,6 +28,9 @@ type holding struct {
 	taken map[string]bool   // hosts on which a step was begun, to be released
 	known map[string]*proof // what each host said last
 	gone  *engine.LostLeaseError
+
+	number int
+	fenced bool // another controller has had the lease, or had the time to: see Fence
 }
 
 // proof is that a host had the lease at a moment.
@@ -38,7 +42,7 @@ type proof struct {
 }
 
 func (l *Locker) holding(run string, owner []byte, connect engine.Connect) *holding {
-	return &holding{l: l, run: run, owner: owner, connect: connect, taken: map[string]bool{}, known: map[string]*proof{}}
+	return &holding{l: l, run: run, number: 1, owner: owner, connect: connect, taken: map[string]bool{}, known: map[string]*proof{}}
 }
 
 // proven is what is known of a host.
@@ -59,7 +63,7 @@ func (h *holding) step(ctx context.Context, verb, host string) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	r, err := conn.Run(ctx, h.l.command(verb, host, h.run, h.owner))
+	r, err := conn.Run(ctx, h.command(verb, host))
 	if err != nil {
 		return answer{}, fmt.Errorf("%s: lease: %w", host, err)
 	}
@@ -76,6 +80,7 @@ func (h *holding) note(host string, said answer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p.at, p.boot = h.l.cfg.Now(), said.boot
+	h.number = max(h.number, said.number)
 	switch said.cluster {
 	case "ok", "new":
 		p.cluster = true
@@ -94,9 +99,13 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	if err := h.lost(); err != nil {
+		return err
+	}
+	lapsed := h.lapsed()
 	said, err := h.step(ctx, "keep", host)
 	if other, ok := errors.AsType[*conflict](err); ok {
-		return h.lose(fmt.Errorf("it was taken over: %w", other.locked))
+		return h.lose(true, fmt.Errorf("it was taken over: %w", other.locked))
 	}
 	if err != nil {
 		return err
@@ -104,20 +113,21 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	h.mu.Lock()
 	was := proof{at: p.at, boot: p.boot, cluster: p.cluster}
 	h.mu.Unlock()
-	h.note(host, said)
+	defer h.note(host, said) // after a loss is known: Fence trusts a fresh proof
 	switch {
 	case was.cluster && said.cluster == "new":
-		return h.lose(fmt.Errorf("%s: the lease of the cluster was not there any more: it had run out or was removed, and others may have been at work since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the lease of the cluster was not there any more: it had run out or was removed, and others may have been at work since", host))
 	case !was.at.IsZero() && said.local == "new" && said.boot == was.boot:
-		return h.lose(fmt.Errorf("%s: its lease was not there any more: it had run out or was removed, and others may have been at work since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: its lease was not there any more: it had run out or was removed, and others may have been at work since", host))
 	}
 	return nil
 }
 
 // lose notes that the lease is lost, for good: the first reason counts.
-func (h *holding) lose(why error) error {
+func (h *holding) lose(fenced bool, why error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.fenced = h.fenced || fenced
 	if h.gone == nil {
 		h.gone = &engine.LostLeaseError{Cause: why}
 	}
@@ -194,10 +204,15 @@ func (h *holding) Confirm(ctx context.Context, host string) error {
 		wall := h.l.cfg.Now().Round(0).Sub(p.at.Round(0))
 		return max(age, wall) < h.l.cfg.TTL/4 && min(age, wall) >= 0
 	}
+	within := h.l.cfg.TTL / 4
+	if h.lapsed() { // a host that has restarted since knows nothing of a successor
+		if errs := h.onAll(ctx, within, h.hosts); len(h.spare) == 0 && !slices.Contains(errs, nil) {
+			return cmp.Or(h.lost(), errors.Join(errs...))
+		}
+	}
 	if err := h.lost(); err != nil {
 		return err
 	}
-	within := h.l.cfg.TTL / 4
 	var mine error
 	if slices.Contains(h.hosts, host) {
 		if good(host) {
@@ -240,6 +255,7 @@ func (h *holding) onAny(ctx context.Context, within time.Duration, hosts []strin
 
 // Release gives the lease back, where it is still this run's.
 func (h *holding) Release(ctx context.Context) error {
+	h.l.held.Delete(h)
 	h.mu.Lock()
 	taken := slices.Sorted(maps.Keys(h.taken))
 	h.mu.Unlock()

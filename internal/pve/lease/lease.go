@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -28,7 +29,10 @@ type Config struct {
 }
 
 // Locker implements engine.Locker.
-type Locker struct{ cfg Config }
+type Locker struct {
+	cfg  Config
+	held sync.Map // set of *holding
+}
 
 var _ engine.Locker = (*Locker)(nil)
 
@@ -52,12 +56,12 @@ func New(cfg Config) *Locker {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Locker{cfg}
+	return &Locker{cfg: cfg}
 }
 
 // Acquire takes the lease on all hosts or on none; those without a cluster are all asked at once.
 func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory.Cluster, hosts []inventory.Host, connect engine.Connect) (engine.Lease, error) {
-	if o.Run == "" || strings.ContainsAny(o.Run, "\"\\\n/ ") {
+	if o.Run == "" || strings.ContainsAny(o.Run+o.Holder, "\"\\\n/ ") {
 		return nil, fmt.Errorf("lease: %q is no id of a run", o.Run)
 	}
 	owner, err := json.Marshal(o)
@@ -65,6 +69,7 @@ func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory
 		return nil, fmt.Errorf("lease: %w", err)
 	}
 	held := l.holding(o.Run, owner, connect)
+	held.holder, held.number = o.Holder, max(1, o.Generation)
 	for _, h := range hosts {
 		held.hosts = append(held.hosts, h.Name)
 	}
@@ -79,6 +84,7 @@ func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory
 		defer done()
 		return nil, errors.Join(err, held.Release(within))
 	}
+	l.held.Store(held, nil)
 	return held, nil
 }
 

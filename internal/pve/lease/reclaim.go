@@ -35,6 +35,7 @@ func (l *Locker) Reclaim(ctx context.Context, hosts []string, connect engine.Con
 				continue
 			}
 			was := l.holding(other.locked.Owner.Run, []byte("{}"), connect)
+			was.holder = other.locked.Owner.Holder
 			err := was.giveBack(ctx, reached(hosts, errs))
 			end()
 			if err != nil {

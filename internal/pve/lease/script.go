@@ -8,7 +8,8 @@ import (
 )
 
 // script does one step on one host. Arguments: what to do (take, claim, keep, leave, drop), the run, the seconds a lease
-// lasts, the mount point of pmxcfs, the folder for local files, the host's name, the owner as one line of JSON. claim
+// lasts, the mount point of pmxcfs, the folder for local files, the host's name, the owner as one line of JSON, the holder
+// (engine.Owner.Holder), the lease's number. claim
 // and leave are take and drop of the local lease alone; look tells who else has a lease, and writes nothing.
 //
 // It answers with lines: "boot ID" with the id of the host's boot; "local ok", "cluster ok", or "new" in place of "ok" when there was no
@@ -16,6 +17,9 @@ import (
 // host without a cluster; "cluster later" where claim and leave left out a cluster; "local held LEFT" or "cluster held
 // LEFT" with the seconds that the lease has to go, followed by the file of whoever has it; "… busy" when the guard stayed
 // taken.
+//
+// A lease is the caller's if run and holder match. Taking one that has run out raises its number, which the line "number N" reports. A
+// renewal with a lower number than the file's is refused. Files without holder and number, of older versions, count as "" and 0.
 //
 // The local lease is a file that the shell makes itself, with O_EXCL: of many that try, one makes it. Its clock is the
 // host's uptime, which nobody sets, together with the id of the boot: a lease of an earlier boot is over. Nobody but its
@@ -42,7 +46,7 @@ import (
 // Everybody may make folders below /run/lock. One that somebody else made is not used: its owner could put links where
 // root writes.
 const script = `# take, claim, keep, leave, drop or look at the lease
-verb=$1 run=$2 ttl=$3 pve=$4 dir=$5 host=$6 owner=$7
+verb=$1 run=$2 ttl=$3 pve=$4 dir=$5 host=$6 owner=$7 holder=$8 number=$9
 trap '' HUP PIPE 2>/dev/null
 umask 022
 margin=$((ttl / 4)) patience=$((ttl / 6)) boot=none
@@ -56,12 +60,14 @@ clock() {
 	now=${now%%.*}
 }
 
-# fields: whose lease it is, when it ends and in which boot, in r, e and b
+# fields: whose lease it is, when it ends and in which boot, in r, h, e and b; its number in g
 fields() {
 	while IFS= read -r line; do
 		case $line in
 		'"expires": '*,) e=${line#*: } e=${e%,};;
 		'"run": "'*'",') r=${line#*: \"} r=${r%\",};;
+		'"holder": "'*'",') h=${line#*: \"} h=${h%\",};;
+		'"number": '*,) g=${line#*: } g=${g%,}; case $g in ''|0*|*[!0-9]*) g=0;; esac;;
 		'"boot": "'*'",') b=${line#*: \"} b=${b%\",}; return;; # the shell reads byte by byte
 		esac
 	done
@@ -69,7 +75,7 @@ fields() {
 
 # judge: at the time now, the state of the file is free, empty, mine, stale (at its end) or held
 judge() {
-	r='' e='' b='' left='' state=held
+	r='' h='' g=0 e='' b='' left='' state=held
 	if [ ! -e "$file" ]; then state=free; return; fi
 	{ fields <"$file"; } 2>/dev/null
 	case $e in
@@ -80,13 +86,18 @@ judge() {
 	*)
 		left=$((e - now))
 		if [ "$place" = local ] && [ "$b" != "$boot" ]; then state=stale
-		elif [ "$r" = "$run" ]; then state=mine
+		elif [ "$r/$h" = "$run/$holder" ]; then state=mine
 		elif [ "$left" -le 0 ]; then state=stale
-		fi;;
+		fi
+		case $verb.$state in
+		take.stale|claim.stale) [ "$g" -lt "$number" ] || { number=$((g + 1)); echo "number $number"; };;
+		take.mine|claim.mine) [ "$g" -le "$number" ] || { number=$g; echo "number $number"; };;
+		keep.mine) [ "$g" -le "$number" ] || state=held;;
+		esac;;
 	esac
 }
 
-text() { printf '{\n"expires": %s,\n"run": "%s",\n"boot": "%s",\n"owner": %s\n}\n' "$((now + ttl))" "$run" "$boot" "$owner"; }
+text() { printf '{\n"expires": %s,\n"run": "%s",\n"holder": "%s",\n"number": %s,\n"boot": "%s",\n"owner": %s\n}\n' "$((now + ttl))" "$run" "$holder" "$number" "$boot" "$owner"; }
 answer() { echo "$place $1"; said=$1; }
 held() { answer "held $left"; cat "$file"; }
 
@@ -210,7 +221,7 @@ cluster_lease() {
 	drop.*) answer ok; return;;
 	take.held|take.empty|look.held|look.empty) held; return;;
 	look.*) answer ok; return;;
-	take.mine) if [ "$left" -gt $((ttl * 5 / 6)) ]; then answer ok; return; fi;;
+	take.mine) if [ "$left" -gt $((ttl * 5 / 6)) ] && [ "$g" = "$number" ]; then answer ok; return; fi;;
 	esac
 	enter_cluster
 	case $? in
@@ -234,7 +245,9 @@ cluster_lease() {
 stopping() { [ "$verb" = keep ] && [ "$(systemctl is-system-running 2>/dev/null)" = stopping ]; }
 
 echo "boot $boot"
-if [ "$verb" = take ] && [ -e "$pve/priv/pxrun-lease.json" ]; then # whose run did not get through to this host for a while still has the cluster
+first=$verb
+[ "$verb" != keep ] || [ -e "$dir/lease.json" ] || first=take # a former holder must not occupy a host that has restarted
+if [ "$first" = take ] && [ -e "$pve/priv/pxrun-lease.json" ]; then # whose run did not get through to this host for a while still has the cluster
 	place=cluster file=$pve/priv/pxrun-lease.json
 	clock
 	judge
@@ -261,10 +274,13 @@ exit 0
 // stepTimeout bounds one step on one host: longer than the guard is waited for.
 const stepTimeout = 60 * time.Second
 
-func (l *Locker) command(verb, host, run string, owner []byte) transport.Command {
+func (h *holding) command(verb, host string) transport.Command {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := h.l
 	return transport.Command{
 		Script:  script,
-		Argv:    []string{verb, run, strconv.Itoa(int(l.cfg.TTL / time.Second)), l.cfg.Pmxcfs, l.cfg.Local, host, string(owner)},
+		Argv:    []string{verb, h.run, strconv.Itoa(int(l.cfg.TTL / time.Second)), l.cfg.Pmxcfs, l.cfg.Local, host, string(h.owner), h.holder, strconv.Itoa(h.number)},
 		Mutates: verb != "look",
 		Timeout: stepTimeout,
 	}

@@ -1,0 +1,46 @@
+package journal
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Resumption is one time that a run was resumed.
+type Resumption struct {
+	At         time.Time `json:"at"`
+	Controller string    `json:"controller"`
+	// Schedule is "" if the person in Controller resumed.
+	Schedule string `json:"schedule,omitempty"`
+}
+
+// By names the person or schedule that started the run, and those that resumed it.
+func (m Meta) By() string {
+	var resumers []string
+	for _, r := range m.Resumed {
+		resumers = append(resumers, actor(r.Controller, r.Schedule))
+	}
+	if len(resumers) == 0 {
+		return actor(m.Controller, m.Schedule)
+	}
+	return actor(m.Controller, m.Schedule) + ", resumed by " + strings.Join(slices.Compact(resumers), ", ")
+}
+
+// LastBy names the person or schedule that started or resumed the run last.
+func (m Meta) LastBy() string {
+	if n := len(m.Resumed); n > 0 {
+		return actor(m.Resumed[n-1].Controller, m.Resumed[n-1].Schedule)
+	}
+	return actor(m.Controller, m.Schedule)
+}
+
+func actor(controller, schedule string) string {
+	if schedule == "" {
+		return controller
+	}
+	return "schedule " + schedule + " (" + controller + ")"
+}
+
+func (m Meta) workedOnBy(controller string) bool {
+	return m.Controller == controller || slices.ContainsFunc(m.Resumed, func(r Resumption) bool { return r.Controller == controller })
+}
