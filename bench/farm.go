@@ -105,7 +105,7 @@ func (f *farm) start(ctx context.Context, address, key string) error {
 	return nil
 }
 
-// apart gives a server its own place for locks, since the servers stand for machines of their own, and hides root's
+// apart gives a server its own place for locks and records, since the servers stand for machines of their own, and hides root's
 // .bashrc: sshd's shells read it, and what somebody keeps there may take longer than all that is measured.
 func apart() []string {
 	if os.Geteuid() != 0 || !has("unshare") {
@@ -113,7 +113,7 @@ func apart() []string {
 	}
 	return []string{
 		"unshare", "--mount", "--propagation", "private", "/bin/sh", "-c",
-		`mount -t tmpfs tmpfs /run/lock && { ! test -e "$0" || mount --bind /dev/null "$0"; } && exec "$@"`,
+		`mount -t tmpfs tmpfs /run/lock && mount -t tmpfs tmpfs /var/lib && { ! test -e "$0" || mount --bind /dev/null "$0"; } && exec "$@"`,
 		filepath.Join(os.Getenv("HOME"), ".bashrc"),
 	}
 }

@@ -153,6 +153,11 @@ func (r Request) gives(entry string) bool {
 
 // complete asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
 func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (Request, error) {
+	for _, arg := range r.SpareArguments {
+		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.gives) {
+			r.Arguments = append([]string{arg}, r.Arguments...)
+		}
+	}
 	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.gives); len(open) > 0 {
 		return r, unconfirmed(m, open)
 	}

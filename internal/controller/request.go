@@ -20,6 +20,8 @@ type Request struct {
 	VarFiles []string
 	// Vars and Arguments are NAME=VALUE; a later one wins.
 	Vars, Arguments []string
+	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
+	SpareArguments []string
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
 	// SecretsOf are the runbooks whose secrets are read; nil means all.
