@@ -69,7 +69,7 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		return errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
 	}
 	if claim.Run != "" {
-		r.Arguments = nil // the run keeps those that it began with
+		r.Arguments, r.SpareArguments = nil, r.Arguments // the run keeps those that it began with
 		err = w.c.Resume(ctx, claim.Run, r, w.signals)
 		o.Status = w.status(o.Run)
 		return o, "", err
