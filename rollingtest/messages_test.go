@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,26 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
+
+// notified runs a command line, and returns the messages that it sent, by address.
+func (c *controller) notified(args ...string) (int, map[string][]string) {
+	var mu sync.Mutex
+	var out bytes.Buffer
+	sent := map[string][]string{}
+	code := cli.Main(append(args, "--state-dir", c.state), cli.Streams{
+		Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
+		Signals: func(chan<- os.Signal) func() { return func() {} },
+		Send: func(_ context.Context, url secret.String, subject, body string) error {
+			mu.Lock()
+			defer mu.Unlock()
+			sent[url.Reveal()] = append(sent[url.Reveal()], subject+"\n"+body)
+			return nil
+		},
+	})
+	c.ways.Wait()
+	c.w.t.Log(out.String(), "\nsent:", sent)
+	return code, sent
+}
 
 // notifying plays the firings of a scheduled upgrade. next waits for one, and returns the messages of each notify block.
 func notifying(t *testing.T, reboot string, play func(t *testing.T, c *controller, next func() map[string][]string)) {
@@ -45,21 +66,7 @@ schedule "night" {
 		play(t, c, func() map[string][]string {
 			require.NoError(t, w.lab.Clock().Sleep(t.Context(), time.Until(due)))
 			due = due.Add(time.Hour)
-			var mu sync.Mutex
-			var out bytes.Buffer
-			sent := map[string][]string{}
-			cli.Main([]string{"schedule", "work", "night", "-i", w.path("site.hcl"), "--state-dir", c.state}, cli.Streams{
-				Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
-				Signals: func(chan<- os.Signal) func() { return func() {} },
-				Send: func(_ context.Context, url secret.String, subject, body string) error {
-					mu.Lock()
-					defer mu.Unlock()
-					sent[url.Reveal()] = append(sent[url.Reveal()], subject+"\n"+body)
-					return nil
-				},
-			})
-			c.ways.Wait()
-			t.Log(out.String(), "\nsent:", sent)
+			_, sent := c.notified("schedule", "work", "night", "-i", w.path("site.hcl"))
 			return sent
 		})
 	})
@@ -94,11 +101,19 @@ func TestScenarioMessagesOfAKeptFileAndADueReboot(t *testing.T) {
 	})
 }
 
-func TestScenarioMessagesOfANodeThatDoesNotReturn(t *testing.T) {
+func TestScenarioMessagesOfANodeThatReturnsTooLate(t *testing.T) {
 	notifying(t, "auto", func(t *testing.T, c *controller, next func() map[string][]string) {
-		(&mix{t: t, w: c.w, ctx: t.Context()}).fault(lab.Fault{Kind: "kernel-hang", Target: "pve1"})
+		(&mix{t: t, w: c.w, ctx: t.Context()}).fault(lab.Fault{Kind: "slow", Value: "10m", Phase: "boot:start", Target: "pve1"})
 		paged := next()["to://pager"]
 		require.Len(t, paged, 1)
 		require.Regexp(t, `at pve1: pve1 is in maintenance.*\n.*pxrun resume \w+ -i \S+site.hcl\n`, paged[0])
+
+		// A colleague types the suggested command on a machine that has never seen the run.
+		require.NoError(t, c.w.lab.Clock().Sleep(t.Context(), 10*time.Minute))
+		_, command, _ := strings.Cut(strings.Split(paged[0], "\n")[1], ": pxrun ")
+		code, sent := c.w.controller().notified(append(strings.Fields(command), "--auto-approve")...)
+		require.Equal(t, done, code)
+		require.Empty(t, sent["to://pager"])
+		require.Regexp(t, "(?s)works again.*Started by schedule night .*, resumed by ", sent["to://chat"])
 	})
 }

@@ -110,7 +110,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 		return nil
 	}
 	about := notify.Run{
-		Runbook: s.book.Name, Cluster: m.Cluster, Command: m.Command, Schedule: s.req.Schedule, Controller: s.c.Owner, Lab: s.req.Lab,
+		Runbook: s.book.Name, Cluster: m.Cluster, Command: m.Command, Schedule: s.req.Schedule, By: m.By(), Lab: s.req.Lab,
 		Flags: s.c.Hint(s.req), SharedFlags: s.c.Hint(s.req),
 	}
 	if m.Cluster != "" && !s.req.Lab { // the cluster has the record, and a colleague does not have this state folder
@@ -119,7 +119,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	if store, err := s.c.Store(); err == nil {
 		about.FailedBefore = failedBefore(store, m)
 		if record, err := store.Load(m.ID); err == nil && past != nil {
-			about.Past, about.StartedBy = record.Events, notify.Actor(m.Schedule, m.Controller)
+			about.Past = record.Events
 		}
 	}
 	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about, Superseded: s.req.Superseded}

@@ -14,9 +14,9 @@ type Run struct {
 	Command string
 	// Schedule is the schedule that drives this process; "" if a person does.
 	Schedule string
-	// Controller is this process's user@host. StartedBy names the schedule or person that began a resumed run.
-	Controller, StartedBy string
-	Lab                   bool
+	// By names who started the run, and who resumed it.
+	By  string
+	Lab bool
 	// Flags follow commands for this machine, SharedFlags those for any machine that has the site.
 	Flags, SharedFlags string
 	// Past are the events of a resumed run's earlier attempts.

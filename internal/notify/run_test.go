@@ -75,7 +75,7 @@ func TestWhoHearsOfARun(t *testing.T) {
 }
 
 func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
-	run := notify.Run{Schedule: "night", Controller: "pxrun@ops", Flags: " -i /site --state-dir /s", SharedFlags: " -i /site"}
+	run := notify.Run{Schedule: "night", By: "schedule night (pxrun@ops)", Flags: " -i /site --state-dir /s", SharedFlags: " -i /site"}
 	done := event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
 		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2", State: "pve2 is in maintenance"}},
@@ -86,7 +86,7 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		"To revert the temporary changes instead: pxrun release 01RUN -i /site",
 		"Left in place on pve1; to revert: end the maintenance of pve2",
 		"Not done: pve2.", "1 change in 0s.",
-		`Started by schedule "night" on pxrun@ops.`,
+		"Started by schedule night (pxrun@ops).",
 		"Details, on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
 	}, " / ")}, hear(t, run, attempt(event.ChangeStarted{}, done), "failed+leftover"))
 }

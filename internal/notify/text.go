@@ -26,25 +26,13 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 	if t.Cluster != "" {
 		name += " on " + t.Cluster
 	}
-	by := Actor(t.Schedule, t.Controller)
-	if t.StartedBy != "" {
-		by = t.StartedBy + ", resumed by " + by
-	}
-	lines = append(lines, "Started by "+by+".", "Details, on that machine: pxrun runs show "+t.id+t.Flags)
+	lines = append(lines, "Started by "+t.By+".", "Details, on that machine: pxrun runs show "+t.id+t.Flags)
 	subject := "pxrun: " + name + " " + what
 	if t.Lab {
 		subject = "[lab] " + subject
 		lines[0] = "(Lab run: no real machine is affected.) " + lines[0]
 	}
 	return Message{moment, subject, strings.Join(lines, "\n")}
-}
-
-// Actor names the schedule that works on a controller, or the person.
-func Actor(schedule, controller string) string {
-	if schedule == "" {
-		return controller
-	}
-	return fmt.Sprintf("schedule %q on %s", schedule, controller)
 }
 
 func (t *tracker) started() Message {
