@@ -1,0 +1,16 @@
+package controller
+
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// Subject is the host that a temporary change belongs to. Parts of a drain are reverted by commands on another node, since the
+// drained one may be down. Releasing that other node must not return the drained one to service.
+func Subject(p event.Pending) string {
+	if node, rest, _ := strings.Cut(p.ID, "/"); rest == "maintenance" || rest == "noout" || strings.HasPrefix(rest, "drain/") {
+		return node
+	}
+	return p.Undo.Host
+}

@@ -1,0 +1,19 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReleasingANodeLeavesTheDrainOfAnotherInPlace(t *testing.T) {
+	onPve2 := module.Undo{Host: "pve2"}
+	for _, id := range []string{"pve1/maintenance", "pve1/noout", "pve1/drain/vm:101"} {
+		drain := event.Pending{ID: id, Undo: onPve2}
+		require.True(t, named(drain, "pve1"), id)
+		require.False(t, named(drain, "pve2"), id)
+	}
+	require.True(t, named(event.Pending{ID: "qdevice/remove", Undo: onPve2}, "pve2"))
+}
