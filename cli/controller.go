@@ -45,10 +45,7 @@ func (a *app) owner() string {
 	if err != nil {
 		name = "unknown"
 	}
-	user := a.Env("USER")
-	if user == "" {
-		user = a.Env("LOGNAME")
-	}
+	user := a.person()
 	if user == "" {
 		return name
 	}

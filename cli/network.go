@@ -82,6 +82,9 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 func (a *app) useOpenSSHSetup(cfg *sshx.Config) {
 	cfg.DialContext, cfg.Home, cfg.Agent = a.Dial, a.Home, a.Env("SSH_AUTH_SOCK")
 	cfg.SystemDir, cfg.Environ = sshx.SystemDir, a.Environ
+	if key, ok := secret.Credential(a.Env(secret.CredentialsVariable), secret.CredentialSSHKey); ok {
+		cfg.ExtraIdentities = []string{key}
+	}
 	if a.Home != "" {
 		cfg.SSHConfigPath = filepath.Join(a.Home, ".ssh", "config")
 	}

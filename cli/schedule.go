@@ -25,6 +25,7 @@ have the same files and timer: they agree through the cluster, and each firing r
 	cmd.AddCommand(
 		newScheduleListCommand(a, o), newScheduleNextCommand(a, o), newSchedulePlanCommand(a, o), newScheduleRunCommand(a, o),
 		newSchedulePauseCommand(a, o), newScheduleResumeCommand(a, o), newScheduleApproveCommand(a, o),
+		newScheduleInstallCommand(a, o), newScheduleUninstallCommand(a, o), newScheduleCheckCommand(a, o),
 		newScheduleTickCommand(a, o), newScheduleWorkCommand(a, o),
 	)
 	return cmd

@@ -12,7 +12,7 @@ const maxLogSize = 1 << 20
 
 // spawnSelf implements Streams.Spawn. It starts the program that is installed now, which may be newer than this process.
 func spawnSelf(args []string, log string) (wait func() error, err error) {
-	program, err := os.Executable()
+	program, err := programPath()
 	if err != nil {
 		return nil, err
 	}

@@ -50,10 +50,7 @@ type Streams struct {
 
 // SystemStreams are those of the process, for a program with these modules.
 func SystemStreams(modules module.Registry) Streams {
-	home, err := os.UserHomeDir()
-	if err != nil {
-		home = ""
-	}
+	environ := loginEnviron()
 	return Streams{
 		Modules: modules,
 		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
@@ -72,7 +69,7 @@ func SystemStreams(modules module.Registry) Streams {
 			}
 			return height
 		},
-		Environ: os.Environ(), Home: home, Now: time.Now,
+		Environ: environ, Home: Streams{Environ: environ}.Env("HOME"), Now: time.Now,
 		ReadSecret: func(prompt func() error) (string, error) { return readHidden(int(os.Stdin.Fd()), prompt) },
 		Raw: func() (func() error, error) {
 			fd := int(os.Stdin.Fd())

@@ -32,12 +32,18 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 		return err
 	}
 	names := append([]string{}, doc.RunbookNames()...)
+	idle := a.notInstalled(ctx, doc)
+	if len(idle) > 0 {
+		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). Unless another machine has one, run: pxrun schedule install%s",
+			report.Count(len(idle), "schedule"), list(idle), a.controller(networkOptions{}).Hint(o.request(a))))
+	}
 	if a.global.json {
 		return report.WriteObject(a.Out, struct {
 			Type     string   `json:"type"`
 			Files    []string `json:"files"`
 			Runbooks []string `json:"runbooks"`
-		}{"valid", doc.Names, names})
+			Idle     []string `json:"schedules_not_installed,omitempty"`
+		}{"valid", doc.Names, names, idle})
 	}
 	if a.global.quiet {
 		return nil

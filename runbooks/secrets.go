@@ -122,7 +122,14 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	if l.optional {
 		r.prompt = nil
 	}
-	raw, err := r.read(l.ctx, s.source, words, identity)
+	source, credentials := s.source, l.around.env[secret.CredentialsVariable]
+	if file, ok := secret.Credential(credentials, secret.CredentialPrefix+s.name); ok {
+		source, words = "file", []string{file}
+	}
+	if file, ok := secret.Credential(credentials, secret.CredentialAge); ok {
+		identity = file
+	}
+	raw, err := r.read(l.ctx, source, words, identity)
 	if err != nil && l.optional {
 		return unknown
 	}

@@ -91,7 +91,7 @@ func (t Ticker) Supervise(ctx context.Context) error {
 
 // tick reads the site anew. running are the schedules whose processes the caller knows to live; tick adds those that it starts.
 func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(name string, wait func() error)) error {
-	s, err := Load(ctx, t.Controller, t.Site)
+	s, err := t.load(ctx)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,80 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// BootIDFile identifies the running kernel, which a node shares with its containers.
+const BootIDFile = "/proc/sys/kernel/random/boot_id"
+
+type login struct {
+	Finding
+	bootID string
+}
+
+func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) login {
+	subject := "host " + h.Name
+	var r transport.Result
+	conn, err := s.net.Open(ctx, h)
+	if err == nil {
+		r, err = conn.Run(ctx, transport.Command{Script: "id -u; cat " + BootIDFile, Timeout: askWithin})
+		_ = conn.Close() // it has only read
+	}
+	uid, boot, _ := strings.Cut(strings.TrimSpace(string(r.Stdout)), "\n")
+	switch {
+	case err != nil:
+		return login{Finding: Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}}
+	case uid != "0" && h.Cluster != "":
+		return login{Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to ssh"}, boot}
+	}
+	return login{passed(subject, "host key and login work; commands run with user ID "+uid), boot}
+}
+
+func loginFix(err error) string {
+	e, ok := errors.AsType[*transport.UnreachableError](err)
+	switch {
+	case ok && e.Phase == "authenticate":
+		return "a timer has no agent and nobody to type a passphrase. Give this user a key that the host accepts, or use --credential " +
+			secret.CredentialSSHKey + "=FILE, or another --user"
+	case ok && e.Hint != "":
+		return e.Hint
+	}
+	return "correct the host's ssh block; see docs/ssh.md"
+}
+
+func (k checker) checkHosts(names []string) []Finding {
+	return iter.Mapper[string, Finding]{MaxGoroutines: checkAtOnce}.Map(names, func(name *string) Finding { return k.logins[*name]().Finding })
+}
+
+// checkCluster checks the hosts that keep a board, and the board.
+func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
+	st := k.store(cluster)
+	defer st.close()
+	var names []string
+	for _, h := range st.hosts {
+		names = append(names, h.Name)
+	}
+	all := k.checkHosts(names)
+	if Failed(all) {
+		return all
+	}
+	subject := "state on " + cmp.Or(cluster, strings.Join(names, ", "))
+	_, _, err := st.read(ctx)
+	if err == nil {
+		// No board has this revision, so the script writes its temporary file, takes the lock, and replaces nothing.
+		_, err = st.run(ctx, transport.Command{Script: boardScript, Argv: []string{st.place, rand.Text(), rand.Text(), "1"}, Stdin: []byte("\n"), Mutates: true})
+	}
+	if err != nil {
+		return append(all, Finding{CheckFailed, subject, err.Error(), "it needs quorum, free space and synchronized clocks; see " + k.command("status")})
+	}
+	return append(all, passed(subject, "can be read and written; the clocks agree"))
+}
