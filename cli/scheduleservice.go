@@ -80,8 +80,9 @@ func (a *app) setServiceUser(ctx context.Context, s *service.Spec, name string) 
 	if err != nil {
 		return err
 	}
+	me, _ := service.Current(ctx) // without one, the user is somebody else
 	switch {
-	case a.global.stateDir != "", s.StateDir == "" && user.Home == a.Home:
+	case a.global.stateDir != "", s.StateDir == "" && (user == me || a.Env("PXRUN_STATE_DIR") != ""):
 		s.StateDir, err = a.stateDir()
 	case s.StateDir == "", s.StateDir == s.User.StateDir():
 		s.StateDir = user.StateDir()

@@ -102,7 +102,9 @@ secret "sealed" { age_file = "sealed.age" }
 	alice("sudo TOKEN=mine pxrun schedule install").exits(3).says("user alice", "TOKEN is not set", "no age identity", "--credential secret.NAME", "nothing was installed")
 	alice("sudo pxrun schedule install --encrypted-credential other=/etc/keys/token").exits(1).says("cannot load a credential")
 	install := "sudo pxrun schedule install --encrypted-credential secret.token=/etc/keys/token --credential 'age-identity=/etc/keys/age 100%'"
-	alice(install).exits(1).says("failed host app: host key", "ssh_known_hosts")
+	alice(install).exits(1).says("failed host app: host key", "/home/alice/.ssh/known_hosts")
+	ctl.write("/etc/ssh/ssh_config", "StrictHostKeyChecking accept-new\n")
+	alice(install).exits(1).says("cannot accept a new host key")
 	ctl.write("/etc/ssh/ssh_known_hosts", app.knownHosts())
 	alice(install).exits(1).says("--credential ssh-key=FILE")
 	install += " --credential ssh-key=/etc/keys/ssh"
@@ -162,6 +164,10 @@ func TestScheduleServiceFinishesItsChangeWhenStopped(t *testing.T) {
 	require.FileExists(t, app.path("/root/finished"))
 	require.NoFileExists(t, app.path("/root/second"))
 	ctl.typed("runuser -u alice -- sudo pxrun schedule pause night -i /srv/site.hcl").exits(0).says("alice@ctl", "cancelled")
+
+	// The hosts of a test share a kernel, as a node and its containers do.
+	ctl.write("/srv/own.hcl", strings.Replace(dueSite(app, "done"), "  task", "  task \"reboot\" \"restart\" {}\n  task", 1))
+	ctl.typed("pxrun schedule check -i /srv/own.hcl").exits(1).says("this machine is app", "outside the cluster")
 
 	ctl.sh(`for u in /etc/systemd/system/pxrun-*.service; do mkdir $u.d; printf '[Service]\nInaccessiblePaths=/srv\n' >$u.d/override.conf; done`)
 	ctl.typed("pxrun schedule check -i /srv/site.hcl").exits(3).says("failed files")

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"strings"
+	"syscall"
 
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -42,6 +43,8 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) login {
 func loginFix(err error) string {
 	e, ok := errors.AsType[*transport.UnreachableError](err)
 	switch {
+	case strings.Contains(err.Error(), syscall.EROFS.Error()):
+		return "the service cannot accept a new host key: connect once by hand as this user, or set host_key"
 	case ok && e.Phase == "authenticate":
 		return "a timer has no agent and nobody to type a passphrase. Give this user a key that the host accepts, or use --credential " +
 			secret.CredentialSSHKey + "=FILE, or another --user"
