@@ -78,20 +78,22 @@ func worker(ctx context.Context, args []string) (err error) {
 
 // options are the command line.
 type options struct {
-	program string
-	rounds  int
-	most    int
-	best    bool
-	peers   bool
-	only    string
-	site    string
-	rtt     time.Duration
+	baseline string
+	program  string
+	rounds   int
+	most     int
+	best     bool
+	peers    bool
+	only     string
+	site     string
+	rtt      time.Duration
 }
 
 func compare(ctx context.Context, args []string) error {
 	var o options
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.StringVar(&o.program, "pxrun", "../pxrun", "the built program; without it only the transport is measured")
+	flags.StringVar(&o.baseline, "baseline", "", "absolute path of another build of pxrun to compare with")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each client does each workload")
 	flags.IntVar(&o.most, "hosts", 100, "leave out rows with more hosts")
 	flags.BoolVar(&o.best, "best", false, "judge by the best round instead of the median: for a machine that has other work")

@@ -36,7 +36,7 @@ func (r *report) row(ctx context.Context, f *farm, w workload, name string) erro
 	got := map[string]series{}
 	var order []string
 	for round := range r.options.rounds {
-		for _, c := range ways(self, r.options.program) {
+		for _, c := range ways(self, r.options.program, r.options.baseline) {
 			lines := c.argv(f, w)
 			if lines == nil || c.peer && (round > 0 || !r.options.peers) {
 				continue
@@ -64,6 +64,9 @@ func (r *report) row(ctx context.Context, f *farm, w workload, name string) erro
 		s := got[c]
 		fmt.Fprintf(r.out, "%-22s %-14s %9.0f %9.0f %9.1f %9.2f   %.2f, %.2f\n", name, c, s.median(wall)*1000, s.median(cpu)*1000, s.median(memory),
 			s.ratio(got["bare session"], wall), s.ratio(got["bare shell"], wall), s.ratio(got["bare batch"], wall))
+	}
+	if len(got["baseline"]) > 0 && len(got["pxrun"]) > 0 {
+		r.note("%s: %.3f × the wall time of the baseline", name, got["pxrun"].ratio(got["baseline"], wall))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ type way struct {
 }
 
 // ways lists the clients that exist on this machine.
-func ways(self, program string) []way {
+func ways(self, program, baseline string) []way {
 	worker := func(name string) way {
 		return way{name: name, argv: func(f *farm, w workload) [][]string {
 			return [][]string{{self, "worker", f.path("farm.json"), name, w.key()}}
@@ -29,6 +29,9 @@ func ways(self, program string) []way {
 	list := []way{worker("bare session"), worker("bare shell"), worker("bare batch"), worker("transport")}
 	if program != "" {
 		list = append(list, way{name: "pxrun", argv: func(f *farm, w workload) [][]string { return pxrun(program, f, w) }})
+	}
+	if baseline != "" {
+		list = append(list, way{name: "baseline", argv: func(f *farm, w workload) [][]string { return pxrun(baseline, f, w) }})
 	}
 	if has("ssh") {
 		mux := worker("OpenSSH mux")

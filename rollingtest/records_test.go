@@ -24,9 +24,14 @@ runbook "turns" {
     sensitive = true
   }
   argument "pause" { default = "never" }
+  argument "window" {
+    type    = string
+    default = null
+  }
   rolling "each" {
-    over  = cluster.lab.nodes
-    pause = arg.pause
+    over   = cluster.lab.nodes
+    pause  = arg.pause
+    window = arg.window
     task "command" "work" {
       run     = "touch /root/begun; sleep 50; echo ${var.greeting} >/root/done"
       creates = "/root/done"
@@ -133,6 +138,27 @@ func TestRecordsLetAColleagueResume(t *testing.T) {
 		for _, node := range w.shape.names() {
 			w.must(node, "! grep -r -e hunter2 -e "+w.folder+" /var/lib/pxrun")
 		}
+	})
+}
+
+func TestRecordsShowThatARunWithoutALeaseLives(t *testing.T) {
+	inWorld(t, bare(recordBooks), func(t *testing.T, w *world) {
+		ann, bob, site := w.controller(), w.controller(), w.elsewhere()
+		opens := time.Now().Add(8 * time.Minute)
+		annEnds := ann.start("apply", "turns", "--arg", "window="+opens.Format("15:04-")+opens.Add(time.Hour).Format("15:04"))
+		w.pass(3 * time.Minute)
+		w.must("pve1", "[ ! -e /etc/pve/priv/pxrun-lease.json ]")
+		require.Contains(t, bob.expect(refused, "resume", "--auto-approve", "-i", site), "is still going on")
+
+		ann.setCut(true)
+		bobEnds := bob.start("resume")
+		w.pass(2 * time.Minute)
+		ann.setCut(false)
+		code, out := annEnds()
+		require.Equal(t, refused, code)
+		require.Contains(t, out, "another controller has continued the run")
+		code, _ = bobEnds()
+		require.Zero(t, code)
 	})
 }
 

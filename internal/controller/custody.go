@@ -38,6 +38,9 @@ type custody struct {
 
 // Acquire implements engine.Locker.
 func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Cluster, hosts []inventory.Host, connect engine.Connect) (engine.Lease, error) {
+	if err := k.s.mirror.Err(); err != nil { // it must not compete with its successor
+		return nil, err
+	}
 	held, err := k.outwait(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/journal"
@@ -16,8 +17,11 @@ func (c *Controller) Gone(o engine.Owner) bool {
 		return false
 	}
 	local, err := store.Info(o.Run)
-	return err == nil && o.Controller == c.Owner && o.Holder == local.Holder && store.Dead(o.Run, o.Controller)
+	return err == nil && machineOf(o.Controller) == machineOf(c.Owner) && o.Holder == local.Holder && store.Dead(o.Run, o.Controller)
 }
+
+// machineOf is the host of user@host. Under sudo several users share a state folder.
+func machineOf(owner string) string { return owner[strings.LastIndex(owner, "@")+1:] }
 
 // reclaim gives back the leases of runs of this machine that ended without doing so, and tells of each.
 func (c *Controller) reclaim(ctx context.Context, net Network, store *journal.Store, hosts []string) error {

@@ -36,7 +36,7 @@ func (s *Store) Info(id string) (Info, error) {
 	if !ValidID(id) {
 		return Info{}, &NotFoundError{Prefix: id}
 	}
-	return s.info(id)
+	return s.holding(id).info(id)
 }
 
 // ValidID reports whether id has the form of a run's id, which is safe as a file name.
@@ -65,6 +65,10 @@ func (s *Store) Import(m Meta, lines []byte, h event.History) (err error) {
 	if old, err := s.readMeta(m.ID); err == nil {
 		if old.Generation > m.Generation {
 			return nil // it was resumed here since the nodes were read
+		}
+		same := old.Generation == m.Generation && old.Remote != nil && !old.Remote.Diverged && old.Remote.Holder == m.Remote.Holder
+		if have, err := os.Stat(file); err == nil && same && have.Size() > int64(len(lines)) {
+			return nil // the nodes with the longest copies are down
 		}
 		if m.Holder = old.Holder; old.Remote == nil {
 			err := os.Rename(file, filepath.Join(dir, fmt.Sprintf("journal.%d.jsonl", old.Generation)))

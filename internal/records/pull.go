@@ -43,7 +43,7 @@ func (n Nodes) Pull(ctx context.Context, to Import) error {
 	for id, f := range all {
 		var local *journal.Meta
 		if info, err := to.Store.Info(id); err == nil {
-			diverged := info.Remote != nil && info.Remote.Diverged
+			diverged := info.Remote != nil && info.Remote.Diverged && to.Wanted(id)
 			if local = &info.Meta; info.Lab != to.Lab || !diverged && !f.newerThan(info.Meta) {
 				continue
 			}

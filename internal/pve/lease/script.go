@@ -195,7 +195,7 @@ local_lease() {
 }
 
 enter_cluster() {
-	mkdir -p "$pve/priv/lock" 2>/dev/null
+	mkdir "$pve/priv/lock" 2>/dev/null # no -p: pmxcfs may be unmounted just now
 	guard=$pve/priv/lock/pxrun n=0 missing=0
 	while [ $n -lt 200 ]; do
 		mkdir "$guard" 2>/dev/null && return 0
