@@ -94,11 +94,13 @@ func holdLock(_ context.Context, l *Lab, h *host, f Fault) (func() error, error)
 
 // hangPmxcfs blocks everything below /etc/pve until the asking program is ended, or until the fault is cleared: then what has
 // waited for an answer gets it.
-func hangPmxcfs(_ context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
+func hangPmxcfs(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	answers := make(chan struct{})
 	clear := h.fileFault(vfs.Fault{Below: "/etc/pve", Ask: func(ctx context.Context, _ vfs.Op, _ string) error {
 		select {
 		case <-answers:
+			return nil
+		case <-f.cleared:
 			return nil
 		case <-ctx.Done():
 		case <-l.ctx.Done():

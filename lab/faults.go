@@ -181,9 +181,11 @@ func (l *Lab) ClearFault(id int) error {
 	if id != 0 && len(gone) == 0 {
 		return fmt.Errorf("no fault %d", id)
 	}
+	for _, p := range gone { // first, since undoing one fault may need what another one blocks
+		close(p.gone)
+	}
 	var failed error
 	for _, p := range gone {
-		close(p.gone)
 		l.faults.mu.Lock()
 		stop, undo := p.stop, p.undo
 		p.stop, p.undo = nil, nil

@@ -12,6 +12,7 @@ import (
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(1600)
 	debug.SetMemoryLimit(1 << 30)
+	debug.SetTraceback("all") // an upgrade that hangs ends in a panic of its watch
 	giveWay()
 	os.Exit(m.Run())
 }
