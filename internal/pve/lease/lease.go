@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -183,20 +184,17 @@ func (l *Locker) conflict(host, file, left, text string) *conflict {
 		Run   string       `json:"run"`
 		Owner engine.Owner `json:"owner"`
 	}
-	locked := &engine.LockedError{Host: host, Look: "cat " + file}
+	// A file that something else wrote, or that was removed while it was read, is still a lease: of nobody known.
+	c := &conflict{locked: &engine.LockedError{Host: host, Look: "cat " + file, Owner: engine.Owner{Run: "unknown", Controller: "unknown"}}}
 	seconds, err := strconv.Atoi(left)
-	if err == nil {
-		err = json.NewDecoder(strings.NewReader(text)).Decode(&lease)
-	}
 	if err != nil {
-		// Written by something else, or cut: still a lease, of nobody known.
-		locked.Owner = engine.Owner{Run: "unknown", Controller: "unknown"}
-		return &conflict{locked: locked}
+		return c
 	}
-	ends := time.Duration(seconds) * time.Second
-	locked.Owner, locked.Expires = lease.Owner, l.cfg.Now().Add(ends).Truncate(time.Second)
-	if locked.Owner.Run == "" {
-		locked.Owner.Run = lease.Run
+	c.left = time.Duration(seconds) * time.Second
+	c.locked.Expires = l.cfg.Now().Add(c.left).Truncate(time.Second)
+	if json.NewDecoder(strings.NewReader(text)).Decode(&lease) == nil {
+		c.locked.Owner = lease.Owner
+		c.locked.Owner.Run = cmp.Or(lease.Owner.Run, lease.Run)
 	}
-	return &conflict{locked: locked, left: ends}
+	return c
 }

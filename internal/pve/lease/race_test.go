@@ -3,6 +3,7 @@ package lease
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/sourcegraph/conc"
@@ -90,4 +91,9 @@ func TestOnlyOneWinsOverTheCluster(t *testing.T) {
 		}
 	}
 	require.Equal(t, 1, won, "%v", errs)
+}
+
+// A rival may give its lease back between the look at the file and its copy. The lease still counts as a fresh one, which is tried again.
+func TestALeaseThatGoesWhileItIsReadKeepsItsTime(t *testing.T) {
+	require.Equal(t, 119*time.Second, New(Config{}).conflict("pve2", "lease.json", "119", "").left)
 }
