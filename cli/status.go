@@ -156,7 +156,7 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 		if i == 0 {
 			_, _ = fmt.Fprintln(out, "\nIn place for the time of a run, which takes it back; once the run is over, pxrun release does:")
 		}
-		_, _ = fmt.Fprintf(out, "  %s  %s (run %s)\n", p.Undo.Host, p.Undo.Summary, p.Run)
+		_, _ = fmt.Fprintf(out, "  %s  %s (run %s)\n", controller.Subject(p), p.Undo.Summary, p.Run)
 	}
 	return err
 }
