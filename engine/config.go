@@ -40,9 +40,10 @@ type Config struct {
 	Limit []string
 	// Tags keeps the run to tasks that have one of them; SkipTags leaves out those that have one.
 	Tags, SkipTags []string
-	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. A host that an earlier process of the
-	// run was cut off at is finished anyway. The zero time sets no limit.
+	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.
 	BeginBy time.Time
+	// FinishBegun takes the hosts that an earlier process of the run was cut off at first, whatever the time.
+	FinishBegun bool
 	// Source is a digest of the files and variables, which saved plans carry.
 	Source string
 	// Approve asks the person at the terminal; nil means that nobody is there.

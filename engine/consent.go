@@ -48,7 +48,7 @@ func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration)
 
 // mustFinish is the index of the first of hosts whose turn in a block was cut off; -1 if there is none. No window holds it back.
 func (c Config) mustFinish(b *Rolling, hosts ...string) int {
-	if c.BeginBy.IsZero() || c.Past == nil {
+	if !c.FinishBegun || c.Past == nil {
 		return -1
 	}
 	return slices.IndexFunc(hosts, func(host string) bool { return slices.Contains(c.Past.InTurn, event.Turn{Block: b.Name, Host: host}) })

@@ -122,6 +122,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, source
 	cfg.BeginBy = s.req.BeginBy
+	cfg.FinishBegun = s.req.Schedule != ""
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork

@@ -82,6 +82,8 @@ type Claim struct {
 	Token    string    `json:"token"` // identifies the process
 	Expires  time.Time `json:"expires"`
 	Deadline time.Time `json:"deadline,omitzero"`
+	// Failure is why the holder could not go on with the run.
+	Failure string `json:"failure,omitempty"`
 }
 
 // A claim lasts for ClaimTTL, by the nodes' clock, and its holder renews it every RenewEvery.

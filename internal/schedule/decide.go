@@ -59,6 +59,8 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return Decision{Action: Drop, Outcome: o}
 	}
 	switch c := e.Claim; {
+	case c.Live(now.Add(-ClaimTTL)) && c.Failure != "" && c.Controller == h.Controller: // another one may do better
+		return Decision{Action: Wait}
 	case c != nil && !c.Live(now):
 		return Decision{Action: Recover, Claim: *c}
 	case c != nil && c.Expires.Sub(now) < overdue:
@@ -189,6 +191,8 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 	switch {
 	case c.StartedBy != "":
 		return c.StartedBy + " started it by hand"
+	case c.Takeovers >= maxTakeovers && c.Failure != "":
+		return "the run could not be resumed: " + c.Failure
 	case c.Takeovers >= maxTakeovers:
 		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
 	case e.Pause.Covers(now):

@@ -33,6 +33,9 @@ func (w *worker) subject(what string) string {
 
 // send logs a message and sends it. It reports whether that succeeded.
 func (w *worker) send(ctx context.Context, m notify.Message, only ...string) bool {
+	if w.site.Lab {
+		m.Subject = "[lab] " + m.Subject
+	}
 	w.c.View.Info(m.Subject + "\n" + m.Body)
 	err := w.c.Notify(ctx, w.doc, m, only...)
 	if err != nil {

@@ -30,11 +30,16 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	defer release()
 
 	o, moment, failure := w.run(ctx, claim)
-	if o.Status == "" { // the claim expires, and the run gets another try
-		return failure
-	}
 	ctx, cancel := context.WithTimeout(holding, settleWithin)
 	defer cancel()
+	if o.Status == "" { // the claim expires, and the run gets another try
+		if failure == nil {
+			return nil
+		}
+		return errors.Join(failure, w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+			e.Claim.Expires, e.Claim.Failure = now, w.c.Secrets.Redact(transport.Explain(failure))
+		}))
+	}
 	if o.Succeeded() {
 		o.Versions = w.fingerprint(ctx)
 	}

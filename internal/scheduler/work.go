@@ -147,6 +147,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			return unreadable
 		default:
 			next := dead
+			next.Failure = ""
 			if next.Takeovers++; record == nil {
 				next.Run = ""
 			}
