@@ -29,7 +29,7 @@ CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter
 LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test scenarios race soak lint fmt fuzz lab docs generate verify cover bench e2e demo clean
+.PHONY: help build test scenarios race soak lint fmt fuzz lab docs generate verify cover bench e2e demo demo-night clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -96,6 +96,9 @@ e2e: ## tests against real sshd and Debian in network namespaces; needs root
 
 demo: build ## three fresh nodes become a cluster, in a simulated lab
 	@./examples/demo.sh
+
+demo-night: build ## three controllers share a scheduled upgrade and one is killed, in a simulated lab
+	@$(PLAIN) GO='$(GO)' ./examples/demo-night.sh
 
 clean: ## remove what the targets made
 	rm -f pxrun cover.prof

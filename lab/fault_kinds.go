@@ -56,6 +56,7 @@ func allFaults() map[string]faultKind {
 	add("rtt", "packets to and from the node take long", "a duration", true, slowPath)
 	add("mtu", "packets to and from the node must be smaller", "bytes", true, smallPath)
 	add("skew", "the node's clock is wrong", "a duration, which may be negative", true, skewClock)
+	add("time-skip", "the clocks and uptimes of all hosts jump ahead, for good", "a duration", false, skipTime)
 	add("version", "the node runs another version of Proxmox VE", "like 8.4.1", true, otherVersion)
 	add("power-off", "the node loses its power", "", true, powerOff)
 	add("reboot", "the node restarts in order", "", true, reboot)

@@ -48,7 +48,7 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	h := &host{lab: l, spec: spec}
 	options := machine.Options{
 		Name: spec.Name, Network: l.net, Interfaces: spec.interfaces(l.spec.MTU), Seed: l.spec.Seed + uint64(number),
-		Skew: spec.Skew, CPUs: spec.CPUs, Memory: int64(spec.MemoryMiB) << 20, RootPassword: spec.RootPassword,
+		Wall: l.now, Skew: spec.Skew, CPUs: spec.CPUs, Memory: int64(spec.MemoryMiB) << 20, RootPassword: spec.RootPassword,
 		CPUModel: spec.CPUModel, CPULevel: spec.CPULevel, BootTime: spec.BootTime,
 	}
 	var release cluster.Release

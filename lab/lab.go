@@ -13,8 +13,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/sourcegraph/conc"
 	"golang.org/x/crypto/ssh"
@@ -50,6 +50,7 @@ type Lab struct {
 	common       *Common
 	faults       faults
 	writes       audit
+	skipped      atomic.Int64 // nanoseconds that the time of day is ahead
 
 	cancel context.CancelFunc
 	ctx    context.Context //nolint:containedctx // ends with Close; the machines live in it
@@ -76,7 +77,7 @@ func New(spec Spec) (*Lab, error) {
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.net = newNetwork(l.clock, machine.Path{RTT: spec.RTT, MTU: spec.MTU})
 	l.world = cluster.NewWorld(cluster.Options{
-		Clock: l.clock, Now: time.Now, Path: l.net.Path, Knet: l.net.knet, Find: l.net.Find, Interrupt: l.interrupt, Keys: &l.common.keys,
+		Clock: l.clock, Now: l.now, Path: l.net.Path, Knet: l.net.knet, Find: l.net.Find, Interrupt: l.interrupt, Keys: &l.common.keys,
 	})
 	l.bmcs = bmc.NewNetwork(l.clock)
 	l.storage = storage.New(l.ctx, l.world)

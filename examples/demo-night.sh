@@ -1,0 +1,129 @@
+#!/usr/bin/env bash
+# The demonstration of `make demo-night`: three controllers share a schedule, and one is killed in the middle of a node.
+# It leaves nothing behind, also when it is interrupted or something fails.
+set -eu
+cd "$(dirname "$0")/.."
+
+pxrun=$PWD/pxrun
+site=examples/nightly-upgrade
+work=$(mktemp -d)
+
+# tree prints a process and all below it.
+tree() {
+  echo "$1"
+  for child in $(pgrep -P "$1"); do tree "$child"; done
+}
+
+finish() {
+  status=$?
+  trap '' HUP INT TERM PIPE
+  set +e
+  exec >/dev/null 2>&1
+  kill -9 $(for child in $(pgrep -P $$); do tree "$child"; done)
+  wait
+  as admin lab down
+  rm -rf "$work"
+  exit "$status"
+}
+trap finish EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 141' PIPE
+trap 'exit 143' TERM
+
+bold='' yellow='' plain=''
+if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then
+  bold=$'\033[1;36m' yellow=$'\033[33m' plain=$'\033[0m'
+fi
+say() {
+  sleep 2
+  printf '\n%s%s%s\n' "$bold" "$*" "$plain"
+}
+
+# as runs pxrun on one of the machines. Each has a user and a state folder of its own.
+as() { USER=$1 PXRUN_STATE_DIR=$work/$1 "$pxrun" "${@:2}" -i "$site"; }
+
+show() {
+  say "$1\$ pxrun ${*:2}"
+  as "$@" --lab
+}
+
+# follow logs the output of a machine, and shows the lines that match a pattern.
+follow() {
+  while IFS= read -r line; do
+    printf '%s\n' "$line" >>"$work/$1.log"
+    if [[ $line =~ $2 ]]; then printf '%s%-7s │ %s%s\n' "${3:-}" "$1" "$line" "$plain"; fi
+  done
+}
+
+# The lines of a run that are shown: its plan is long.
+progress='^(Plan:|Apply|Resume|Done|Stopped|✗|x |[^ ]+ pve. (\(|ok)|[a-z]+: pve.: (move|upgrade|restart|bring))'
+
+# timer stands in for the systemd timer of a controller.
+timer() {
+  while sleep 2; do as "$1" schedule tick --wait --lab || true; done 2>&1 | follow "$1" "$progress" &
+  jobs -p %% >"$work/$1.pid"
+  disown
+}
+
+# await repeats a command until it succeeds.
+await() {
+  local end=$((SECONDS + 300))
+  until "$@"; do
+    if ((SECONDS > end)); then
+      echo "The demonstration waited in vain for: $*" >&2
+      tail -n 20 "$work"/*.log >&2
+      exit 1
+    fi
+    sleep 0.3
+  done
+}
+
+ended() { sleep 1 && as admin schedule list --lab | grep -q '^  last'; }
+
+say "One night of a scheduled upgrade. The nodes are simulated and work 10 times faster; the controllers are real pxrun processes."
+"${GO:-go}" build -o "$work/inbox" ./tools/inbox
+"$work/inbox" "$work/address" | follow message . "$yellow" &
+await test -s "$work/address"
+inbox=generic+http://$(cat "$work/address")
+export PAGER_URL=$inbox/pager CHAT_URL=$inbox/chat PXRUN_VAR_soak=1s
+sed -n '/^schedule/,/^secret/{/^secret/!p;}' "$site/site.hcl"
+
+say "Setting up: three nodes with a guest each, and a new release in their repository."
+{
+  as admin lab up --detach --speed 10
+  CHAT_URL=$inbox/discard as admin apply form --lab --auto-approve
+  for n in 1 2 3; do as admin lab guest add "pve$n" "10$n" "name=web$n" memory=2048 disk=shared:8 running=1; done
+  as admin lab updates add release
+} >"$work/admin.log"
+for machine in ctl1 ctl2 ctl3 laptop; do
+  mkdir -m 700 "$work/$machine"
+  ln -s "$work/admin/lab" "$work/$machine/lab"
+done
+
+say "The schedule is set to this minute. This script is the timer of three controllers. The first one asks."
+PXRUN_VAR_cron=$(date -u '+%M %H * * *')
+export PXRUN_VAR_cron
+timer ctl1
+await grep -qs 'needs an approval' "$work/message.log"
+show admin schedule approve upgrade
+say "All three tick now. One of them gets the firing."
+timer ctl2
+timer ctl3
+
+installing() { victim=$(cd "$work" && grep -ls 'packages.*upgraded' ctl?.log); }
+await installing
+victim=${victim%.log}
+kill -9 $(tree "$(cat "$work/$victim.pid")") 2>/dev/null || true
+say "kill -9: $victim is dead, in the middle of a node."
+show laptop schedule list
+
+say "Its lease lasts 120 s by the nodes' clocks. The demonstration skips 100 s of that wait by moving those clocks ahead."
+as admin lab fault add time-skip --value 100s >/dev/null
+await ended
+
+say "In the morning, on a laptop that took no part:"
+show laptop schedule list
+show laptop runs
+say "Messages to the pager: $(grep -c '^to pager' "$work/message.log")."
+as laptop schedule list --lab | grep -q 'changed.*taken over'
