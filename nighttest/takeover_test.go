@@ -1,0 +1,152 @@
+package nighttest_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTwoMinutesAfterAKillNothingSaysRunningAndTheNextFiringIsNotBlocked(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit", `window = "4h"`)
+		ann, bob := n.server("ann"), n.laptop("bob")
+		n.untilVisits("(,")
+		views := [][]string{{"runs"}, {"schedule", "list"}}
+		for _, view := range views {
+			require.Contains(t, bob.must(view...), "running")
+		}
+		ann = ann.kill()
+		n.pass(2 * time.Minute)
+		for _, view := range views {
+			require.NotContains(t, ann.must(view...)+bob.must(view...), "running")
+		}
+		n.skipTo("2027-01-11 02:00")
+		ann.timer = true
+		n.ends("nightly", "interrupted", "changed")
+		require.Equal(t, "((),()", n.visits())
+	})
+}
+
+func TestAControllerThatDiesBeforeItsFirstChangeIsReplaced(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.threeNodes()
+		n.site += "runbook \"slow\" {\n cluster = cluster.pve\n task \"command\" \"mark\" {\n run = \"echo -n x >>/root/visits\"\n unless = \"sleep 5; test -e /root/visits\"\n}\n}\n"
+		n.nightly("slow")
+		n.servers("ann", "bob", "cy")
+		n.until(func() bool { return n.entry("nightly").Claim != nil })
+		require.Empty(t, n.entry("nightly").Claim.Run)
+		n.runner().kill()
+		require.Equal(t, 1, n.ends("nightly", "changed").Takeovers)
+		require.Equal(t, "x,x,x", n.visits())
+		n.received("pager")
+	})
+}
+
+func TestATakeoverAfterTheWindowFinishesOnlyTheHostThatWasBegun(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.threeNodes()
+		n.nightly("visit", `window = "2m"`)
+		n.servers("ann", "bob")
+		n.untilVisits("(),(,")
+		n.runner().kill()
+		n.ends("nightly", "deferred")
+		require.Equal(t, "(),((),", n.visits())
+	})
+}
+
+func TestATakeoverAfterTheWindowBeginsNoSecondBlock(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.site += "runbook \"twice\" {\n"
+		for _, name := range []string{"a", "b"} {
+			n.site += fmt.Sprintf("rolling %[1]q {\n over = [host.web1]\n task \"command\" \"mark_%[1]s\" { run = \"echo -n %[1]s >>/root/visits; sleep 9\" }\n}\n", name)
+		}
+		n.site += "}\n"
+		n.nightly("twice", `window = "1m"`)
+		n.servers("ann", "bob")
+		n.untilVisits("a,")
+		n.runner().kill()
+		n.ends("nightly", "deferred")
+		require.Equal(t, "aa,", n.visits())
+	})
+}
+
+func TestATakeoverFinishesAHostAfterTheRunbooksOwnHours(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.site = strings.Replace(n.site, "over =", "window = \"02:00-02:01 "+zone+"\"\n over =", 1)
+		n.nightly("visit")
+		n.servers("ann", "bob")
+		n.untilVisits("(,")
+		n.runner().kill()
+		n.ends("nightly", "deferred")
+		require.Equal(t, "((),", n.visits())
+	})
+}
+
+func TestASingleControllerResumesItsRunAfterARestart(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		ann := n.server("ann")
+		n.untilVisits("(,")
+		ann.kill().timer = true
+		n.ends("nightly", "changed")
+		require.Equal(t, "((),()", n.visits())
+		n.received("pager")
+	})
+}
+
+func TestADeadRunIsLeftToAPersonByDay(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit", `window = "4h"`)
+		n.servers("ann", "bob", "cy")
+		n.untilVisits("(,")
+		n.runner().kill()
+		n.skipTo("2027-01-10 09:00")
+		o := n.ends("nightly", "interrupted")
+		require.Equal(t, "(,", n.visits())
+		n.received("pager", `^.*resume it\n.*pxrun resume `+o.Run+` -i /`)
+		n.laptop("dee").must("resume", o.Run, "--auto-approve")
+		require.Equal(t, "((),()", n.visits())
+	})
+}
+
+// outdated adds a controller whose copy of the site has the runbook visit under another name.
+func (n *night) outdated(user string) {
+	require.NoError(n.t, os.WriteFile(n.server(user).site, []byte(strings.ReplaceAll(n.site, "visit", "tour")), 0o600))
+}
+
+func TestAControllerThatCannotResumeLetsAnotherTry(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		ann := n.server("ann")
+		n.untilVisits("(,")
+		n.outdated("bob")
+		ann = ann.kill()
+		n.until(func() bool { return n.entry("nightly").Claim.Failure != "" })
+		ann.timer = true
+		require.Equal(t, 2, n.ends("nightly", "changed").Takeovers)
+		n.received("pager")
+	})
+}
+
+func TestWhenNoControllerCanResumeTheMessageSaysWhy(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		ann := n.server("ann")
+		n.untilVisits("(,")
+		n.outdated("bob")
+		ann.kill()
+		n.ends("nightly", "interrupted")
+		n.received("pager", `could not be resumed: .*"visit".*pxrun resume`)
+	})
+}
