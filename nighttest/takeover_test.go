@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -115,6 +117,47 @@ func TestADeadRunIsLeftToAPersonByDay(t *testing.T) {
 		n.received("pager", `^.*resume it\n.*pxrun resume `+o.Run+` -i /`)
 		n.laptop("dee").must("resume", o.Run, "--auto-approve")
 		require.Equal(t, "((),()", n.visits())
+	})
+}
+
+func TestARunThatIsStoppedInOrderIsNotTakenOver(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		n.servers("ann", "bob")
+		n.untilVisits("(,")
+		c := n.runner()
+		c.set(func() {
+			for to := range c.signals {
+				to <- syscall.SIGTERM
+			}
+		})
+		n.ends("nightly", "cancelled")
+		require.Equal(t, "(,", n.visits())
+		n.received("pager", "pxrun resume")
+	})
+}
+
+func TestALiveRunIsNotTakenOverBecauseItsOnlyNodeWasRestarted(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("pve", 1)
+		n.site += `runbook "restart" {
+  cluster = cluster.pve
+  task "reboot" "node" { mode = "always" }
+  task "command" "work" { run = "sleep 50" }
+}
+`
+		n.fault(lab.Fault{Kind: "slow", Target: "pve1", Phase: "boot:start", Value: "3m"})
+		n.nightly("restart")
+		n.servers("ann", "bob")
+		n.pass(2 * time.Minute)
+		first := n.runner()
+		first.cut(subnet)
+		n.skipTo("2027-01-10 02:05")
+		n.pass(3 * time.Second) // the standby reaches the node first
+		first.cut("")
+		require.Zero(t, n.ends("nightly", "changed").Takeovers)
+		n.received("pager")
 	})
 }
 
