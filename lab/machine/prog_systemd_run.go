@@ -257,7 +257,7 @@ func (m *Machine) startTransient(ctx context.Context, t *transient) (*unit, erro
 		m.units.list = append(m.units.list[:i:i], m.units.list[i+1:]...)
 		break
 	}
-	u := &unit{UnitState: UnitState{
+	u := &unit{job: make(jobLock, 1), UnitState: UnitState{
 		Unit: Unit{Name: t.name, Description: t.description, Oneshot: t.oneshot}, Active: "active", Sub: "running", Load: "loaded", Result: "success", Since: m.opt.Wall().Add(m.Skew()), Transient: true,
 	}, done: make(chan struct{}), collect: t.collect}
 	if t.delay > 0 {

@@ -38,8 +38,8 @@ type units struct {
 
 type unit struct {
 	UnitState
-	job     sync.Mutex // one start, stop or reload at a time
-	process *process   // of a transient unit
+	job     jobLock  // one start, stop or reload at a time
+	process *process // of a transient unit
 	done    chan struct{}
 	collect bool
 }
@@ -78,7 +78,7 @@ func (m *Machine) AddUnit(add Unit) {
 	}
 	m.units.mu.Lock()
 	defer m.units.mu.Unlock()
-	m.units.list = append(m.units.list, &unit{UnitState: UnitState{
+	m.units.list = append(m.units.list, &unit{job: make(jobLock, 1), UnitState: UnitState{
 		Unit: add, Active: "inactive", Sub: "dead", Load: "loaded", Result: "success", Since: m.Now(),
 	}})
 }
@@ -173,6 +173,12 @@ func (m *Machine) nextPID() int {
 	}
 	return m.procs.last
 }
+
+// jobLock is a mutex that may be held while simulated time passes: waiting for a sync.Mutex stops the clock of a test.
+type jobLock chan struct{}
+
+func (l jobLock) Lock()   { l <- struct{}{} }
+func (l jobLock) Unlock() { <-l }
 
 // errLost ends the start of a unit whose machine lost its power meanwhile.
 var errLost = errors.New("the power went while it was started")
