@@ -8,12 +8,12 @@ import (
 func newApplyCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Make it so", GroupID: groupRun,
-		Long: long(`Plans, shows the plan, asks, and applies it. A second run changes nothing. PATH and RUNBOOK are as for plan. PLAN is a file that
-"pxrun plan --out" wrote: it is refused when the cluster, the files, the variables or the arguments have changed since.
+		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Apply a runbook", GroupID: groupRun,
+		Long: long(`Plans, shows the plan, asks for approval, and applies it. A second run changes nothing. PATH and RUNBOOK are as for plan. PLAN is
+a file from "pxrun plan --out". It is refused if the cluster, the files, the variables or the arguments have changed since.
 
-Where nobody can be asked, such as in CI, apply needs --auto-approve or a PLAN. The first interrupt (Ctrl-C) finishes what is under
-way, takes back what is safe, and stops; the second stops at once. A run that did not end well goes on with "pxrun resume".
+Without a terminal, such as in CI, apply needs --auto-approve or a PLAN. The first interrupt (Ctrl-C) finishes the running
+changes, reverts what is safe to revert, and stops. The second stops at once. Continue an unfinished run with "pxrun resume".
 
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve

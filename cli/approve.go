@@ -13,10 +13,10 @@ func newApproveCommand(a *app) *cobra.Command {
 	var reject bool
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "approve [RUN]", Short: "Let a run go on that waits for an approval", GroupID: groupRun,
-		Long: long(`Lets a run go on that waits before a host: a rolling block with pause = "before_node" or "after_first". RUN is an id or the
-beginning or end of one; the default is the run that waits. Who approved is written into its journal. With -i the run may be one
-of another machine: the answer reaches it through the nodes.
+		Use: "approve [RUN]", Short: "Approve a run that is waiting", GroupID: groupRun,
+		Long: long(`Approves the next host of a rolling block with pause = "before_node" or "after_first". RUN is an id, or its beginning or end; the
+default is the waiting run. The journal records who approved. With -i the run may be on another machine: the answer reaches it
+through the nodes.
 
   pxrun approve
   pxrun approve 01K9 --reject`, exitOK),
@@ -25,7 +25,7 @@ of another machine: the answer reaches it through the nodes.
 			return runApprove(cmd.Context(), a, o, optional(args), !reject)
 		},
 	}
-	cmd.Flags().BoolVar(&reject, "reject", false, "end the run there instead: what was done stays, the rest is not begun")
+	cmd.Flags().BoolVar(&reject, "reject", false, "end the run instead; completed work stays")
 	o.recordFlags(cmd.Flags())
 	return cmd
 }

@@ -11,7 +11,7 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 
 // knownShell wants the name of one shell, and says which there are.
 func knownShell(_ *cobra.Command, args []string) error {
-	const there = "There is bash, zsh, fish and powershell: pxrun completion bash"
+	const there = "Use bash, zsh, fish or powershell: pxrun completion bash"
 	switch {
 	case len(args) == 0:
 		return invalid("completion needs the name of a shell\n%s", there)

@@ -32,11 +32,11 @@ func newExecCommand(a *app) *cobra.Command {
 	var o execOptions
 	cmd := &cobra.Command{
 		Use: "exec -i PATH HOSTS... -- COMMAND [ARGUMENT...]", Short: "Run a command on hosts of a site", GroupID: groupRun,
-		Long: long(`Runs one command on a selection of hosts at once and shows what it printed, hosts with the same output together. HOSTS are names of
-hosts, clusters or groups, "all", or patterns such as 'pve*'; one that starts with ! takes hosts away.
+		Long: long(`Runs one command on several hosts at once and shows its output, grouping hosts with the same output. HOSTS are names of hosts,
+clusters or groups, "all", or patterns such as 'pve*'. A leading ! excludes hosts.
 
-Everything after -- is the command. A single argument is a shell command line; several are a program with its arguments, which
-arrive as they were given. pxrun does not record what exec does, and takes no lock.
+Everything after -- is the command. A single argument is a shell command line. Several are a program and its arguments, passed
+unchanged. exec is not recorded and takes no lock.
 
   pxrun exec -i site.hcl lab -- uptime
   pxrun exec -i site.hcl 'pve*,!pve3' -- 'systemctl is-active corosync || true'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitInterrupted),

@@ -31,11 +31,13 @@ type importOptions struct {
 func newImportCommand(a *app) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
-		Use: "import [USER@]HOST[:PORT]", Short: "Write the files of a cluster that lives", GroupID: groupLook, Args: cobra.ExactArgs(1),
-		Long: long(`Connects to one node of a cluster, reads it and, over the addresses that the cluster knows, the other nodes, and writes one HCL file: the inventory with
-links, ids and votes, and a runbook with what the cluster has been told: QDevice, options of the datacenter, storages, Ceph, high availability,
-replication, backup jobs. Nothing is changed on the cluster, and planning the file finds nothing to change. What cannot be written down is told on
-standard error. With --lab the node is one of the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+		Use: "import [USER@]HOST[:PORT]", Short: "Write a site file from an existing cluster", GroupID: groupLook, Args: cobra.ExactArgs(1),
+		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes one HCL file. The file has
+the inventory with links, ids and votes, and a runbook with the cluster's configuration: QDevice, datacenter options, storages,
+Ceph, HA, replication and backup jobs.
+
+The cluster is not changed, and a plan of the file shows no changes. Settings that cannot be imported are listed on standard
+error. With --lab the node belongs to the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.host = args[0]
@@ -46,9 +48,9 @@ standard error. With --lab the node is one of the lab of the site in -i.`, exitO
 	o.site.flags(f)
 	o.network.flags(f)
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
-	f.BoolVar(&o.force, "force", false, "replace the file if it is there")
+	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
-	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: only hosts whose keys are known; accept_new: take keys of hosts seen for the first time")
+	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: require known host keys; accept_new: trust a new host's key")
 	return cmd
 }
 
@@ -61,7 +63,7 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	}
 	if o.out != "" && !o.force {
 		if _, err := os.Stat(o.out); err == nil {
-			return invalid("%s is there already: --force replaces it", o.out)
+			return invalid("%s already exists; use --force to overwrite it", o.out)
 		}
 	}
 	net, err := a.importNetwork(ctx, o, first)
@@ -101,7 +103,7 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	if err := renameio.WriteFile(o.out, text, mode); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Out, "Wrote %s: %d nodes. See what it says: pxrun plan %s\n", o.out, len(found.Nodes), o.out)
+	_, err = fmt.Fprintf(a.Out, "Wrote %s: %d nodes. Check it with: pxrun plan %s\n", o.out, len(found.Nodes), o.out)
 	return err
 }
 
@@ -126,7 +128,7 @@ func (o importOptions) target() (inventory.Host, error) {
 		h.SSH.User = "root"
 	}
 	if o.hostKeys != string(inventory.HostKeysStrict) && o.hostKeys != string(inventory.HostKeysAcceptNew) {
-		return h, invalid("--host-keys is %q: strict or accept_new", o.hostKeys)
+		return h, invalid("invalid --host-keys %q: use strict or accept_new", o.hostKeys)
 	}
 	h.Name, h.Address, h.SSH.HostKeys = rest, strings.Trim(rest, "[]"), inventory.HostKeyPolicy(o.hostKeys)
 	if o.identity != "" {

@@ -21,8 +21,8 @@ func newInventoryCommand(a *app) *cobra.Command {
 	var o inventoryOptions
 	cmd := &cobra.Command{
 		Use: "inventory [PATH...]", Short: "Show the hosts, clusters and groups of a site", GroupID: groupLook,
-		Long: long(`Shows what the files say exists, without connecting to anything: all hosts as a table, or with "graph" as a tree. A PATH is a file
-or a folder; without one, those of -i are read. With --json it writes one object for each host, cluster and group.`, exitOK),
+		Long: long(`Shows the hosts that the files declare, as a table or with "graph" as a tree. It connects to nothing. A PATH is a file or a
+folder; the default is -i. With --json it writes one object for each host, cluster and group.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			return runInventory(cmd.Context(), a, o)

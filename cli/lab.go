@@ -61,8 +61,8 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 	var o labUpOptions
 	cmd := &cobra.Command{
 		Use: "up [PATH...]", Short: "Start the lab of a site",
-		Long: long(`Starts a lab and serves it until it is interrupted or taken down; with --detach in the background. Nodes of clusters are fresh
-Proxmox VE nodes that are in no cluster, other hosts are plain Debian. Time in the lab runs faster than yours by --speed.`, exitOK, exitFailed),
+		Long: long(`Starts a lab and serves it until it is interrupted or stopped; with --detach in the background. Cluster nodes start as fresh,
+unclustered Proxmox VE nodes, and other hosts as plain Debian. --speed sets how fast the lab's time runs.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site = *site
 			o.site.paths = args
@@ -77,8 +77,8 @@ Proxmox VE nodes that are in no cluster, other hosts are plain Debian. Time in t
 	f.Float64Var(&o.speed, "speed", defaultSpeed, "how many times faster than real time the lab runs")
 	f.StringVar(&o.release, "pve", defaultRelease, "version of Proxmox VE on the nodes")
 	f.Uint64Var(&o.seed, "seed", 1, "the same seed makes the same ids")
-	f.StringSliceVar(&o.updates, "updates", nil, "what the repositories have for an upgrade, `WHAT` being release, kernel and so on: see lab updates add")
-	f.StringVar(&o.copyOf, "snapshot", "", "make it a copy of the cluster in this `FILE`, which pxrun snapshot wrote, in place of fresh nodes")
+	f.StringSliceVar(&o.updates, "updates", nil, "updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
+	f.StringVar(&o.copyOf, "snapshot", "", "copy the cluster in this snapshot `FILE` instead of making fresh nodes")
 	f.IntVar(&o.ready, "ready-fd", 0, "close this file descriptor when the lab is ready")
 	_ = f.MarkHidden("ready-fd")
 	return cmd
@@ -249,7 +249,7 @@ func labKind(h lab.HostSpec) string {
 
 func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "down [PATH...]", Short: "Take the lab of a site down",
+		Use: "down [PATH...]", Short: "Stop the lab of a site",
 		Long: long("Ends the running lab of a site and removes its files. Everything in it is lost.", exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, access, err := a.openLab(cmd.Context(), *site, args)
@@ -266,7 +266,7 @@ func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 
 // awaitEnd waits until a lab that was told to end has taken its files away.
 func awaitEnd(ctx context.Context, access lab.Access) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, fmt.Errorf("the lab (process %d) does not end", access.PID))
+	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, fmt.Errorf("the lab (process %d) did not stop", access.PID))
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

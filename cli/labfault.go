@@ -18,8 +18,8 @@ import (
 
 func newLabFaultCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "fault", Short: "Break the lab",
-		Long: long(`Makes things go wrong in a running lab, now or when something happens. "pxrun lab fault list" tells what can be broken.`, exitOK),
+		Use: "fault", Short: "Inject faults into the lab",
+		Long: long(`Injects faults into a running lab, now or on a trigger. "pxrun lab fault list" shows the kinds.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -30,8 +30,8 @@ func newLabFaultCommand(a *app, site *siteOptions) *cobra.Command {
 func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var f lab.Fault
 	cmd := &cobra.Command{
-		Use: "add KIND [HOST]", Short: "Plan a fault, or make it happen now",
-		Long: long(`Makes a fault happen at once, or, with --match, --phase or --after, when that comes. HOST is the machine; some kinds need none.
+		Use: "add KIND [HOST]", Short: "Inject a fault, now or on a trigger",
+		Long: long(`Injects a fault at once, or when --match, --phase or --after triggers it. HOST is the machine; some kinds need none.
 
   pxrun lab fault add -i site.hcl power-off pve3
   pxrun lab fault add -i site.hcl lie pve2 --match 'pvecm add' --value 'Unable to join'
@@ -46,12 +46,12 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.Value, "value", "", "how much, or what: see the list of kinds")
-	flags.StringVar(&f.Match, "match", "", "happen when a program starts whose command line matches this regular `EXPRESSION`")
-	flags.StringVar(&f.Phase, "phase", "", "happen at this point inside a long program, such as join:added")
-	flags.IntVar(&f.Nth, "nth", 0, "happen at the n-th matching call")
-	flags.BoolVar(&f.Every, "every", false, "happen at each matching call")
-	flags.DurationVar(&f.After, "after", 0, "happen so much model time later")
+	flags.StringVar(&f.Value, "value", "", "the fault's parameter: see lab fault list")
+	flags.StringVar(&f.Match, "match", "", "trigger when a program starts whose command line matches this regular `EXPRESSION`")
+	flags.StringVar(&f.Phase, "phase", "", "trigger at this point inside a long program, such as join:added")
+	flags.IntVar(&f.Nth, "nth", 0, "trigger at the n-th matching call")
+	flags.BoolVar(&f.Every, "every", false, "trigger at each matching call")
+	flags.DurationVar(&f.After, "after", 0, "trigger after this much lab time")
 	return cmd
 }
 
@@ -99,8 +99,8 @@ func (a *app) checkFault(f lab.Fault) error {
 
 func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List planned faults and the kinds there are",
-		Long: long("Lists the faults of the running lab, if one runs, and the kinds of faults there are.", exitOK),
+		Use: "list", Short: "List injected faults and the available kinds",
+		Long: long("Lists the faults of the running lab, if there is one, and the available kinds.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runFaultList(cmd.Context(), a, *site) },
 	}
@@ -144,8 +144,8 @@ func runFaultList(ctx context.Context, a *app, site siteOptions) error {
 
 func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "clear [ID]", Short: "Take faults away",
-		Long: long("Takes a fault away and undoes what of it can be undone; without ID all of them.", exitOK),
+		Use: "clear [ID]", Short: "Remove faults",
+		Long: long("Removes a fault and reverts its effects where possible. Without ID it removes all faults.", exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id := 0

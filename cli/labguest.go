@@ -52,7 +52,7 @@ Every other key is a line of its config.
 
 func newGuestRemoveCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NODE ID", Short: "Take a guest away from a node of the lab",
+		Use: "remove NODE ID", Short: "Remove a guest from the lab",
 		Long: long(`Removes a guest with its config, whether it runs or not.`, exitOK),
 		Args: checked(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -80,7 +80,7 @@ func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request) error 
 func newGuestListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the guests of the lab",
-		Long: long("Lists the guests of a running lab: where their configs lie and where they run.", exitOK),
+		Long: long("Lists the guests of a running lab: which node has their configuration, and where they run.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runGuestList(cmd.Context(), a, *site) },
 	}

@@ -13,8 +13,8 @@ import (
 func newLabUpdatesCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "updates", Short: "Put newer packages into the lab's repositories",
-		Long: long(`Gives the hosts of a running lab something to be upgraded to, and lists what there is. The hosts learn of it from apt-get update,
-which an enterprise repository without a subscription refuses, as in life: see the module repository.`, exitOK),
+		Long: long(`Adds and lists updates in the repositories of a running lab. Hosts see them after apt-get update. As on real nodes, the enterprise
+repository refuses that without a subscription: see the module repository.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -304,7 +304,7 @@ func absolutePath(path string) string {
 func pathOf(uri string) (string, error) {
 	u, err := url.Parse(uri)
 	if err != nil || u.Scheme != "file" {
-		return "", jrpc2.Errorf(jrpc2.InvalidParams, "%q is no file of this machine", uri)
+		return "", jrpc2.Errorf(jrpc2.InvalidParams, "%q is not a local file", uri)
 	}
 	return filepath.Clean(filepath.FromSlash(u.Path)), nil
 }

@@ -16,14 +16,14 @@ import (
 
 func newLuaCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "lua", Short: "Help for those who write Lua scripts", GroupID: groupLook,
-		Long: long(`Help for those who write Lua scripts: see docs/lua.md. A script runs as a gate or a hook, as do those that pxrun brings along
-("pxrun lua list" names them), as a module, or as a runbook by "pxrun run".`, exitOK),
+		Use: "lua", Short: "Show built-in Lua scripts and type definitions", GroupID: groupLook,
+		Long: long(`Tools for writing Lua scripts: see docs/lua.md. A script runs as a gate, a hook, a module, or a runbook ("pxrun run"). "pxrun lua
+list" shows the built-in ones.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use: "types", Short: "Write the types of the functions that scripts have, for editors",
+		Use: "types", Short: "Write Lua type definitions for editors",
 		Long: long("Writes the functions that Lua scripts and tests of pxrun have, with their arguments and results, as annotations that the Lua language\n"+
 			"server (LuaLS, EmmyLua) reads.\n\n  pxrun lua types > pxrun.d.lua", exitOK),
 		Args: checked(cobra.NoArgs),
@@ -41,7 +41,7 @@ func newLuaCommand(a *app) *cobra.Command {
 func newLuaListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the built-in scripts",
-		Long: long(`Lists the scripts that pxrun brings along, with one sentence each. A task names them without a file:
+		Long: long(`Lists the built-in scripts, with one sentence each. A task names them without a file:
 
   task "gate" "zfs" { script = "pxrun:zfs_health" }
 
@@ -54,7 +54,7 @@ Those whose names begin with pxrun. are modules that every script can require.`,
 func newLuaShowCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Print a built-in script",
-		Long: long(`Prints a built-in script as it is run, with what it does and takes at its head. Write it into your site to change it:
+		Long: long(`Prints a built-in script. Its first comment describes it and its arguments. To change it, copy it into your site:
 
   pxrun lua show zfs_health > gates/zfs.lua`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),

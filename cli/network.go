@@ -28,9 +28,9 @@ type networkOptions struct {
 }
 
 func (o *networkOptions) flags(f *pflag.FlagSet) {
-	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster made from the inventory: a running one (pxrun lab up), else one for this command alone")
-	f.Float64Var(&o.speed, "lab-speed", defaultSpeed, "how many times faster than real time a lab for this command alone runs")
-	f.StringVar(&o.release, "lab-pve", defaultRelease, "the version of Proxmox VE in a lab for this command alone")
+	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster: the running lab (pxrun lab up), or else a temporary one")
+	f.Float64Var(&o.speed, "lab-speed", defaultSpeed, "how many times faster than real time a temporary lab runs")
+	f.StringVar(&o.release, "lab-pve", defaultRelease, "the Proxmox VE version of a temporary lab")
 }
 
 // network connects to the hosts of a site, each once.

@@ -17,9 +17,8 @@ func newPlanCommand(a *app) *cobra.Command {
 	var o planOptions
 	cmd := &cobra.Command{
 		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what a runbook would change", GroupID: groupRun,
-		Long: long(`Connects to the hosts, reads, and shows what would be changed. Nothing is written: the connections refuse to. A PATH is a file or
-a folder of the site; without one, those of -i are read, else the current folder. RUNBOOK names a runbook when the files hold more
-than one.
+		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
+default is -i, or else the current folder. RUNBOOK is needed if the files have more than one.
 
   pxrun plan site.hcl
   pxrun plan site.hcl --out site.plan && pxrun apply site.plan

@@ -52,7 +52,7 @@ func (p prompter) ChooseRun(ctx context.Context, open []journal.Info) (string, e
 	for i, r := range open {
 		fmt.Fprintf(&question, "  %d  %s  %s  %s  %s  %s\n", i+1, r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, r.Status())
 	}
-	answer, err := p.ask(ctx, question.String()+"Go on with which? [1]")
+	answer, err := p.ask(ctx, question.String()+"Resume which? [1]")
 	if err != nil {
 		return "", err
 	}

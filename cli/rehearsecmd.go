@@ -46,12 +46,12 @@ func newRehearseCommand(a *app) *cobra.Command {
 	var o rehearseOptions
 	cmd := &cobra.Command{
 		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Run a runbook on a simulated copy of a cluster", GroupID: groupRun,
-		Long: long(`Reads a cluster (the one of the site in -i, that of the node USER@HOST, or a file that "pxrun snapshot" wrote), builds a lab from it and runs
-the runbook there as "pxrun apply --auto-approve" would, with the faults that you choose. Nothing is changed on the cluster. RUNBOOK is
-rolling_upgrade unless it is named: a built-in one, or one of the site.
+		Long: long(`Builds a lab from a cluster and runs the runbook there, as "pxrun apply --auto-approve" would, with the faults that you choose.
+The cluster is that of the site in -i, of the node USER@HOST, or of a file from "pxrun snapshot". It is not changed. RUNBOOK is a
+built-in one or one of the site; the default is rolling_upgrade.
 
-A fault is KIND:HOST[:VALUE], when it happens in further parts: "pxrun lab fault list" tells the kinds, docs/rehearse.md the parts. Runs of
-rehearsals are kept apart from those of your clusters. What a simulation cannot show is told at the beginning.
+A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/rehearse.md the
+triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
 
   pxrun rehearse -i site.hcl
   pxrun rehearse rolling_upgrade --snapshot tonight.json --fault power-off:pve2:after=10m
@@ -68,12 +68,12 @@ rehearsals are kept apart from those of your clusters. What a simulation cannot 
 	}
 	f := cmd.Flags()
 	o.source.flags(f)
-	f.StringVar(&o.file, "snapshot", "", "the cluster is the one in this `FILE`, which pxrun snapshot wrote")
-	f.StringArrayVar(&o.run.Arguments, "arg", nil, "tell the runbook something: `NAME=VALUE`, an argument that it declares; may be given more than once")
-	f.StringArrayVar(&o.faults, "fault", nil, "let something go wrong: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
-	f.Uint64Var(&o.seed, "seed", 1, "the same seed makes the same ids and decides alike about faults that have a chance")
+	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
+	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
+	f.StringArrayVar(&o.faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
+	f.Uint64Var(&o.seed, "seed", 1, "the same seed gives the same ids and the same random faults")
 	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal goes (default 60, with more than three nodes 180 divided by their number)")
-	f.StringSliceVar(&o.updates, "updates", nil, "`WHAT` the repositories have besides: release, kernel and so on, see lab updates add")
+	f.StringSliceVar(&o.updates, "updates", nil, "more updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
 	f.StringVar(&o.report, "report", "", "write the report of the run to this `FILE`: .html, .md or .json")
 	return cmd
 }
@@ -92,10 +92,10 @@ func (o *rehearseOptions) arguments(args []string) error {
 		o.run.Runbook = rehearsedRunbook
 	}
 	if o.speed < 0 {
-		return invalid("--speed is %g: more than 0 is needed", o.speed)
+		return invalid("invalid --speed %g: it must be above 0", o.speed)
 	}
 	if o.file != "" && strings.Contains(strings.Join(places, " "), "@") {
-		return invalid("--snapshot and USER@HOST both name a cluster: take one")
+		return invalid("--snapshot and USER@HOST both name a cluster: use only one")
 	}
 	return o.source.arguments(places)
 }
@@ -232,9 +232,9 @@ func inventoryOf(s *snapshot.Snapshot, dir string) ([]string, error) {
 
 // limits are what no simulation shows; it is said before every rehearsal.
 var limits = []string{
-	"how long your disks, network and packages really take: durations are the model's, made from sizes",
+	"how long your disks, network and packages really take: durations are estimated from sizes",
 	"faults of the new software itself: the packages of the simulation have versions and scripts, no programs",
-	"what guests do: that one runs is all that is known of it",
+	"what happens inside guests: only whether they run is simulated",
 	"hardware: firmware, drivers, a disk that fails under load",
 	"whatever changes on the cluster after the snapshot",
 }
@@ -263,7 +263,7 @@ func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults
 		b.WriteString("  - " + text + "\n")
 	}
 	if len(notes) > 0 {
-		b.WriteString("\nOf this cluster it does not have\n")
+		b.WriteString("\nThe simulation of this cluster lacks\n")
 		for _, text := range notes {
 			b.WriteString("  - " + report.Clean(text) + "\n")
 		}
@@ -277,7 +277,7 @@ func (a *app) spared(faults []lab.Fault, asked map[int]string) error {
 	var err error
 	for _, f := range faults {
 		if f.Hits == 0 && !a.global.json {
-			_, told := fmt.Fprintf(a.Out, "\nThis did not happen, since the rehearsal was over before or never came to that point: --fault %s\n", asked[f.ID])
+			_, told := fmt.Fprintf(a.Out, "\nThis fault was never triggered: --fault %s\n", asked[f.ID])
 			err = errors.Join(err, told)
 		}
 	}

@@ -180,7 +180,7 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 		}
 	}
 	if n.Unknown != "" {
-		c.note("%s: apt says not what it would do (%s): the rehearsal finds no updates there", n.Name, n.Unknown)
+		c.note("%s: apt cannot list its updates (%s), so the rehearsal has none there", n.Name, n.Unknown)
 	}
 	image := regexp.MustCompile(`^proxmox-kernel-.*-pve(-signed)?$`)
 	for _, u := range n.Updates {
@@ -196,7 +196,7 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 	c.formed.Lists[n.Name] = time.Duration(n.Lists) * time.Second
 	const long = 2 * 24 * time.Hour
 	if n.Lists == snapshot.NoLists || c.formed.Lists[n.Name] > long {
-		c.note("the package lists of %s are old: what has come since is not known, and not in the rehearsal (renew them: apt-get update, then take the snapshot again; or make something up with --updates)", n.Name)
+		c.note("the package lists of %s are old, so the rehearsal lacks newer updates (run apt-get update and take the snapshot again, or add some with --updates)", n.Name)
 	}
 }
 
@@ -284,11 +284,11 @@ func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
 	case "dir":
 		if v["is_mountpoint"] != "" {
 			delete(v, "is_mountpoint")
-			c.note("storage %s: whether its folder is mounted is not looked at", one.ID)
+			c.note("storage %s: the rehearsal does not check whether its folder is mounted", one.ID)
 		}
 	case "cephfs", "rbd":
 		if v["monhost"] != "" {
-			c.note("storage %s lies in a Ceph cluster of its own, which is not part of the rehearsal: it is not active there", one.ID)
+			c.note("storage %s is on an external Ceph cluster, so it is inactive in the rehearsal", one.ID)
 		}
 	case "nfs":
 		c.export(s, one.ID, v["server"], labstorage.Export{Kind: "nfs", Name: v["export"]})

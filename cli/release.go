@@ -15,13 +15,13 @@ func newReleaseCommand(a *app) *cobra.Command {
 	var o runOptions
 	var all bool
 	cmd := &cobra.Command{
-		Use: "release [RUN|HOST...]", Short: "List and take back temporary changes that runs left behind", GroupID: groupRun,
-		Long: long(`A run that ends before its time may leave temporary changes in place, such as a maintenance mode. Without arguments they are listed.
-With runs or hosts, or --all, they are taken back, the newest first; the files of the run say how to connect, or those of -i. What long commands of such runs
-have left on the hosts is cleared away too, once they have ended. That nothing is left is what was wanted: the exit status is 0 then as well.
+		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes that runs left in place", GroupID: groupRun,
+		Long: long(`A run that ends early may leave temporary changes in place, such as maintenance mode. Without arguments, release lists them. With
+runs, hosts or --all it reverts them, newest first, and removes the files of those runs' finished jobs. It connects with the run's
+files, or with those of -i. The exit status is 0 if there was nothing to revert.
 
-Release is refused while another run is at work on the same cluster. The lease of a run that was killed on this machine is given back, so that
-the next run need not wait for its end. With -i, runs of other machines are found on the nodes.
+Release is refused while another run is working on the same cluster. It frees the lease of a run that was killed on this machine,
+so the next run need not wait for it to expire. With -i, runs of other machines are found on the nodes.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -37,7 +37,7 @@ the next run need not wait for its end. With -i, runs of other machines are foun
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
-	f.BoolVar(&all, "all", false, "take back everything that is listed")
+	f.BoolVar(&all, "all", false, "revert everything that is listed")
 	return cmd
 }
 

@@ -21,13 +21,14 @@ func newReplCommand(a *app) *cobra.Command {
 	changes := false
 	cmd := &cobra.Command{
 		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line", GroupID: groupRun,
-		Long: long(`Opens a prompt that runs Lua with everything that a runbook has: see docs/lua-runbooks.md. A line that ends in the middle of
-something goes on with the next. What is local stays for the lines after it.
+		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/lua-runbooks.md. An incomplete statement continues on the next line.
+Local variables stay defined.
 
-It only looks: a task shows what it would change. With --changes it changes things, and asks before each; then it is a run like any
-other, in the journal and under the lease.
+The prompt is read-only: a task shows what it would change. With --changes it asks and then makes each change. It is then recorded
+and takes the lease, like any other run.
 
-Tab completes, the arrows bring back earlier lines, ?hosts explains a function, Ctrl-C ends the line that runs, Ctrl-D the prompt.`, exitOK, exitFailed, exitInterrupted),
+Tab completes, the arrow keys recall earlier lines, and ?hosts explains a function. Ctrl-C stops the running line, and Ctrl-D
+exits.`, exitOK, exitFailed, exitInterrupted),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Script.Check = !changes
@@ -35,14 +36,14 @@ Tab completes, the arrows bring back earlier lines, ?hosts explains a function, 
 		},
 	}
 	o.scriptFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&changes, "changes", false, "let lines change things")
+	cmd.Flags().BoolVar(&changes, "changes", false, "allow changes to hosts")
 	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", scriptTime, "end a line after this `TIME`")
 	return cmd
 }
 
 func runRepl(ctx context.Context, a *app, o runOptions) error {
 	if a.global.json {
-		return invalid("repl talks to people, so it has no JSON form: pxrun run FILE --json")
+		return invalid("repl is interactive and has no JSON form; use: pxrun run FILE --json")
 	}
 	a.still = true
 	r := &repl{app: a, check: o.Script.Check, signals: controller.NewInterrupts()}
@@ -117,9 +118,9 @@ func (r *repl) greet() {
 	if r.Book.Cluster != nil {
 		where = "cluster " + r.Book.Cluster.Name + ", " + where
 	}
-	how := "It only looks; --changes lets it change things."
+	how := "Read-only; --changes allows changes."
 	if !r.check {
-		how = "It may change things, and asks before it does."
+		how = "It asks before each change."
 	}
 	r.say(r.app.Err, r.app.look().Fold(fmt.Sprintf("Lua on %s. %s Tab completes, ?hosts explains, Ctrl-D ends.", where, how)))
 }

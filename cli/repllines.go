@@ -21,7 +21,7 @@ type lineReader interface {
 }
 
 // errLineCut is a line that an interrupt ended before it was sent.
-var errLineCut = errors.New("the line was given up")
+var errLineCut = errors.New("the line was cancelled")
 
 // lines reads from the terminal, with editing and history, or else what comes from a file or pipe.
 func (a *app) lines() (lineReader, error) {

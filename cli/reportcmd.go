@@ -29,13 +29,13 @@ type reportOptions struct {
 func newReportCommand(a *app) *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
-		Use: "report [RUN]", Short: "Make a page that tells of a run", GroupID: groupLook,
-		Long: long(`Makes a page of a run from its journal: how it ended, a picture of who did what when, the tasks on each host, where guests went and
-for how long they were down, votes, versions before and after, what the gates saw, and what was left behind. RUN is an id or the beginning
-or end of one; the default is the last. A run that was resumed is one page. With -i, runs of other machines are found on the nodes.
+		Use: "report [RUN]", Short: "Write a report of a run", GroupID: groupLook,
+		Long: long(`Writes a report from a run's journal: the result, a timeline, the tasks on each host, guest migrations and downtime, votes,
+package versions, gate readings, and what was left in place. RUN is an id, or its beginning or end; the default is the last run. A
+resumed run has one report. With -i, runs of other machines are found on the nodes.
 
-The form is Markdown unless a flag or the ending of FILE (.html, .md, .json) says otherwise. The HTML page is one file that needs no
-network. See docs/reports.md.
+The format is Markdown unless a flag or the extension of FILE (.html, .md, .json) selects another. The HTML report is one file
+that needs no network. See docs/reports.md.
 
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),
@@ -69,7 +69,7 @@ func (o reportOptions) form(json bool) (string, error) {
 	switch {
 	case len(asked) > 1:
 		slices.Sort(asked)
-		return "", invalid("a report has one form: take one of --%s", strings.Join(asked, ", --"))
+		return "", invalid("a report has one format: use one of --%s", strings.Join(asked, ", --"))
 	case len(asked) == 1:
 		return asked[0], nil
 	case o.out == "":
@@ -83,7 +83,7 @@ func (o reportOptions) form(json bool) (string, error) {
 	case ".json":
 		return "json", nil
 	default:
-		return "", invalid("%s does not say which form is wanted: end it in .html, .md or .json, or add --html, --markdown or --json", o.out)
+		return "", invalid("cannot tell the format of %s: end it in .html, .md or .json, or add --html, --markdown or --json", o.out)
 	}
 }
 
@@ -158,7 +158,7 @@ func releasedSince(store *journal.Store, r *journal.Record) ([]event.Undone, err
 	}
 	still, err := store.Pending()
 	if err != nil {
-		return nil, errors.Join(errors.New("what is still in place cannot be told"), err)
+		return nil, errors.Join(errors.New("cannot read which temporary changes are still in place"), err)
 	}
 	var released []event.Undone
 	for _, p := range r.History.Pending {

@@ -103,9 +103,9 @@ func newRootCommand(a *app) *cobra.Command {
 it would change, changes it, and proves that it holds. Nothing is installed on the nodes.
 
   pxrun plan  site.hcl          what would change; reads only
-  pxrun apply site.hcl          make it so; a second run changes nothing
+  pxrun apply site.hcl          apply it; a second run changes nothing
   pxrun apply site.hcl --lab    the same, against a simulated cluster
-  pxrun status -i site.hcl      how the cluster is
+  pxrun status -i site.hcl      the cluster's health
 
 ` + exitHelp(exitOK, exitFailed, exitChanges, exitInvalid, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		SilenceErrors: true, SilenceUsage: true,
@@ -113,8 +113,8 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.AddGroup(
-		&cobra.Group{ID: groupRun, Title: "Change things:"}, &cobra.Group{ID: groupLook, Title: "Look at things:"},
-		&cobra.Group{ID: groupFiles, Title: "Write files:"}, &cobra.Group{ID: groupLab, Title: "Practise:"},
+		&cobra.Group{ID: groupRun, Title: "Run:"}, &cobra.Group{ID: groupLook, Title: "Inspect:"},
+		&cobra.Group{ID: groupFiles, Title: "Check files:"}, &cobra.Group{ID: groupLab, Title: "Simulate:"},
 	)
 	a.globalFlags(root)
 	root.SetFlagErrorFunc(flagError)
@@ -129,7 +129,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringArrayVarP(&a.global.inventory, "inventory", "i", nil, "`PATH` of a file or folder with the site; may be given more than once")
 	f.BoolVar(&a.global.noColor, "no-color", false, "no colours; the environment variable NO_COLOR does the same")
-	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "say nothing but warnings and failures")
+	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "show only warnings and failures")
 	f.CountVarP(&a.global.verbose, "verbose", "v", "show what remote commands print; -vv shows every remote command with its time")
 	f.BoolVar(&a.global.json, "json", false, "write JSON for programs: one object a line (see docs/events.md)")
 	f.StringVar(&a.global.stateDir, "state-dir", "", "`FOLDER` of journals, locks and labs (default $PXRUN_STATE_DIR, else $XDG_STATE_HOME/pxrun)")

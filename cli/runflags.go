@@ -28,7 +28,7 @@ func (o runOptions) request(a *app) controller.Request {
 func (o *runOptions) flags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
-	f.StringArrayVar(&o.Arguments, "arg", nil, "tell the runbook something: `NAME=VALUE`, an argument that it declares; may be given more than once")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	o.limitFlag(f)
 	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
 	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "leave out tasks that have one of these `TAGS`")

@@ -16,8 +16,8 @@ func newRunsCommand(a *app) *cobra.Command {
 	var most int
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "runs", Short: "List runs, or tell one again", GroupID: groupLook,
-		Long: long(`Lists the runs that the state folder records, the newest first; with -i also those on the site's nodes. "pxrun runs show RUN" tells one again.`, exitOK),
+		Use: "runs", Short: "List runs, or show one", GroupID: groupLook,
+		Long: long(`Lists the runs in the state folder, newest first; with -i also those on the site's nodes. "pxrun runs show RUN" shows one.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },
 	}
@@ -28,9 +28,9 @@ func newRunsCommand(a *app) *cobra.Command {
 		RunE: cmd.RunE,
 	}
 	show := &cobra.Command{
-		Use: "show [RUN]", Short: "Tell a run again",
-		Long: long(`Tells a run again from its journal: what was changed, what failed, what was left. RUN is an id or the beginning or end of one; the
-default is the last. With --json it writes the run's events. What commands printed is in the run's folder, one log for each host.`, exitOK),
+		Use: "show [RUN]", Short: "Show a run",
+		Long: long(`Shows a run from its journal: what changed, what failed, and what was left in place. RUN is an id, or its beginning or end; the
+default is the last run. With --json it writes the run's events. Command output is in the run's folder, in one log for each host.`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			word := "last"

@@ -30,7 +30,7 @@ func (o *sourceOptions) flags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
 	f.StringVar(&o.identity, "identity", "", "log in to USER@HOST with the key in this `FILE`")
-	f.StringVar(&o.hostKeys, "host-keys", "strict", "of USER@HOST: strict, only hosts whose keys are known; or accept_new, take keys of hosts seen for the first time")
+	f.StringVar(&o.hostKeys, "host-keys", "strict", "for USER@HOST: strict requires known host keys; accept_new trusts a new host's key")
 }
 
 // snapshotOptions are the flags of snapshot.
@@ -59,7 +59,7 @@ See docs/rehearse.md. With --lab the cluster is the one in the lab of the site i
 	f := cmd.Flags()
 	o.flags(f)
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
-	f.BoolVar(&o.force, "force", false, "replace the file if it is there")
+	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func runSnapshot(ctx context.Context, a *app, o snapshotOptions) error {
 	defer stop()
 	if o.out != "" && !o.force {
 		if _, err := os.Stat(o.out); err == nil {
-			return invalid("%s is there already: --force replaces it", o.out)
+			return invalid("%s already exists; use --force to overwrite it", o.out)
 		}
 	}
 	s, _, err := a.observe(ctx, o.sourceOptions, nil)

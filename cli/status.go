@@ -32,17 +32,16 @@ func newStatusCommand(a *app) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use: "status [PATH...]", Short: "Show the health of a cluster", GroupID: groupLook,
-		Long: long(`Reads every node of a cluster once, in one round trip each, and shows membership, votes and how many failures they bear, links,
-services, high availability, Ceph, storages and guests; what runs have left behind; and what should be mended, with the command to look and
-the remedy. It changes nothing. With --json it writes one object with the whole report, with --prometheus metrics in the text format, with --watch
-it goes on looking until it is interrupted.
+		Long: long(`Reads each node of a cluster in one round trip. Shows membership, votes and how many failures they tolerate, links, services, HA,
+Ceph, storages, guests, and what runs left in place. Each problem comes with a command to inspect it and a fix. Nothing is
+changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 
-The exit status is 1 when something is critical (✗): it does not work. It is 7 when nothing is, and a node is out of service, maintenance is in effect, or
-runs have temporary changes in place, be they at work or over. Other warnings do not change it.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
+run has temporary changes in place. Other warnings do not affect it.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {
-				return invalid("--watch is for people: leave --json and --prometheus out")
+				return invalid("--watch cannot be combined with --json or --prometheus")
 			}
 			if o.prometheus && a.global.json {
 				return invalid("--json and --prometheus exclude each other")
@@ -53,8 +52,8 @@ runs have temporary changes in place, be they at work or over. Other warnings do
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
-	f.BoolVarP(&o.watch, "watch", "w", false, "look again and again until interrupted")
-	f.DurationVar(&o.every, "every", 5*time.Second, "the pause between two looks of --watch, at least 1s")
+	f.BoolVarP(&o.watch, "watch", "w", false, "refresh until interrupted")
+	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
 	f.StringVar(&o.cluster, "cluster", "", "the cluster to look at, if the site has more than one")
 	return cmd

@@ -39,11 +39,11 @@ func newTestCommand(a *app) *cobra.Command {
 	var o testOptions
 	cmd := &cobra.Command{
 		Use: "test [PATH...]", Short: "Run the tests of a site on simulated clusters", GroupID: groupLab,
-		Long: long(`Runs Lua files that build a cluster in memory, let things go wrong there, run runbooks, modules and gates, and say what must come of it:
-see docs/testing.md. PATH is such a file, or a folder in and below which all files *_test.lua are run; without one it is the folder of
-the site in -i, else the current one. No test reaches a real host.
+		Long: long(`Runs Lua tests. A test builds a cluster in memory, injects faults, runs runbooks, modules and gates, and checks the result: see
+docs/testing.md. PATH is a test file, or a folder that is searched for *_test.lua. The default is the folder of the site in -i, or
+else the current one. No test reaches a real host.
 
-A failure tells the file and line, what was there and what should be, and what the last run printed.
+A failure shows the file and line, the actual and expected values, and the output of the last run.
 
   pxrun test
   pxrun test gates -i site.hcl --run 'replica'
@@ -62,7 +62,7 @@ A failure tells the file and line, what was there and what should be, and what t
 	f.IntVar(&o.parallel, "parallel", 0, "how many tests run at once (default the number of processors)")
 	f.Float64Var(&o.speed, "speed", testSpeed, "how many times faster than real time a lab goes while a command runs against it")
 	f.StringVar(&o.format, "format", testsForPeople, "how results are written: text, tap or junit")
-	f.StringVarP(&o.out, "output", "o", "", "write the results to this `FILE`, and the text for people to the terminal all the same")
+	f.StringVarP(&o.out, "output", "o", "", "write the results to this `FILE`; the terminal still gets the text form")
 	formats := []string{testsForPeople, testsAsTAP, testsAsJUnit}
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // it fails only for a flag that is not there
 	return cmd
@@ -71,15 +71,15 @@ A failure tells the file and line, what was there and what should be, and what t
 func (o *testOptions) check(json bool) (err error) {
 	switch {
 	case o.timeout <= 0:
-		return invalid("--timeout is %s: a test needs some time", o.timeout)
+		return invalid("invalid --timeout %s: it must be above 0", o.timeout)
 	case o.speed <= 0:
-		return invalid("--speed is %g: more than 0 is needed", o.speed)
+		return invalid("invalid --speed %g: it must be above 0", o.speed)
 	case json && o.format != testsForPeople:
-		return invalid("--json is a format of its own: leave --format out")
+		return invalid("--json cannot be combined with --format")
 	case o.parallel < 0:
-		return invalid("--parallel is %d: at least 1 is needed", o.parallel)
+		return invalid("invalid --parallel %d: it must be at least 1", o.parallel)
 	case o.format != testsForPeople && o.format != testsAsTAP && o.format != testsAsJUnit:
-		return invalid("--format is %q; there are text, tap and junit", o.format)
+		return invalid("invalid --format %q: use text, tap or junit", o.format)
 	}
 	if o.parallel == 0 {
 		o.parallel = runtime.GOMAXPROCS(0)

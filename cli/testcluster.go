@@ -229,7 +229,7 @@ func (g *grown) guests() error {
 			return fmt.Errorf("guests: %w", err)
 		}
 		if !slices.Contains(g.cluster.Nodes, node) {
-			return fmt.Errorf("guests: %d: node %q is none of cluster %s, which has %s", one.ID, node, g.cluster.Name, list(g.cluster.Nodes))
+			return fmt.Errorf("guests: %d: node %q is not in cluster %s, which has %s", one.ID, node, g.cluster.Name, list(g.cluster.Nodes))
 		}
 		g.formed.Guests[node] = append(g.formed.Guests[node], one)
 		if high != nil {

@@ -102,7 +102,7 @@ func TestATaskIsWrittenAsItsModuleReadsIt(t *testing.T) {
 	for want, task := range map[string]luatest.Task{
 		`"x y" is no name of a module`:              {Module: "x y"},
 		`the site has no host "pve9"`:               {Module: "file", Hosts: []string{"pve9"}},
-		`"a\nb" is no name of an argument`:          {Module: "file", Args: map[string]any{"a\nb": 1.0}},
+		`invalid argument name "a\nb"`:              {Module: "file", Args: map[string]any{"a\nb": 1.0}},
 		"pool must be a table, or a list of tables": {Module: "ceph_init", Args: map[string]any{"pool": "vm"}},
 		"cannot be written into a task":             {Module: "file", Args: map[string]any{"path": &lua.Function{}}},
 	} {

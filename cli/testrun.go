@@ -194,7 +194,7 @@ func (r *testRunner) run(ctx context.Context, job testJob) (t report.Tested) {
 			t.Failure += "\n  called from " + strings.Join(at.Trace[1:], "\n  called from ")
 		}
 		if limit, ok := errors.AsType[*lua.LimitError](err); ok && limit.Limit == "time" {
-			t.Failure += "\n  a longer time is given with --timeout"
+			t.Failure += "\n  raise the limit with --timeout"
 		}
 	}
 	return t

@@ -20,7 +20,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	var copied *snapshot.Snapshot
 	if o.Snapshot != "" {
 		if o.Fresh || ofCluster(o) {
-			return errors.New("a copy of a cluster has what that cluster had: leave fresh, guests, ceph, qdevice and files out")
+			return errors.New("a snapshot cannot be combined with fresh, guests, ceph, qdevice or files")
 		}
 		var err error
 		if copied, err = openSnapshot(b.place(o.Snapshot)); err != nil {
@@ -70,12 +70,12 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	switch {
 	case o.Fresh || len(clusters) == 0:
 		if ofCluster(o) {
-			return errors.New("guests, ceph, qdevice and files are of a cluster that exists: this lab has none")
+			return errors.New("guests, ceph, qdevice and files need a formed cluster, and this lab has none")
 		}
 		l.made, err = startedLab(ctx, spec, nil)
 		return err
 	case len(clusters) > 1:
-		return fmt.Errorf("the site has %d clusters, and a lab can only have one that exists: write fresh = true", len(clusters))
+		return fmt.Errorf("the site has %d clusters, and a lab can form only one: set fresh = true", len(clusters))
 	case len(clusters[0].Nodes) == 0:
 		return fmt.Errorf("cluster %s has no nodes", clusters[0].Name)
 	}

@@ -43,7 +43,7 @@ func (l *testLab) Task(ctx context.Context, t luatest.Task) (luatest.Outcome, er
 // Paths of local files are made whole by place.
 func taskFile(doc *runbooks.Document, t luatest.Task, place func(string) string) ([]byte, error) {
 	if !hclsyntax.ValidIdentifier(t.Module) {
-		return nil, fmt.Errorf("%q is no name of a module", t.Module)
+		return nil, fmt.Errorf("invalid module name %q", t.Module)
 	}
 	site, file := doc.Site, hclwrite.NewEmptyFile()
 	book := file.Body().AppendNewBlock("runbook", []string{testRunbook}).Body()
@@ -84,7 +84,7 @@ type taskWriter struct{ place func(string) string }
 func (w taskWriter) body(to *hclwrite.Body, args *schema.Body, values map[string]lua.Value) error {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !hclsyntax.ValidIdentifier(name) {
-			return fmt.Errorf("%q is no name of an argument", name)
+			return fmt.Errorf("invalid argument name %q", name)
 		}
 		var field *schema.Field
 		if args != nil {
