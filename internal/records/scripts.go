@@ -24,7 +24,8 @@ mkdir -p "$1" || exit
 find "${1%/*}" -mindepth 1 -maxdepth 1 -type d -mtime +` + keepDays + ` ! -name "${1##*/}" -exec rm -rf {} +
 `
 
-// appendScript takes the run's folder, the version and the text. It runs before every change, so it starts no program.
+// appendScript takes the run's folder, the version and the text. It runs before every change, so it starts no program. Nor must it
+// name the shell's process id: then the text would be an argument of a new shell, limited in size and visible in ps.
 const appendScript = `cd "$1" || exit
 for f in *.log; do [ ! -e "$f" ] || [ "${f%%.*}" -le "${2%%.*}" ] || exit 73; done
 umask 077

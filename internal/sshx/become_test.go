@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,12 +64,14 @@ func TestBecomeRunsEverythingThroughSudo(t *testing.T) {
 				{Script: "echo $ROOT", Own: true},
 				{Script: "echo $ROOT; wc -c", Stdin: large},
 				{Argv: []string{"echo", "sesame"}},
+				{Script: `printf %s "$1" | wc -c`, Argv: []string{strings.Repeat("x", 3<<20)}}, // more than exec takes
 			})
 			require.NoError(t, err)
 			require.Equal(t, "yes\nin", results[0].Out())
 			require.Equal(t, "yes", results[1].Out())
 			require.Equal(t, "yes\n200000", results[2].Out())
 			require.Equal(t, "sesame", results[3].Out())
+			require.Equal(t, "3145728", results[4].Out())
 			for _, r := range results {
 				require.Empty(t, r.Stderr)
 			}
