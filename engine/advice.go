@@ -16,7 +16,7 @@ func (e *advisedError) Error() string { return e.text }
 // Unwrap gives the cause.
 func (e *advisedError) Unwrap() error { return e.cause }
 
-// advise rewrites the overrides of the refusals in an error, once.
+// advise rewrites the fixes and overrides of the refusals in an error, once.
 func (n *node) advise(err error) error {
 	all := refusals(err)
 	if _, done := errors.AsType[*advisedError](err); done || n.task.Advise == nil || len(all) == 0 {
@@ -26,9 +26,12 @@ func (n *node) advise(err error) error {
 	var pairs []string
 	for _, r := range all {
 		before := r.Error()
-		if override := n.task.Advise(r.Override); override != r.Override {
-			r.Override = override
-			pairs = append(pairs, before, r.Error())
+		if r.Fix != "" {
+			r.Fix = n.task.Advise(r.Fix)
+		}
+		r.Override = n.task.Advise(r.Override)
+		if after := r.Error(); after != before {
+			pairs = append(pairs, before, after)
 		}
 	}
 	if pairs == nil {

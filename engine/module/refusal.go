@@ -1,6 +1,10 @@
 package module
 
-import "strings"
+import (
+	"cmp"
+	"encoding/json"
+	"strings"
+)
 
 // Refusal is a gate's no: going on would not be safe, or cannot be proved to be. It has an exit code of its own. A
 // state that could not be read is a refusal too: unknown counts as closed.
@@ -10,8 +14,30 @@ type Refusal struct {
 	Saw  string `json:"saw,omitempty"`  // what was observed
 	Want string `json:"want,omitempty"` // what must hold
 	Look string `json:"look,omitempty"` // the command to look for oneself
-	// Override is how to go on regardless, or why there is no way.
+	// Fix is a remedy: what removes the cause.
+	Fix string `json:"fix,omitempty"`
+	// Override is a permission: the argument that lets the run continue although the cause remains.
 	Override string `json:"override,omitempty"`
+}
+
+// MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.
+func (r *Refusal) MarshalJSON() ([]byte, error) {
+	type plain Refusal
+	p := plain(*r)
+	p.Override = cmp.Or(p.Override, p.Fix)
+	return json.Marshal(p)
+}
+
+// UnmarshalJSON is the inverse of MarshalJSON.
+func (r *Refusal) UnmarshalJSON(data []byte) error {
+	type plain Refusal
+	if err := json.Unmarshal(data, (*plain)(r)); err != nil {
+		return err
+	}
+	if r.Override == r.Fix {
+		r.Override = ""
+	}
+	return nil
 }
 
 func (r *Refusal) Error() string {
@@ -20,7 +46,7 @@ func (r *Refusal) Error() string {
 		b.WriteString(r.Host + ": ")
 	}
 	b.WriteString("refused: " + r.Gate)
-	for _, part := range [][2]string{{"saw", r.Saw}, {"wanted", r.Want}, {"look", r.Look}, {"override", r.Override}} {
+	for _, part := range [][2]string{{"saw", r.Saw}, {"wanted", r.Want}, {"look", r.Look}, {"fix", r.Fix}, {"override", r.Override}} {
 		if part[1] != "" {
 			b.WriteString("\n  " + part[0] + ": " + strings.ReplaceAll(strings.TrimRight(part[1], "\n"), "\n", "\n    "))
 		}
