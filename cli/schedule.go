@@ -19,6 +19,8 @@ have the same files and timer: they agree through the cluster, and each firing r
   pxrun schedule install -i site.hcl
   pxrun schedule list -i site.hcl
   pxrun schedule pause weekly --until 2027-01-06 -i site.hcl`, exitOK),
+		Args: checked(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	o.site.flags(cmd.PersistentFlags())
 	cmd.PersistentFlags().BoolVar(&o.network.lab, "lab", false, "use the running lab of the site (pxrun lab up)")

@@ -100,7 +100,7 @@ func TestATaskIsWrittenAsItsModuleReadsIt(t *testing.T) {
 	require.Contains(t, string(text), `script = "/tests/g.lua"`)
 	require.Contains(t, string(text), `a = "$${b}"`)
 	for want, task := range map[string]luatest.Task{
-		`"x y" is no name of a module`:              {Module: "x y"},
+		`invalid module name "x y"`:                 {Module: "x y"},
 		`the site has no host "pve9"`:               {Module: "file", Hosts: []string{"pve9"}},
 		`invalid argument name "a\nb"`:              {Module: "file", Args: map[string]any{"a\nb": 1.0}},
 		"pool must be a table, or a list of tables": {Module: "ceph_init", Args: map[string]any{"pool": "vm"}},
