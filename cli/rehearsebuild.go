@@ -3,9 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -46,7 +46,7 @@ func makeLab(ctx context.Context, doc *runbooks.Document, o labUpOptions) (*lab.
 
 // openSnapshot reads a file of pxrun snapshot.
 func openSnapshot(file string) (*snapshot.Snapshot, error) {
-	text, err := os.ReadFile(file)
+	text, err := input.Load(file, input.Text)
 	if err != nil {
 		return nil, invalid("%w", err)
 	}

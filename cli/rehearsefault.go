@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/lab"
 )
 
@@ -77,7 +77,7 @@ func setFault(f *lab.Fault, key, value string) (err error) {
 	case "chance":
 		f.Chance, err = strconv.ParseFloat(value, 64)
 	case "after":
-		f.After, err = time.ParseDuration(value)
+		f.After, err = input.Duration(value)
 	}
 	if err != nil {
 		return fmt.Errorf("%s=%s is not understood", key, value)

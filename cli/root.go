@@ -122,6 +122,7 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
 	root.SetHelpCommand(newHelpCommand())
 	root.CompletionOptions.DisableDefaultCmd = true
 	wantSubcommands(root)
+	useInputParsers(root)
 	return root
 }
 

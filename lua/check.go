@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -143,7 +144,7 @@ func asDuration(v Value) (Value, bool, error) {
 		}
 		return time.Duration(v * float64(time.Second)), true, nil
 	case string:
-		d, err := time.ParseDuration(v)
+		d, err := input.Duration(v)
 		if err != nil || d < 0 {
 			return nil, false, fmt.Errorf("%q is no duration; write \"90s\", \"5m\" or a number of seconds", v)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"go.yaml.in/yaml/v3"
 )
@@ -79,102 +80,36 @@ func onText(f func(text string) (Value, error)) func(context.Context, []Value) (
 	}
 }
 
+// decodeJSON replaces bytes that are not UTF-8: its input is mostly the output of commands, where one old comment must not stop a script.
 func decodeJSON(text string) (Value, error) {
-	var v Value
-	if err := json.Unmarshal([]byte(text), &v); err != nil {
+	if err := input.RejectWide([]byte(text)); err != nil {
 		return nil, err
 	}
-	return v, nil
+	v, err := input.JSON([]byte(strings.ToValidUTF8(text, "\ufffd")))
+	return withFloats(v), err
 }
 
-// decodeYAML reads one document. The library's own way from nodes to values compares each key of a mapping with all others, which takes
-// minutes where there are very many.
 func decodeYAML(text string) (Value, error) {
-	var document yaml.Node
-	if err := yaml.Unmarshal([]byte(text), &document); err != nil || len(document.Content) == 0 {
-		return nil, err
-	}
-	left := min(1000+10*len(text), maxText)
-	return fromYAML(document.Content[0], 0, &left)
+	v, err := input.YAML([]byte(text))
+	return withFloats(v), err
 }
 
-// fromYAML makes the value of a node. left is how many more there may be, long ones counting more: aliases can stand for very much more than
-// the text says.
-func fromYAML(n *yaml.Node, depth int, left *int) (Value, error) {
-	*left -= 1 + len(n.Value)/16
-	switch {
-	case *left < 0:
-		return nil, errors.New("its aliases stand for too much")
-	case depth > maxValueDepth:
-		return nil, fmt.Errorf("the value is nested deeper than %d", maxValueDepth)
-	}
-	switch n.Kind {
-	case yaml.AliasNode:
-		return fromYAML(n.Alias, depth+1, left)
-	case yaml.SequenceNode:
-		list := make([]Value, len(n.Content))
-		for i, item := range n.Content {
-			var err error
-			if list[i], err = fromYAML(item, depth+1, left); err != nil {
-				return nil, err
-			}
-		}
-		return list, nil
-	case yaml.MappingNode:
-		return mappingOf(n, depth, left)
-	}
-	var v any
-	if err := n.Decode(&v); err != nil {
-		return nil, err
-	}
+// withFloats turns the numbers of decoded data into Lua's, in place.
+func withFloats(v Value) Value {
 	switch v := v.(type) {
-	case uint64:
-		return float64(v), nil
-	case time.Time:
-		return v.Format(time.RFC3339), nil
-	}
-	return v, nil
-}
-
-// mappingOf makes a table of a mapping. What it takes over with << gives way to its own keys.
-func mappingOf(n *yaml.Node, depth int, left *int) (Value, error) {
-	named := make(map[string]Value, len(n.Content)/2)
-	var others []Value
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, err := fromYAML(n.Content[i], depth+1, left)
-		if err != nil {
-			return nil, err
+	case json.Number:
+		n, _ := v.Float64() // out of range is infinite, as in Lua
+		return n
+	case []Value:
+		for i, item := range v {
+			v[i] = withFloats(item)
 		}
-		v, err := fromYAML(n.Content[i+1], depth+1, left)
-		if err != nil {
-			return nil, err
-		}
-		name := fmt.Sprint(key)
-		if n.Content[i].Tag == "!!merge" {
-			if list, several := v.([]Value); several {
-				others = append(others, list...)
-			} else {
-				others = append(others, v)
-			}
-			continue
-		}
-		if _, twice := named[name]; twice {
-			return nil, fmt.Errorf("line %d: the key %q is there already", n.Content[i].Line, name)
-		}
-		named[name] = v
-	}
-	for _, other := range others {
-		table, ok := other.(map[string]Value)
-		if !ok {
-			return nil, fmt.Errorf("line %d: << takes over mappings", n.Line)
-		}
-		for name, v := range table {
-			if _, own := named[name]; !own {
-				named[name] = v
-			}
+	case map[string]Value:
+		for name, item := range v {
+			v[name] = withFloats(item)
 		}
 	}
-	return named, nil
+	return v
 }
 
 func encodeYAML(v Value) (string, error) {

@@ -5,11 +5,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
@@ -74,7 +76,7 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	if len(src) > MaxSource {
 		return nil, fmt.Errorf("the script has %d bytes; it may have %s", len(src), size(MaxSource))
 	}
-	src = bytes.TrimPrefix(src, []byte("\xef\xbb\xbf")) // editors of Windows begin files with this mark
+	src = input.Normalize(src)
 	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
 		src = append(bytes.Repeat([]byte(" "), len(line)), src[len(line):]...)
 	}
@@ -85,6 +87,12 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 		}
 	}()
 	chunk, err := parse.Parse(bytes.NewReader(src), name)
+	if _, encoding := input.Content(src); encoding != nil {
+		// Another encoding does no harm in comments: then the program is the same without those bytes.
+		if without, _ := parse.Parse(bytes.NewReader(bytes.ToValidUTF8(src, nil)), name); err != nil || !reflect.DeepEqual(chunk, without) {
+			return nil, encoding
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

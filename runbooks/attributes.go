@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -161,7 +162,7 @@ func durationOf(name string, v cty.Value, at hcl.Range) (time.Duration, diag.Lis
 	if plain.Type() != cty.String {
 		return 0, wrongType(name, `a duration in quotes, such as "30s" or "2m"`, v, at)
 	}
-	d, err := time.ParseDuration(plain.AsString())
+	d, err := input.Duration(plain.AsString())
 	if err != nil {
 		return 0, diag.Error("Invalid duration", fmt.Sprintf("%s must be a number and a unit, such as \"30s\", \"2m\" or \"1h30m\".", name), at)
 	}

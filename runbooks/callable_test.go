@@ -139,7 +139,7 @@ func TestWrongUsesOfRunbooks(t *testing.T) {
     window = "frei 22:00-05:00"
     task "command" "x" { run = "true" }
   }
-}`, `"frei" is no day of the week`},
+}`, `Invalid day of the week`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -43,9 +43,9 @@ var pureFunctions = map[string]function.Function{
 
 	"formatdate": stdlib.FormatDateFunc, "timeadd": stdlib.TimeAddFunc,
 
-	"base64decode": base64DecodeFunc, "base64encode": base64EncodeFunc, "csvdecode": stdlib.CSVDecodeFunc,
-	"jsondecode": stdlib.JSONDecodeFunc, "jsonencode": stdlib.JSONEncodeFunc, "sha256": sha256Func,
-	"urlencode": urlEncodeFunc, "yamldecode": ctyyaml.YAMLDecodeFunc, "yamlencode": ctyyaml.YAMLEncodeFunc,
+	"base64decode": base64DecodeFunc, "base64encode": base64EncodeFunc, "csvdecode": csvDecodeFunc,
+	"jsondecode": jsonDecodeFunc, "jsonencode": stdlib.JSONEncodeFunc, "sha256": sha256Func,
+	"urlencode": urlEncodeFunc, "yamldecode": yamlDecodeFunc, "yamlencode": ctyyaml.YAMLEncodeFunc,
 
 	"cidrcontains": cidrContainsFunc, "cidrhost": cidrHostFunc, "cidrnetmask": cidrNetmaskFunc,
 	"cidrsubnet": cidrSubnetFunc, "cidrsubnets": cidrSubnetsFunc,

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -12,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -95,6 +94,9 @@ func (r fileReader) read(p string) (string, error) {
 		return "", err
 	}
 	r.seen.add(name, text)
+	if text, err = input.Content(text); err != nil {
+		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use source in a file task", name, err)
+	}
 	return string(text), nil
 }
 
@@ -108,21 +110,11 @@ func readText(name string) ([]byte, error) {
 	case !info.Mode().IsRegular():
 		return nil, fmt.Errorf("%q is not a regular file", name)
 	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
+	raw, err := input.ReadFile(name, maxReadFile)
+	if _, large := errors.AsType[*input.SizeError](err); large {
+		return nil, fmt.Errorf("%q is larger than %d MiB; use the file module, which streams its source", name, maxReadFile>>20)
 	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxReadFile+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(text) > maxReadFile:
-		return nil, fmt.Errorf("%q is larger than %d MiB; use the module file, which streams its source", name, maxReadFile>>20)
-	case !utf8.Valid(text):
-		return nil, fmt.Errorf("%q is no UTF-8 text; use the module file for binary data", name)
-	}
-	return text, nil
+	return raw, err
 }
 
 func (r fileReader) fileFunc() function.Function {

@@ -75,7 +75,7 @@ func TestFunctions(t *testing.T) {
 func TestFunctionsSayWhatIsWrong(t *testing.T) {
 	for expr, want := range map[string]string{
 		`file("nothing.txt")`:                     `there is no file`,
-		`file("binary.bin")`:                      `is no UTF-8 text; use the module file for binary data`,
+		`file("binary.bin")`:                      `save it as UTF-8. To copy a file unchanged, use source in a file task`,
 		`file("sub")`:                             `is not a regular file`,
 		`templatefile("list.tftpl", { ys = [] })`: `the template uses "xs", which is not among its values [ys]`,
 		`templatefile("nested.tftpl", {})`:        `templatefile`,
@@ -113,5 +113,5 @@ func TestFilesThatFunctionsReadAreLimited(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/large.txt", []byte(strings.Repeat("x", 5<<20)), 0o600))
 	_, problems := echo(t, fmt.Sprintf("file(%q)", dir+"/large.txt"))
-	require.Contains(t, problems, "larger than 4 MiB; use the module file, which streams its source")
+	require.Contains(t, problems, "larger than 4 MiB; use the file module, which streams its source")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -22,9 +23,9 @@ func (l *loader) evalHost(h *hostDecl) cty.Value {
 	a := l.attributes(h.content, scope{})
 	host := inventory.Host{Name: h.name, Range: h.block.DefRange}
 	if at, ok := a.text("address", &host.Address); ok {
-		if why := checkAddress(host.Address); why != "" {
-			l.report(diag.Error("Invalid address", why, at))
-			host.Address = ""
+		var err error
+		if host.Address, err = input.Address(host.Address); err != nil {
+			l.report(diag.Error("Invalid address", sentence(err.Error()), at))
 		}
 	}
 	a.object("vars", &host.Vars)

@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -133,8 +133,8 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	if err != nil && l.optional {
 		return unknown
 	}
-	if err == nil && !utf8.Valid(raw) {
-		err = errors.New("it is no UTF-8 text")
+	if err == nil {
+		raw, err = input.Content(raw)
 	}
 	if err != nil {
 		l.report(diag.Error("Secret not read", fmt.Sprintf("The secret %q cannot be read: %v.", s.name, err), s.at))
@@ -180,16 +180,7 @@ func (r secretReader) locate(p string) string {
 }
 
 func (r secretReader) readFile(p string) ([]byte, error) {
-	f, err := os.Open(r.locate(p))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
-	if err == nil && len(raw) > maxSecret {
-		err = fmt.Errorf("%s is larger than %d KiB", p, maxSecret>>10)
-	}
-	return raw, err
+	return input.ReadFile(r.locate(p), maxSecret)
 }
 
 // run runs a program on this machine and takes what it prints.
@@ -246,16 +237,25 @@ func (r secretReader) decrypt(ctx context.Context, path, identity string) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	var from io.Reader = bytes.NewReader(sealed)
-	if bytes.HasPrefix(bytes.TrimSpace(sealed), []byte(armor.Header)) {
-		from = armor.NewReader(from)
+	from, encrypted := ageReader(sealed)
+	if err := input.RejectWide(sealed); err != nil {
+		return nil, fmt.Errorf("%s: %w, or encrypt it again with age -o FILE instead of >", path, err)
+	}
+	if !encrypted {
+		return nil, fmt.Errorf("%s is not encrypted with age; encrypt it (age -r RECIPIENT -o FILE), or use file instead of age_file", path)
 	}
 	plain, err := age.Decrypt(from, identities...)
-	if err != nil {
+	if _, other := errors.AsType[*age.NoIdentityMatchError](err); other {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	raw, err := io.ReadAll(io.LimitReader(plain, maxSecret+1))
-	if err == nil && len(raw) > maxSecret {
+	var raw []byte
+	if err == nil {
+		raw, err = io.ReadAll(io.LimitReader(plain, maxSecret+1))
+	}
+	if err != nil { // the cause quotes lines of the file
+		return nil, fmt.Errorf("%s is damaged: it is truncated, edited, or its line ends were converted; copy or encrypt it again", path)
+	}
+	if len(raw) > maxSecret {
 		err = fmt.Errorf("%s holds more than %d KiB", path, maxSecret>>10)
 	}
 	return raw, err
@@ -279,11 +279,13 @@ func (r secretReader) identities(ctx context.Context, path string) ([]age.Identi
 	if err != nil {
 		return nil, err
 	}
-	encrypted := bytes.HasPrefix(raw, []byte("age-encryption.org/")) || bytes.HasPrefix(bytes.TrimSpace(raw), []byte(armor.Header))
-	if encrypted {
+	if _, encrypted := ageReader(raw); encrypted {
 		if raw, err = r.unlock(ctx, path, raw); err != nil {
 			return nil, err
 		}
+	}
+	if raw, err = input.Foreign(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	identities, err := age.ParseIdentities(bytes.NewReader(raw))
 	if err != nil {
@@ -305,13 +307,18 @@ func (r secretReader) unlock(ctx context.Context, path string, sealed []byte) ([
 	if err != nil {
 		return nil, err
 	}
-	var from io.Reader = bytes.NewReader(sealed)
-	if bytes.HasPrefix(bytes.TrimSpace(sealed), []byte(armor.Header)) {
-		from = armor.NewReader(from)
-	}
+	from, _ := ageReader(sealed)
 	plain, err := age.Decrypt(from, id)
 	if err != nil {
 		return nil, fmt.Errorf("the age identity %s does not open with this passphrase", path)
 	}
 	return io.ReadAll(io.LimitReader(plain, maxSecret))
+}
+
+// ageReader returns the binary form of an age file, which may be armored, and whether it is one.
+func ageReader(raw []byte) (io.Reader, bool) {
+	if text := bytes.TrimSpace(input.Normalize(raw)); bytes.HasPrefix(text, []byte(armor.Header)) {
+		return armor.NewReader(bytes.NewReader(text)), true
+	}
+	return bytes.NewReader(raw), bytes.HasPrefix(raw, []byte("age-encryption.org/"))
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // Limits of what is read. A file that people write is far below them; what is above is a mistake (a database dump, a
@@ -165,21 +165,13 @@ func readLimited(name, path string) ([]byte, diag.List) {
 	if err == nil && !info.Mode().IsRegular() && info.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0 {
 		return nil, diag.Error("File not read", fmt.Sprintf("%q is not a regular file.", name), place)
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, diag.Error("File not read", fmt.Sprintf("%q cannot be read: %v.", name, errors.Unwrap(err)), place)
-	}
-	defer f.Close()
-	src, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
-	if err != nil {
-		return nil, diag.Error("File not read", fmt.Sprintf("%q cannot be read: %v.", name, errors.Unwrap(err)), place)
-	}
-	if len(src) > maxFileSize {
+	src, err := input.ReadFile(path, maxFileSize)
+	if _, large := errors.AsType[*input.SizeError](err); large {
 		return nil, diag.Error("File too large", fmt.Sprintf("%q is larger than %d KiB, which no runbook or inventory needs to be. "+
 			"Split it into several files of one folder, or read large data from where it lies.", name, maxFileSize>>10), place)
 	}
-	if src == nil {
-		src = []byte{}
+	if err != nil {
+		return nil, diag.Error("File not read", fmt.Sprintf("%q cannot be read: %v.", name, errors.Unwrap(err)), place)
 	}
 	return src, nil
 }
@@ -200,18 +192,13 @@ func parse(src []byte, name string) (*hcl.File, diag.List) {
 
 // Normalize is a file as it is parsed, which is what the places of problems count in: without a byte order mark, and
 // with plain line ends. A heredoc would carry the carriage returns of a file written on Windows into scripts on nodes.
-func Normalize(src []byte) []byte {
-	src = bytes.TrimPrefix(src, []byte("\xef\xbb\xbf"))
-	return bytes.ReplaceAll(src, []byte("\r\n"), []byte("\n"))
-}
+func Normalize(src []byte) []byte { return input.Normalize(src) }
 
 // notText refuses what is no UTF-8 text with a word about what it seems to be.
 func notText(src []byte, name string) diag.List {
 	place := diag.Range{Filename: name, Start: hcl.InitialPos, End: hcl.InitialPos}
-	for _, mark := range []string{"\xff\xfe", "\xfe\xff"} {
-		if bytes.HasPrefix(src, []byte(mark)) {
-			return diag.Error("Not UTF-8", "The file is UTF-16. Save it as UTF-8.", place)
-		}
+	if err := input.RejectWide(src); err != nil {
+		return diag.Error("Not UTF-8", sentence(err.Error()), place)
 	}
 	at := bytes.IndexByte(src, 0)
 	if at < 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -182,16 +183,12 @@ func (l *loader) checkHop(text string, at hcl.Range) diag.List {
 		return diag.Error("Unknown host", fmt.Sprintf("There is no host %q to jump over.%s For a machine that is not in the files write user@%s.",
 			text, diag.DidYouMean(text, l.skeleton.hostNames()), text), at)
 	}
-	host := text
-	if _, after, ok := strings.Cut(host, "@"); ok {
-		host = after
+	to, err := input.ParseLogin(text)
+	if err == nil {
+		_, err = input.Address(to.Host)
 	}
-	if name, port, ok := strings.Cut(host, ":"); ok && strings.Count(host, ":") == 1 && strings.Trim(port, "0123456789") == "" {
-		host = name
-	}
-	host = strings.Trim(host, "[]")
-	if why := checkAddress(host); why != "" && !strings.Contains(text, "]:") {
-		return diag.Error("Invalid jump", why, at)
+	if err != nil {
+		return diag.Error("Invalid jump", sentence(err.Error()), at)
 	}
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
-	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
 // given is a value for a variable and where it comes from.
@@ -140,21 +140,18 @@ func parseVarJSON(name string, text []byte, diags *diag.List) map[string]given {
 		*diags = append(*diags, diag.Error("Invalid JSON", fmt.Sprintf("%q does not hold one JSON object of variables: %s.", name, why), at)...)
 		return nil
 	}
-	t, err := ctyjson.ImpliedType(text)
+	data, err := input.JSON(text)
 	if err != nil {
 		return fail(err.Error())
 	}
-	if !t.IsObjectType() {
-		return fail("it is a " + t.FriendlyName())
-	}
-	val, err := ctyjson.Unmarshal(text, t)
+	val, err := dataValue(data)
 	if err != nil {
 		return fail(err.Error())
+	}
+	if !val.Type().IsObjectType() {
+		return fail("it is a " + val.Type().FriendlyName())
 	}
 	values := map[string]given{}
-	if val.IsNull() {
-		return values
-	}
 	for key, v := range val.AsValueMap() {
 		values[key] = given{v, name, at}
 	}

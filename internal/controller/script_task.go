@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -96,7 +97,7 @@ func durationOf(v lua.Value) (time.Duration, bool) {
 		return time.Duration(seconds * float64(time.Second)), seconds > 0 && seconds < 1e8
 	}
 	text, _ := v.(string)
-	d, err := time.ParseDuration(text)
+	d, err := input.Duration(text)
 	return d, err == nil && d > 0
 }
 

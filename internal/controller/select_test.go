@@ -26,7 +26,9 @@ func TestSelectHosts(t *testing.T) {
 		"a host only once":   {"lab pve1 all", "pve1 pve2 pve3 arbiter web1"},
 		"nothing left":       {"pve1 !lab", "error: leaves no host"},
 		"a slip of the hand": {"pve4", `error: Did you mean "pve1"?`},
-		"no pattern":         {"[", "error: not a pattern"},
+		"no pattern":         {"[", "error: a [ needs its ]"},
+		"exclusion first":    {"!pve3,pve*", "pve1 pve2"},
+		"with a kind":        {"group:edge", "arbiter web1"},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schedule"
 )
 
@@ -46,7 +47,7 @@ func parseUntil(text string, now time.Time) (until time.Time, _ error) {
 			until = t
 		}
 	}
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := input.Duration(text); err == nil {
 		until = now.Add(d)
 	}
 	if number, ok := strings.CutSuffix(text, "d"); ok {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // bounds are the min and max tags, read once. What they measure depends on the type: a number itself, a duration, or
@@ -48,7 +50,7 @@ func (f *Field) boundsOf(least, most string, t reflect.Type) (b bounds, err erro
 		}
 	case kindDuration:
 		parse = func(s string) (float64, error) {
-			d, err := time.ParseDuration(s)
+			d, err := input.Duration(s)
 			return float64(d), err
 		}
 		b.unit = func(v float64) string { return time.Duration(v).String() }

@@ -3,14 +3,13 @@ package schema
 import (
 	"io/fs"
 	"math/big"
-	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -169,19 +168,19 @@ func (d *decoder) setText(k kind, into reflect.Value, text string) string {
 	case kindPath:
 		into.SetString(d.localPath(text))
 	case kindDuration:
-		v, err := time.ParseDuration(text)
+		v, err := input.Duration(text)
 		if err != nil || v < 0 {
 			return quote(text) + ` is no duration. Write a number and a unit, such as "90s", "5m" or "1h30m"`
 		}
 		into.SetInt(int64(v))
 	case kindAddr:
-		v, err := netip.ParseAddr(text)
+		v, err := input.IP(text)
 		if err != nil {
 			return quote(text) + ` is no IP address. Write it without a mask, such as "192.0.2.10" or "2001:db8::10"`
 		}
 		into.Set(reflect.ValueOf(v))
 	case kindPrefix:
-		v, err := netip.ParsePrefix(text)
+		v, err := input.Network(text)
 		if err != nil {
 			return quote(text) + ` is no network. Write the address and the length of its mask, such as "192.0.2.0/24"`
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -213,20 +214,10 @@ func parseHop(word string, behind inventory.Host) (inventory.Host, error) {
 		Certificate: behind.SSH.Certificate, Passphrase: behind.SSH.Passphrase, ConnectTimeout: behind.SSH.ConnectTimeout,
 		NoConfig: behind.SSH.NoConfig,
 	}}
-	address := word
-	if i := strings.LastIndex(word, "@"); i >= 0 {
-		hop.SSH.User, address = word[:i], word[i+1:]
+	to, err := input.ParseLogin(word)
+	if err != nil {
+		return hop, fmt.Errorf("jump host %q: %w", word, err)
 	}
-	if host, port, err := net.SplitHostPort(address); err == nil {
-		n, err := strconv.Atoi(port)
-		if err != nil || n < 1 || n > 65535 {
-			return hop, fmt.Errorf("jump host %q: %q is no port", word, port)
-		}
-		address, hop.SSH.Port = host, n
-	}
-	hop.Address = strings.Trim(address, "[]")
-	if hop.Address == "" {
-		return hop, fmt.Errorf("jump host %q has no address", word)
-	}
+	hop.SSH.User, hop.Address, hop.SSH.Port = to.User, to.Host, to.Port
 	return hop, nil
 }

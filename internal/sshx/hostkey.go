@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
@@ -259,7 +260,7 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	if err != nil {
 		return fmt.Errorf("write down the host key: %w", err)
 	}
-	now := find(parseKnownHosts(file, data), name)
+	now := find(parseKnownHosts(file, input.Normalize(data)), name)
 	if has(now.keys, key) {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/melbahja/goph"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"golang.org/x/crypto/ssh"
 )
@@ -39,7 +40,7 @@ func (k *keyring) load(path string) (*keyFile, error) {
 	if f, ok := k.files[path]; ok {
 		return f, nil
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := input.Load(path, input.Foreign)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func (k *keyring) load(path string) (*keyFile, error) {
 
 // readPublic reads a public key or certificate; nil if there is none.
 func readPublic(path string) ssh.PublicKey {
-	data, err := os.ReadFile(path)
+	data, err := input.Load(path, input.Foreign)
 	if err != nil {
 		return nil
 	}

@@ -3,13 +3,14 @@ package sshx
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/sha1" //nolint:gosec // the format of hashed known_hosts entries prescribes it
+	"crypto/sha1"
 	"encoding/base64"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
 )
@@ -218,7 +219,7 @@ func (f *knownFiles) lines(paths []string) ([]hostLine, error) {
 	for _, path := range paths {
 		lines, ok := f.files[path]
 		if !ok {
-			data, err := os.ReadFile(path)
+			data, err := input.Load(path, input.Foreign)
 			if err != nil && !os.IsNotExist(err) {
 				return nil, err
 			}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -40,7 +41,7 @@ func (h *handshake) checkRevocation(ctx context.Context, keys *hostKeyCheck, key
 }
 
 func (h *handshake) revokedBy(ctx context.Context, path string, key ssh.PublicKey) (bool, error) {
-	data, err := os.ReadFile(path)
+	data, err := input.Load(path, input.Foreign)
 	if err != nil {
 		return false, err
 	}

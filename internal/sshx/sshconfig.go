@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // directive is one line of an OpenSSH client configuration.
@@ -47,7 +49,7 @@ func (p *configParser) file(path, base string) ([]directive, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := os.ReadFile(path)
+	data, err := input.Load(path, input.Foreign)
 	if err != nil {
 		return nil, err
 	}

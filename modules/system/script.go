@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -74,7 +74,7 @@ func (a scriptArgs) text() ([]byte, error) {
 	if a.Source == "" {
 		return []byte(a.Content.Reveal()), nil
 	}
-	text, err := os.ReadFile(string(a.Source))
+	text, err := input.Load(string(a.Source), input.Foreign)
 	if err != nil {
 		return nil, fmt.Errorf("script: %w", err)
 	}

@@ -5,9 +5,9 @@ import (
 	_ "embed"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -48,7 +48,7 @@ func newTemplate() module.Module {
 }
 
 func planTemplate(ctx context.Context, t module.Target, a templateArgs) ([]module.Change, error) {
-	text, err := os.ReadFile(string(a.Source))
+	text, err := input.Load(string(a.Source), input.Content)
 	if err != nil {
 		return nil, fmt.Errorf("template: %w", err)
 	}
