@@ -5,127 +5,154 @@ import (
 	"strings"
 )
 
-// shortest is the length from which a needle is masked wherever it stands. A shorter secret, such as a PIN, would tear
-// holes into every text: it is masked only where it stands as a word of its own.
-const shortest = 4
+const (
+	// shortest is the length from which a needle is masked wherever it stands. A shorter secret, such as a PIN, would tear
+	// holes into every text: it is masked only where it stands as a word of its own.
+	shortest = 4
+	// maxPieces bounds the memory of pieces at some 30 MB. Beyond it, new secrets are found only whole.
+	maxPieces  = 1 << 19
+	filterBits = 18
+)
 
-// matcher is an immutable set of needles, by their first byte, longest first.
+// needle is a text to be masked.
+type needle struct {
+	text    string
+	word    bool // only as a word of its own
+	derived bool // not if it is public
+}
+
+// matcher finds needles and pieces. Adding one costs the same however many there are.
 type matcher struct {
-	byFirst [256][]string
-	longest int
+	// filter has a bit for the start of each needle and piece, which spares most positions of a text the maps.
+	filter  [1 << filterBits / 64]uint64
+	short   []needle
+	byStart map[string][]needle
+	seen    map[needle]bool
+	pieces  map[string]struct{}
+	sizes   []int // of pieces
 }
 
-func newMatcher(secrets map[string]bool) *matcher {
-	m := &matcher{}
-	seen := map[string]bool{}
-	for s := range secrets {
-		for _, needle := range forms(s) {
-			if needle == "" || seen[needle] {
-				continue
-			}
-			seen[needle] = true
-			m.byFirst[needle[0]] = append(m.byFirst[needle[0]], needle)
-			m.longest = max(m.longest, len(needle))
+func newMatcher() *matcher {
+	return &matcher{byStart: map[string][]needle{}, seen: map[needle]bool{}, pieces: map[string]struct{}{}}
+}
+
+func filterBit(s string) (index uint32, bit uint64) {
+	h := (uint32(s[0]) | uint32(s[1])<<8 | uint32(s[2])<<16 | uint32(s[3])<<24) * 0x9E3779B1 >> (32 - filterBits)
+	return h / 64, 1 << (h % 64)
+}
+
+func (m *matcher) add(n needle) {
+	if n.text == "" || m.seen[n] {
+		return
+	}
+	m.seen[n] = true
+	if len(n.text) < shortest {
+		m.short = append(m.short, n)
+		return
+	}
+	index, bit := filterBit(n.text)
+	m.filter[index] |= bit
+	m.byStart[n.text[:shortest]] = append(m.byStart[n.text[:shortest]], n)
+}
+
+func (m *matcher) addPieces(f form) {
+	if f.piece == 0 {
+		return
+	}
+	if !slices.Contains(m.sizes, f.piece) {
+		m.sizes = append(m.sizes, f.piece)
+	}
+	for i := 0; i+f.piece <= len(f.text) && len(m.pieces) < maxPieces; i += f.step {
+		piece := f.text[i : i+f.piece]
+		if strings.Count(piece, piece[:1]) == len(piece) {
+			continue // padding, or a ruler
 		}
+		index, bit := filterBit(piece)
+		m.filter[index] |= bit
+		m.pieces[piece] = struct{}{}
 	}
-	for i := range m.byFirst {
-		slices.SortFunc(m.byFirst[i], func(a, b string) int { return len(b) - len(a) })
-	}
-	return m
 }
 
-// mayMatch is a quick look whether any needle begins in a text.
-func (m *matcher) mayMatch(text string) bool {
-	for i := range len(text) {
-		for _, needle := range m.byFirst[text[i]] {
-			if strings.HasPrefix(text[i:], needle) {
-				return true
-			}
-		}
+// mask replaces what matches. Matches that overlap become one mask.
+func (m *matcher) mask(text string, public map[string]bool) string {
+	if m == nil {
+		return text
 	}
-	return false
-}
-
-// scan is a text on its way through a matcher.
-type scan struct {
-	m   *matcher
-	buf []byte
-	// covered is how much of the beginning of buf belongs to a mask that has already been written.
-	covered int
-	// last is the byte before buf; 0 at the beginning.
-	last byte
-}
-
-// run writes what is certain and keeps the rest in buf: an end that might be the beginning of a needle. With final
-// there is no more to come and nothing is kept.
-func (s *scan) run(out *strings.Builder, final bool) {
-	text := string(s.buf)
-	keep := len(text)
-	if !final {
-		keep = s.undecided(text)
-	}
-	i, end := 0, s.covered // end: where the mask that is open ends
-	for i < keep {
-		if e := s.match(text, i, final); e > end {
-			if i >= end {
-				out.WriteString(Masked)
-			}
-			end = e
-		}
-		if i >= end {
-			out.WriteByte(text[i])
-		}
-		i++
-	}
-	if i > 0 {
-		s.last = text[i-1]
-	}
-	s.buf = append(s.buf[:0], text[i:]...)
-	s.covered = max(0, end-i)
-}
-
-// match returns the end of the longest needle at i, or 0.
-func (s *scan) match(text string, i int, final bool) int {
-	for _, needle := range s.m.byFirst[text[i]] {
-		if !strings.HasPrefix(text[i:], needle) {
+	var out strings.Builder
+	done := 0
+	for i := 0; i < len(text); i++ {
+		if i >= done && text[i] == Masked[0] && strings.HasPrefix(text[i:], Masked) && m.match(text, i, public) == 0 {
+			i += len(Masked) - 1 // some texts are redacted twice
 			continue
 		}
-		if len(needle) < shortest && !s.alone(text, i, i+len(needle), final) {
+		n := m.match(text, i, public)
+		if n == 0 || i+n <= done {
 			continue
 		}
-		return i + len(needle)
+		if i >= done {
+			out.WriteString(text[done:i])
+			out.WriteString(Masked)
+		}
+		done = i + n
+	}
+	if done == 0 {
+		return text
+	}
+	out.WriteString(text[done:])
+	return out.String()
+}
+
+// match returns the length of the longest match at i, or 0.
+func (m *matcher) match(text string, i int, public map[string]bool) (longest int) {
+	rest := text[i:]
+	for _, n := range m.short {
+		if strings.HasPrefix(rest, n.text) && alone(text, i, i+len(n.text)) {
+			longest = max(longest, len(n.text))
+		}
+	}
+	if len(rest) < shortest {
+		return longest
+	}
+	if index, bit := filterBit(rest); m.filter[index]&bit == 0 {
+		return longest
+	}
+	for _, n := range m.byStart[rest[:shortest]] {
+		size := n.sizeIn(rest)
+		if size > longest && (!n.word || alone(text, i, i+size)) && (!n.derived || !public[n.text]) {
+			longest = size
+		}
+	}
+	for _, size := range m.sizes {
+		if size > longest && size <= len(rest) {
+			if _, ok := m.pieces[rest[:size]]; ok {
+				longest = size
+			}
+		}
+	}
+	return longest
+}
+
+// sizeIn is how much of the needle a text starts with: all, the part before an ellipsis, or nothing.
+func (n needle) sizeIn(text string) int {
+	if strings.HasPrefix(text, n.text) {
+		return len(n.text)
+	}
+	size := 0
+	for size < len(text) && text[size] == n.text[size] {
+		size++
+	}
+	after := strings.TrimPrefix(text[size:], " ")
+	if size >= minDistinctive && (strings.HasPrefix(after, "…") || strings.HasPrefix(after, "...")) {
+		return size
 	}
 	return 0
 }
 
 // alone reports whether text[from:to] is a word of its own.
-func (s *scan) alone(text string, from, to int, final bool) bool {
-	before := s.last
-	if from > 0 {
-		before = text[from-1]
-	}
-	if to == len(text) {
-		return final && !wordByte(before)
-	}
-	return !wordByte(before) && !wordByte(text[to])
+func alone(text string, from, to int) bool {
+	return (from == 0 || !wordByte(text[from-1])) && (to == len(text) || !wordByte(text[to]))
 }
 
 func wordByte(b byte) bool {
 	return b == '_' || '0' <= b && b <= '9' || 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || b >= 0x80
-}
-
-// undecided returns the first place from which the text might go on to be a needle; its length if there is none.
-func (s *scan) undecided(text string) int {
-	for i := max(0, len(text)-s.m.longest); i < len(text); i++ {
-		rest := text[i:]
-		for _, needle := range s.m.byFirst[text[i]] {
-			if len(needle) > len(rest) && strings.HasPrefix(needle, rest) {
-				return i
-			}
-			if len(needle) < shortest && needle == rest { // what follows decides whether it is a word
-				return i
-			}
-		}
-	}
-	return len(text)
 }

@@ -1,18 +1,18 @@
 package secret
 
 import (
-	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 )
 
 // Redactor replaces secrets in text by Masked, in every form that programs and encodings commonly give them. The zero
-// value knows none and costs nothing. It is safe for concurrent use; secrets may be added while others redact.
+// value knows none. It is safe for concurrent use; secrets may be added while others redact.
 type Redactor struct {
-	mu     sync.Mutex // guards changes of known
-	known  map[string]bool
-	active atomic.Pointer[matcher]
+	mu       sync.RWMutex
+	all      *matcher
+	commands *matcher // see RedactCommand
+	known    map[needle]bool
+	public   map[string]bool
 }
 
 // NewRedactor makes a redactor that knows some secrets.
@@ -22,83 +22,79 @@ func NewRedactor(secrets ...String) *Redactor {
 	return r
 }
 
-// Add makes secrets known. Empty ones are left out.
+// Add makes declared secrets known. They are masked however short they are; empty ones are left out.
 func (r *Redactor) Add(secrets ...String) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	before := len(r.known)
 	for _, s := range secrets {
-		if s.Empty() || r.known[s.Reveal()] {
+		if strings.TrimSpace(s.Reveal()) == "" {
 			continue
 		}
-		if r.known == nil {
-			r.known = map[string]bool{}
+		for _, part := range parts(s.Reveal()) {
+			r.add(needle{text: part})
 		}
-		r.known[s.Reveal()] = true
 	}
-	if len(r.known) > before {
-		r.active.Store(newMatcher(r.known))
+}
+
+// maxNeedles bounds the memory of forms. Beyond it, derived values are masked only as they are.
+const maxNeedles = 1 << 17
+
+func (r *Redactor) add(n needle) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known[n] {
+		return
+	}
+	if r.all == nil {
+		r.all, r.commands, r.known = newMatcher(), newMatcher(), map[needle]bool{}
+	}
+	r.known[n] = true
+	if n.derived && len(r.all.seen) > maxNeedles {
+		r.all.add(n)
+		return
+	}
+	inCommands := !n.derived && distinctive(strings.TrimSpace(n.text))
+	for _, f := range forms(n.text) {
+		found := needle{text: f.text, word: n.word && f.text == n.text, derived: n.derived}
+		r.all.add(found)
+		r.all.addPieces(f)
+		if inCommands {
+			r.commands.add(found)
+		}
+	}
+	for _, f := range tokens(n.text) {
+		r.all.addPieces(f)
+	}
+}
+
+// Public names texts that the site states openly, such as the names of hosts. A derived value that equals one is not masked.
+func (r *Redactor) Public(texts ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.public == nil {
+		r.public = map[string]bool{}
+	}
+	for _, text := range texts {
+		r.public[text] = true
 	}
 }
 
 // Empty reports whether no secret is known.
-func (r *Redactor) Empty() bool { return r.active.Load() == nil }
+func (r *Redactor) Empty() bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.all == nil
+}
 
 // Redact replaces every secret in a text. Secrets that overlap become one mask.
 func (r *Redactor) Redact(text string) string {
-	m := r.active.Load()
-	if m == nil || !m.mayMatch(text) {
-		return text
-	}
-	var out strings.Builder
-	out.Grow(len(text))
-	s := scan{m: m, buf: []byte(text)}
-	s.run(&out, true)
-	return out.String()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.all.mask(text, r.public)
 }
 
-// Writer redacts a stream. It holds back the end of a write only as long as that might be the beginning of a secret;
-// Close writes what is held and leaves w open.
-func (r *Redactor) Writer(w io.Writer) io.WriteCloser { return &writer{redactor: r, to: w} }
-
-type writer struct {
-	redactor *Redactor
-	to       io.Writer
-
-	mu   sync.Mutex
-	held scan
-}
-
-func (w *writer) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m := w.redactor.active.Load()
-	if m == nil {
-		return w.to.Write(p)
-	}
-	w.held.m = m
-	w.held.buf = append(w.held.buf, p...)
-	if err := w.flush(false); err != nil {
-		return 0, err
-	}
-	return len(p), nil
-}
-
-func (w *writer) Close() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.held.buf) == 0 {
-		return nil
-	}
-	return w.flush(true)
-}
-
-func (w *writer) flush(final bool) error {
-	var out strings.Builder
-	w.held.run(&out, final)
-	if out.Len() == 0 {
-		return nil
-	}
-	_, err := io.WriteString(w.to, out.String())
-	return err
+// RedactCommand is Redact for a command that is stored to be run later, which a mask destroys. No marked value can get into
+// one, so what may match by chance is left: derived values, pieces, and short or common words.
+func (r *Redactor) RedactCommand(text string) string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.commands.mask(text, nil)
 }

@@ -1,0 +1,127 @@
+package secret
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/zclconf/go-cty/cty"
+)
+
+const (
+	// minDistinctive is the length from which a derived value is masked: "true", "22" and "root" occur in any output.
+	minDistinctive = 6
+	// minEmbedded is the length from which it is also masked inside of a longer word.
+	minEmbedded = 10
+)
+
+// commonWords are settings and states. They are stored beside passwords, and are none.
+var commonWords = []string{
+	"absent", "active", "changed", "create", "default", "delete", "directory", "disabled", "enabled", "failed", "inactive",
+	"localhost", "offline", "online", "present", "running", "skipped", "started", "stopped", "update", "127.0.0.1", "0.0.0.0", "root@pam",
+}
+
+// distinctive reports whether finding a text in some output is more than chance.
+func distinctive(text string) bool {
+	return len(text) >= minDistinctive && !slices.Contains(commonWords, text) && !strings.HasPrefix(text, "-----") &&
+		strings.ContainsFunc(text, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
+}
+
+func (r *Redactor) addDerived(line string) {
+	if distinctive(line) {
+		r.add(needle{text: line, word: len(line) < minEmbedded, derived: true})
+	}
+}
+
+// AddMarked learns every line of the marked texts and numbers in a value. Like the other methods for derived values, it does
+// nothing on a nil Redactor.
+func (r *Redactor) AddMarked(v cty.Value) {
+	if r != nil {
+		eachText(v, false, func(text string) { eachLine(text, r.addDerived) })
+	}
+}
+
+// AddComposed learns what operators and string templates made of secrets. A text around a known secret is not learned: the
+// other lines of a configuration file are ordinary.
+func (r *Redactor) AddComposed(v cty.Value) {
+	if r == nil {
+		return
+	}
+	eachText(v, false, func(text string) {
+		if text = strings.TrimSpace(text); !strings.Contains(text, "\n") && !r.holdsSecret(text) {
+			r.addDerived(text)
+		}
+	})
+}
+
+// AddResult learns what a function made of secrets. Lines that it only passed through are known already, or public.
+func (r *Redactor) AddResult(args []cty.Value, result cty.Value) {
+	if r == nil || r.Empty() || !result.IsMarked() && !r.secretArgument(args, result) {
+		return
+	}
+	given := map[string]bool{}
+	for _, arg := range args {
+		eachText(arg, true, func(text string) { eachLine(text, func(line string) { given[line] = true }) })
+		if plain, _ := arg.Unmark(); plain.Type().IsObjectType() {
+			for name := range plain.Type().AttributeTypes() {
+				given[name] = true
+			}
+		}
+	}
+	eachText(result, true, func(text string) {
+		eachLine(text, func(line string) {
+			if !given[line] {
+				r.addDerived(line)
+			}
+		})
+	})
+}
+
+// secretArgument recognizes secrets by their text, since HCL removes the mark from the items in the body of a for expression.
+// Collections are not searched: that would make a lookup as slow as its map is large.
+func (r *Redactor) secretArgument(args []cty.Value, result cty.Value) bool {
+	return result.Type() != cty.Bool && slices.ContainsFunc(args, func(arg cty.Value) bool {
+		return arg.IsMarked() || arg.Type() == cty.String && arg.IsKnown() && !arg.IsNull() && r.holdsSecret(arg.AsString())
+	})
+}
+
+// holdsSecret reports whether a text has a match that is too long to be chance.
+func (r *Redactor) holdsSecret(text string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for i := 0; r.all != nil && i < len(text); i++ {
+		if r.all.match(text, i, r.public) >= minDistinctive {
+			return true
+		}
+	}
+	return false
+}
+
+// eachText visits the marked texts and integers in a value, or all of them.
+func eachText(v cty.Value, all bool, visit func(string)) {
+	if v == cty.NilVal {
+		return
+	}
+	all = all || v.HasMark(Mark)
+	v, _ = v.Unmark()
+	switch {
+	case !v.IsKnown() || v.IsNull():
+	case v.CanIterateElements():
+		for it := v.ElementIterator(); it.Next(); {
+			_, item := it.Element()
+			eachText(item, all, visit)
+		}
+	case all && v.Type() == cty.String:
+		visit(v.AsString())
+	case all && v.Type() == cty.Number:
+		if n := v.AsBigFloat(); n.IsInt() && n.MantExp(nil) <= 512 { // 1e999999 takes minutes to print
+			visit(n.Text('f', 0))
+		}
+	}
+}
+
+func eachLine(text string, visit func(string)) {
+	for line := range strings.Lines(text) {
+		visit(strings.TrimSpace(line))
+	}
+}
