@@ -236,7 +236,7 @@ func hostWrite() Func {
 			{Name: "path", Type: typeText, Doc: "its absolute path"},
 			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "what it shall hold"},
 			{Name: "options", Type: typeTable, Optional: true, Doc: "how", Fields: []Param{
-				{Name: "mode", Type: typeText, Optional: true, Doc: "its permissions, in octal: \"0600\"; as they are otherwise"},
+				{Name: "mode", Type: typeText, Optional: true, Doc: "its permissions, in octal: \"0600\"; by default unchanged, or 0600 for a new file with a secret"},
 			}},
 		},
 		Errors:  "the host cannot be reached; the file cannot be written, or may not be",

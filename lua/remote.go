@@ -97,7 +97,7 @@ func (r *Remote) Write(ctx context.Context, f File) error {
 		return err
 	}
 	content := f.Content.Reveal()
-	err = conn.Put(ctx, transport.File{Path: f.Path, Mode: f.Mode, Content: strings.NewReader(content), Size: int64(len(content))})
+	err = conn.Put(ctx, transport.File{Path: f.Path, Mode: f.Mode, Content: strings.NewReader(content), Size: int64(len(content)), Secret: f.Content.Sensitive()})
 	if _, refused := errors.AsType[*transport.ReadOnlyError](err); refused {
 		return &onlyLooks{fmt.Sprintf("%s: this script may only look here, and not write %s", r.Info.Name, f.Path), err}
 	}

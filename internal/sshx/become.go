@@ -2,7 +2,9 @@ package sshx
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -15,6 +17,7 @@ type become struct {
 	sudo     bool
 	password bool
 	secret   secret.String
+	gate     *sudoGate
 }
 
 func newBecome(b inventory.Become) become {
@@ -46,17 +49,35 @@ func (b become) answer(prompt string, session io.WriteCloser) func([]byte) {
 		case 1:
 			once.Do(func() { _, _ = io.WriteString(session, b.secret.Reveal()+"\n") })
 		default:
+			b.gate.rejected.Store(true)
 			_ = session.Close()
 		}
 	}
+}
+
+const wrongSudoPassword = "the become password is wrong; it is not tried again in this run, because that could lock the account" //nolint:gosec // a message
+
+// sudoPrompt matches the prompt that pxrun gives sudo.
+var sudoPrompt = regexp.MustCompile(`(; )?pxrun-[0-9a-f]{32}: ?`)
+
+// sudoRefused explains why sudo started no shell, and remembers a wrong password.
+func (l *link) sudoRefused(said string) error {
+	b, hint := l.become, explainSudo(said)
+	cause := errors.New("sudo refused" + sudoPrompt.ReplaceAllString(said, ""))
+	if !b.password || hint != wrongSudoPassword && !b.gate.rejected.Load() {
+		return l.unreachable("become", cause, hint)
+	}
+	err := l.unreachable("become", cause, wrongSudoPassword)
+	b.gate.refusal.Store(&err)
+	return err
 }
 
 // explainSudo says what to do about sudo's refusal.
 func explainSudo(said string) string {
 	for _, known := range []struct{ text, hint string }{
 		{"a password is required", "set become { password = … }, or allow the user to run sudo without one (NOPASSWD)"},
-		{"try again", "the become password is wrong"},
-		{"incorrect password", "the become password is wrong"},
+		{"try again", wrongSudoPassword},
+		{"incorrect password", wrongSudoPassword},
 		{"not in the sudoers file", "add the user to the group sudo on the host"},
 		{"not allowed to execute", "allow the user to run /bin/sh as root in sudoers"},
 		{"must have a tty", "remove requiretty for this user from sudoers"},

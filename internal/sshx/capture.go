@@ -72,8 +72,12 @@ func (s *lineSplitter) write(p []byte) {
 	}
 	s.partial = append(s.partial, p...)
 	for len(s.partial) >= maxLine {
-		s.emit(string(s.partial[:maxLine]))
-		s.partial = append(s.partial[:0], s.partial[maxLine:]...)
+		n := maxLine
+		if i := bytes.LastIndexAny(s.partial[maxLine/2:maxLine], " \t,"); i >= 0 {
+			n = maxLine/2 + i + 1 // between words: half of a password would not be masked
+		}
+		s.emit(string(s.partial[:n]))
+		s.partial = append(s.partial[:0], s.partial[n:]...)
 	}
 }
 

@@ -135,6 +135,9 @@ func (l *link) run(ctx context.Context, commands []transport.Command) ([]transpo
 		n = len(commands)
 	}
 	if n > 0 {
+		if err := l.checkSudo(ctx); err != nil {
+			return nil, err
+		}
 		return l.runInShell(ctx, commands[:n])
 	}
 	near := streams{}

@@ -67,7 +67,9 @@ func (d *Dialer) attempt(ctx context.Context, ep endpoint) (*link, error) {
 		return nil, err
 	}
 	d.trace(ep.name, phaseAuthenticate, began)
-	return newLink(ep, server, wire, d.cfg.Keepalive, d.cfg.KeepaliveCount), nil
+	l := newLink(ep, server, wire, d.cfg.Keepalive, d.cfg.KeepaliveCount)
+	l.become.gate = d.sudo.of(ep.name)
+	return l, nil
 }
 
 // open makes the network connection to a host that has no jump host before it.
@@ -248,12 +250,16 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	if bad, ok := errors.AsType[*HostKeyError](err); ok {
 		return h.unreachable(phaseHostKey, bad, keys.hint(bad))
 	}
+	if errors.Is(err, errHostCertificate) {
+		return h.unreachable(phaseHostKey, errors.New(strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")), "renew the certificate (ssh-keygen -s), or add the host's key to known_hosts")
+	}
 	if source, ok := errors.AsType[*keySourceError](err); ok {
 		return h.unreachable(phaseHostKey, source.error, "fix that setting of ssh_config; use_ssh_config = false ignores the file")
 	}
 	text := strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")
 	switch {
-	case phase == phaseAuthenticate && strings.Contains(text, "unable to authenticate"):
+	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
+	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
 			fmt.Sprintf("see whether `ssh -p %d %s@%s` works, and that the key stands in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address))
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):

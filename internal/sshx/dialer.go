@@ -68,6 +68,7 @@ type Dialer struct {
 	keys     keyring
 	known    knownFiles
 	refusals refusals
+	sudo     sudoGates
 	places   chan struct{}
 	proxies  chan struct{} // places, for logins through a ProxyCommand
 

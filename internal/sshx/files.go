@@ -78,6 +78,9 @@ func (c *conn) Put(ctx context.Context, f transport.File) error {
 		Argv:   []string{temp, strconv.FormatInt(f.Size, 10), f.Path, mode(f.Mode), owner(f)},
 		Script: put, Mutates: true, Timeout: putTimeout,
 	}
+	if f.Secret {
+		command.Script = "umask 077;" + put
+	}
 	if small {
 		command.Stdin = start
 		return c.step(ctx, f, command, nil)

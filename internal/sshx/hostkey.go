@@ -2,6 +2,7 @@ package sshx
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -177,11 +178,13 @@ func plainKey(key ssh.PublicKey) ssh.PublicKey {
 	return key
 }
 
+var errHostCertificate = errors.New("the host's certificate is not valid")
+
 // checkCertificate lets x/crypto judge validity and principals of a certificate from a known authority.
 func checkCertificate(name string, k known, remote net.Addr, cert *ssh.Certificate) error {
 	checker := ssh.CertChecker{IsHostAuthority: func(authority ssh.PublicKey, _ string) bool { return has(k.authorities, authority) }}
 	if err := checker.CheckHostKey(name, remote, cert); err != nil {
-		return fmt.Errorf("the host's certificate is not valid: %w", err)
+		return fmt.Errorf("%w: %w", errHostCertificate, err)
 	}
 	return nil
 }

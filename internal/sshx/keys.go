@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/melbahja/goph"
 	"github.com/pxrun/pxrun/internal/input"
@@ -51,8 +52,10 @@ func (k *keyring) load(path string) (*keyFile, error) {
 		if f.public == nil {
 			f.public = readPublic(path + ".pub")
 		}
+	} else if strings.HasPrefix(string(raw), "PuTTY-User-Key-File") {
+		return nil, fmt.Errorf("%s is a PuTTY key; convert it: puttygen %s -O private-openssh -o NEW_FILE", path, quote(path))
 	} else if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
+		return nil, fmt.Errorf("%s is not a private key in OpenSSH or PEM format: %w", path, err)
 	} else {
 		f.signer, f.public = signer, signer.PublicKey()
 	}
@@ -243,6 +246,7 @@ func (d *Dialer) fileSigner(key *lockedKey, path string, inAgent []ssh.Signer) (
 	var signer ssh.Signer
 	if err == nil {
 		public, signer = file.state()
+		d.warnIfExposed(path)
 	} else if public = readPublic(path); public != nil {
 		err = fmt.Errorf("%s is a public key, and no SSH agent holds its private key: load it with ssh-add, or name the private key", path)
 	} else {
@@ -264,6 +268,18 @@ func (d *Dialer) fileSigner(key *lockedKey, path string, inAgent []ssh.Signer) (
 		return key.open() // nothing can be offered without its public half
 	default:
 		return key, nil
+	}
+}
+
+// warnIfExposed applies OpenSSH's rule for the permissions of a private key. It does not refuse the key: that would stop
+// unattended runs, and not make the key private again.
+func (d *Dialer) warnIfExposed(path string) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o077 == 0 {
+		return
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == os.Getuid() {
+		d.note(fmt.Sprintf("the private key %s has permissions %04o, so other users can access it. Fix: chmod 600 %s", path, info.Mode().Perm(), quote(path)))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/melbahja/goph"
@@ -22,6 +23,8 @@ type link struct {
 	become  become
 	timeout time.Duration
 	pool    *pool
+	// replaced is set if the login starts zsh in place of the requested command.
+	replaced atomic.Bool
 
 	wg     conc.WaitGroup
 	dead   chan struct{}
@@ -271,7 +274,7 @@ func (l *link) noShell(said string, lost *lostShellError) error {
 		return lost
 	}
 	if l.become.sudo {
-		return l.unreachable("become", fmt.Errorf("sudo refused%s", said), explainSudo(said))
+		return l.sudoRefused(said)
 	}
 	hint := "the user needs a login shell that can run /bin/sh"
 	if strings.Contains(said, "not available") {

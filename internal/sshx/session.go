@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,12 @@ type streams struct {
 
 // runAlone runs one command in a session of its own, within the pool's cap.
 func (l *link) runAlone(ctx context.Context, c transport.Command, near streams) (transport.Result, error) {
+	if l.replaced.Load() { // zsh would run the input as commands
+		return transport.Result{}, l.unreachable("shell", errors.New("the login starts zsh instead of the requested command, so large or binary data cannot be transferred"), loginShellHint)
+	}
+	if err := l.checkSudo(ctx); err != nil {
+		return transport.Result{}, err
+	}
 	for try := 0; ; try++ {
 		if err := l.pool.place(ctx, l); err != nil {
 			return transport.Result{}, err
@@ -79,6 +86,13 @@ func (l *link) startSolo(ctx context.Context, c transport.Command, near streams)
 	text := sessionText(c, marker, near.in != nil)
 	if len(text) > maxExec {
 		return nil, fmt.Errorf("the command %q is too long for a session of its own: %d bytes", c.String(), len(text))
+	}
+	if len(c.Env) > 0 {
+		input := []io.Reader{strings.NewReader(environmentLine(c.Env))}
+		if near.in != nil {
+			input = append(input, near.in)
+		}
+		near.in = io.MultiReader(input...)
 	}
 	channel, requests, err := l.openWithin(ctx)
 	if err != nil {

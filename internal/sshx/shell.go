@@ -1,6 +1,7 @@
 package sshx
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -121,7 +122,7 @@ func (s *shell) start(ready string) error {
 	if err := requestExec(s.channel, s.link.become.prefix("")+"/bin/sh"); err != nil {
 		return err
 	}
-	_, err := io.WriteString(s.channel, shellStart(ready))
+	_, err := io.WriteString(s.channel, leaveZsh(s.link.become.prefix(""))+shellStart(ready))
 	return err
 }
 
@@ -241,6 +242,9 @@ func (s *shell) run(ctx context.Context, commands []transport.Command) ([]transp
 	if err := s.awaitReady(ctx); err != nil {
 		return nil, err
 	}
+	if bytes.Contains(s.ready.result().Stdout, []byte(replacedWord+"\n")) {
+		s.link.replaced.Store(true)
+	}
 	results := make([]transport.Result, 0, len(commands))
 	for i, c := range calls {
 		r, err := s.await(ctx, c, commands[i])
@@ -277,7 +281,7 @@ func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}) error {
 		case <-limit.C:
 			s.stop()
 			return s.link.unreachable("shell", fmt.Errorf("the login shell did not start /bin/sh within %s%s", s.link.timeout, s.said()),
-				"look for a command that waits in the login shell's start-up files")
+				loginShellHint)
 		}
 	}
 	if s.err != nil {

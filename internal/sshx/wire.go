@@ -65,12 +65,27 @@ func needsSession(c transport.Command) bool {
 	return c.Own || len(c.Stdin) > inlineStdin || bytes.IndexByte(c.Stdin, 0) >= 0
 }
 
+// exports is shell text that sets variables.
+func exports(env map[string]string) string {
+	var b strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		b.WriteString("export " + name + "=" + quote(env[name]) + ";")
+	}
+	return b.String()
+}
+
+// environmentLine is the first line of a session's input, which readEnvironment runs. Every user of the host could read the
+// variables in the session's arguments.
+func environmentLine(env map[string]string) string {
+	return strings.ReplaceAll(exports(env), "\n", `'"${__nl%.}"'`) + "\n"
+}
+
+const readEnvironment = `__nl=$(printf '\n.');IFS= read -r __env||exit 125;eval "$__env";unset __env __nl;`
+
 // body is the command as shell text, to stand inside parentheses.
 func body(c transport.Command) string {
 	var b strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(c.Env)) {
-		b.WriteString("export " + name + "=" + quote(c.Env[name]) + ";")
-	}
+	b.WriteString(exports(c.Env))
 	words := make([]string, len(c.Argv))
 	for i, w := range c.Argv {
 		words[i] = quote(w)
@@ -100,6 +115,17 @@ func mark(marker, status string) string {
 
 // definition gives a shared shell the function that ends each frame.
 const definition = `__pxrun(){ set -- "$1" "$?";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;};`
+
+// replacedWord is printed by a zsh that the login started in place of /bin/sh.
+const replacedWord = "pxrun-found-zsh"
+
+const loginShellHint = "check the user's shell startup files and sshd's ForceCommand for a command that waits or starts another shell; " +
+	"limit it to interactive logins: case $- in *i*) exec zsh;; esac"
+
+// leaveZsh is a line that makes such a zsh start /bin/sh after all. zsh does not read ahead, so /bin/sh gets the lines after it.
+func leaveZsh(exec string) string {
+	return `case ${ZSH_VERSION-}:$0 in :*|*:/bin/sh);;*)echo ` + replacedWord + ";" + exec + "/bin/sh;;esac\n"
+}
 
 // shellStart is the first line of a shared shell: it reports the shell's process id behind the first marker.
 func shellStart(ready string) string {
@@ -151,7 +177,11 @@ func shellLine(c transport.Command, marker string) string {
 
 // sessionText is one command as the argument of "sh -c" in a session of its own. With input it reads the session's.
 func sessionText(c transport.Command, marker string, input bool) string {
-	text := prologue + mark(marker, `"$$"`) + ";( " + body(c) + " )"
+	text := prologue + mark(marker, `"$$"`) + ";"
+	if len(c.Env) > 0 {
+		text, c.Env = text+readEnvironment, nil
+	}
+	text += "( " + body(c) + " )"
 	if !input {
 		text += "</dev/null"
 	}

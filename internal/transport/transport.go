@@ -112,6 +112,8 @@ type File struct {
 	Owner, Group string
 	Content      io.Reader
 	Size         int64
+	// Secret gives a new file without a Mode the mode 0600.
+	Secret bool
 }
 
 // Conn is an authenticated connection to one host, safe for concurrent use. It outlives single sessions and reconnects
