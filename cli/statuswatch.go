@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -19,28 +18,27 @@ func (a *app) watchStatus(ctx context.Context, s *statusReader, o statusOptions)
 	if o.every < minWatch {
 		return invalid("--every %s is too short: at least %s", o.every, minWatch)
 	}
-	out := a.secrets.Writer(a.Out)
 	code := exitOK
 	for {
 		r, left, err := s.read(ctx)
 		if ctx.Err() != nil {
-			return errors.Join(out.Close(), exitWith(code))
+			return exitWith(code)
 		}
 		if err != nil {
-			return errors.Join(err, out.Close())
+			return err
 		}
 		code = statusCode(r, left)
 		var picture bytes.Buffer
 		fmt.Fprintf(&picture, "%s, every %s\n\n", a.Now().Format(time.TimeOnly), o.every)
 		if err := a.writeStatus(&picture, r, left); err != nil {
-			return errors.Join(err, out.Close())
+			return err
 		}
-		if err := a.draw(out, picture.String()); err != nil {
-			return errors.Join(err, out.Close())
+		if err := a.draw(a.Out, a.secrets.Redact(picture.String())); err != nil {
+			return err
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(out.Close(), exitWith(code))
+			return exitWith(code)
 		case <-time.After(o.every):
 		}
 	}
