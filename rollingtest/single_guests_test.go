@@ -13,6 +13,8 @@ const (
 	upgraded = "pve1 new"
 	bothNew  = "pve1 new, pve2 new"
 	// emptied is pve1 without its guests, out of service.
+	// putBack: the node is in service again, but a VM does not migrate from the upgraded pve3 to its older QEMU.
+	putBack      = "100 on pve3"
 	emptied      = "100 on pve3, 101 on pve2, 102 on pve3, pve1 maintenance, pve1 out"
 	emptiedKnown = "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger pve1/maintenance"
 	// downOut is the same on a node that is down.

@@ -25,8 +25,8 @@ func hookFaults() []single {
 	var all []single
 	for _, at := range []struct{ point, stands, knows string }{
 		{"before_drain", asBefore, ""},
-		{"after_drain", asBefore, ""},
-		{"before_upgrade", asBefore, ""},
+		{"after_drain", putBack, ""},
+		{"before_upgrade", putBack, ""},
 		{"before_reboot", upgradedOut, emptiedKnown},
 		{"after_reboot", upgradedOut, emptiedKnown},
 		{"after_release", upgraded, ""},

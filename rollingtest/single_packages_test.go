@@ -29,7 +29,7 @@ var packageFaults = []single{
 	{
 		name: "something holds dpkg's lock for ever", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1"}) }),
-		code: partly, says: []string{"pve1", "unattended-upgr", "no package is left half installed", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"pve1", "unattended-upgr", "no package is left half installed", "pve1 failed", "pxrun resume"}, stands: putBack,
 	},
 	{
 		name: "dpkg was interrupted", shape: three(),
