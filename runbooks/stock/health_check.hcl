@@ -1,7 +1,7 @@
-# Says everything that is wrong with a cluster, and changes nothing.
+# Reports all problems of a cluster. Changes nothing.
 
 runbook "health_check" {
-  description = "Check the health of a cluster: quorum, links, HA, Ceph, storages, guests, what runs left behind"
+  description = "Check the health of a cluster: quorum, links, HA, Ceph, storages, guests, leftovers of runs"
 
   argument "ignore" {
     type        = list(string)

@@ -1,17 +1,17 @@
-# Gives back nodes that a rolling run has left out of service, as far as they are well: with --limit only some of them.
+# Returns nodes to service after a rolling run has left them out, if they are healthy. Use --limit to select nodes.
 
 runbook "release_nodes" {
-  description = "Give nodes back that a run has left out of service: maintenance, noout, stopped and moved guests"
+  description = "Return drained nodes to service: end maintenance and noout, restore stopped and migrated guests"
 
   argument "ignore_checks" {
     type        = list(string)
     default     = []
-    description = "Checks of node_healthy that do not count"
+    description = "Checks of node_healthy to ignore"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
-    description = "Units that may have failed on a node, with * for any part of a name"
+    description = "Failed units to ignore; * is a wildcard"
   }
 
   rolling "nodes" {

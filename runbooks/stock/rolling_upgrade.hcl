@@ -1,61 +1,61 @@
-# Upgrades the nodes of a cluster, one after the other, without losing quorum, a placement group or a guest. What is done with guests
-# that cannot move live is said by the arguments; as long as nothing is said, such a guest keeps its node from being begun.
+# Upgrades a cluster one node at a time, without losing quorum, a placement group or a guest. A guest that cannot migrate live
+# blocks its node unless the arguments give it a policy.
 
 runbook "rolling_upgrade" {
-  description = "Upgrade the nodes of a cluster one after the other: drain, upgrade, restart, prove, give back"
+  description = "Upgrade the nodes of a cluster one at a time: drain, upgrade, reboot, verify, release"
 
   # Which guests may stop, and how.
   argument "policy" {
     type        = string
     default     = "block"
-    description = "What is done with machines that cannot move live: migrate_with_disks, shutdown, leave or block"
+    description = "Policy for VMs that cannot migrate live: migrate_with_disks, shutdown, leave or block"
   }
   argument "containers" {
     type        = string
     default     = "block"
-    description = "The same for containers: restart_container, shutdown, leave or block"
+    description = "Policy for containers: restart_container, shutdown, leave or block"
   }
   argument "tagged" {
     type        = map(string)
     default     = {}
-    description = "Policies of the guests that have a tag"
+    description = "Policies by guest tag"
   }
   argument "guests" {
     default     = {}
-    description = "Policies of single guests, by id; or a list such as [\"vm:104\"], which gives them the policy leave"
+    description = "Policies by guest ID, or a list such as [\"vm:104\"], which sets the policy leave"
   }
   argument "bring_home" {
     type        = string
     default     = "never"
-    description = "Which guests come back to their node: never, moved or balanced"
+    description = "Which guests migrate back to their node: never, moved or balanced"
   }
   argument "reserve" {
     type        = string
     default     = "2GiB"
-    description = "Memory that stays free on every node: an amount, or a percentage"
+    description = "Memory to keep free on every node: a size or a percentage"
   }
   argument "overcommit" {
     type        = bool
     default     = false
-    description = "Let nodes take guests with more configured memory than they have"
+    description = "Allow the guests' configured memory to exceed a node's memory"
   }
   argument "parallel" {
     type        = number
     default     = 0
-    description = "How many guests leave a node at once; 0 is the datacenter's max_workers"
+    description = "Concurrent migrations from a node; 0 uses the datacenter's max_workers"
   }
 
   argument "on_stall" {
     type        = string
     default     = "block"
-    description = "What is done with a machine whose move never ends, since it writes memory faster than the network carries: block or shutdown"
+    description = "Policy for a VM that writes memory too fast for its migration to finish: block or shutdown"
   }
 
   # What is installed.
   argument "hold" {
     type        = list(string)
     default     = []
-    description = "Packages that are kept at their version"
+    description = "Packages to keep at their current version"
   }
   argument "allow_removals" {
     type        = list(string)
@@ -75,46 +75,46 @@ runbook "rolling_upgrade" {
   argument "min_free_root" {
     type        = number
     default     = 2048
-    description = "MiB that must be free at / beside the download"
+    description = "Required free space on / in MiB, on top of the download"
   }
   argument "min_free_boot" {
     type        = number
     default     = 200
-    description = "MiB that must be free for kernels"
+    description = "Required free space for kernels in MiB"
   }
 
-  # When a node is restarted.
+  # Reboots.
   argument "reboot" {
     type        = string
     default     = "auto"
-    description = "When nodes are restarted: auto, always or never"
+    description = "When to reboot nodes: auto, always or never"
   }
   argument "fallback_kernel" {
     type        = bool
     default     = false
-    description = "Keep the kernel that runs now as the one for every start but the next, until the new one has come up"
+    description = "Boot the new kernel once, and keep the running one as the default until that succeeds"
   }
 
-  # How the run goes.
+  # Order and pace.
   argument "max_unavailable" {
     type        = string
     default     = "1"
-    description = "How many nodes may be out at once: a number, or a percentage"
+    description = "How many nodes may be out of service at once: a number or a percentage"
   }
   argument "max_unavailable_per" {
     type        = string
     default     = "cluster"
-    description = "Whether max_unavailable counts the nodes of the whole cluster, or of each site (vars.site): cluster or site"
+    description = "Scope of max_unavailable: cluster, or site (from vars.site)"
   }
   argument "max_failed" {
     type        = number
     default     = 0
-    description = "How many nodes may fail before the rest is left alone"
+    description = "How many nodes may fail without stopping the run"
   }
   argument "canary" {
     type        = number
     default     = 0
-    description = "How many nodes go first, each alone"
+    description = "How many nodes go first, one at a time"
   }
   argument "canary_nodes" {
     type        = list(string)
@@ -124,121 +124,121 @@ runbook "rolling_upgrade" {
   argument "allow_own" {
     type        = bool
     default     = false
-    description = "Let the node go too, last, on which the machine with pxrun runs"
+    description = "Also upgrade the node that hosts pxrun, as the last one"
   }
   argument "soak" {
     type        = string
     default     = "1m"
-    description = "How long to wait after a node, before the next"
+    description = "How long to wait between nodes"
   }
   argument "pause" {
     type        = string
     default     = "never"
-    description = "When somebody must approve: never, before_node or after_first"
+    description = "When to ask for approval: never, before_node or after_first"
   }
   argument "window" {
     type        = string
     default     = null
-    description = "The hours in which nodes are begun, such as \"22:00-05:00\""
+    description = "Maintenance window in which nodes may start, such as \"22:00-05:00\""
   }
   argument "stop_after" {
     type        = string
     default     = null
-    description = "How long the run may begin nodes that are through by then"
+    description = "Time budget; a node starts only if it is expected to finish within it"
   }
   argument "on_node_failure" {
     type        = string
     default     = "stop"
-    description = "What a node that fails means for the others: stop or skip"
+    description = "What to do when a node fails: stop or skip"
   }
 
-  # What is let pass, each by its exact name; what was needed stands in the report.
+  # Overrides, by exact name. The report lists those that were needed.
   argument "ceph_accept" {
     type        = list(string)
     default     = []
-    description = "Health checks of Ceph that do not count"
+    description = "Ceph health checks to ignore"
   }
   argument "tolerate" {
     type        = list(string)
     default     = []
-    description = "Nodes that may be down or in maintenance meanwhile"
+    description = "Nodes that may be down or in maintenance during the run"
   }
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Gates that do not count: others, links, clocks, ha, tasks, ceph_flags"
+    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags"
   }
   argument "ignore_preflight" {
     type        = list(string)
     default     = []
-    description = "Checks before the run that only warn"
+    description = "Preflight checks that only warn"
   }
   argument "backups_within" {
     type        = string
     default     = "0s"
-    description = "How old the newest backup of a guest may be; 0s does not ask for backups"
+    description = "Maximum age of each guest's newest backup; 0s disables the check"
   }
   argument "ignore_checks" {
     type        = list(string)
     default     = []
-    description = "Checks of node_healthy that do not count"
+    description = "Checks of node_healthy to ignore"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
-    description = "Units that may have failed on a node, with * for any part of a name"
+    description = "Failed units to ignore; * is a wildcard"
   }
   argument "ignore_findings" {
     type        = list(string)
     default     = []
-    description = "Checks of the proof of health at the end that do not count"
+    description = "Checks to ignore in the final health check"
   }
   argument "may_stop" {
     type        = list(string)
     default     = []
-    description = "Guests, by id, that may be stopped in the end although they ran before"
+    description = "IDs of running guests that may end up stopped"
   }
 
-  # How long each phase of a node may take.
+  # Time limits for each phase of a node.
   argument "drain_within" {
     type        = string
     default     = "6h"
-    description = "How long a node may take to be emptied"
+    description = "Time limit for draining a node"
   }
   argument "move_within" {
     type        = string
     default     = "2h"
-    description = "How long one guest may take to move"
+    description = "Time limit for migrating one guest"
   }
   argument "unlocked_within" {
     type        = string
     default     = "30m"
-    description = "How long a guest may be locked, by a backup say, until it can move"
+    description = "How long to wait for a guest's lock, such as a backup's"
   }
   argument "upgrade_within" {
     type        = string
     default     = "2h"
-    description = "How long a node may take to install its packages"
+    description = "Time limit for installing a node's packages"
   }
   argument "return_within" {
     type        = string
     default     = "30m"
-    description = "How long a node may take to restart"
+    description = "Time limit for rebooting a node"
   }
   argument "healthy_within" {
     type        = string
     default     = "1h"
-    description = "How long a node may take until Ceph is whole again"
+    description = "Time limit for Ceph to recover after each node"
   }
   argument "stalled_within" {
     type        = string
     default     = "10m"
-    description = "How long Ceph may take without anything getting better"
+    description = "How long Ceph recovery may make no progress"
   }
   argument "release_within" {
     type        = string
     default     = "3h"
-    description = "How long a node may take to be given back"
+    description = "Time limit for returning a node to service"
   }
 
   task "preflight" "cluster" {
