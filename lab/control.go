@@ -157,7 +157,7 @@ func (l *Lab) handle(r Request) Response {
 		return Response{Guests: l.guests.List()}
 	case "guest-add", "guest-remove":
 		if r.Guest == nil {
-			return Response{Error: "no guest is named"}
+			return Response{Error: "missing guest ID"}
 		}
 		err := l.changeGuest(r)
 		if err != nil {

@@ -26,15 +26,15 @@ func (h *host) boot(ctx context.Context) (machine.Boot, error) {
 
 // bootFaults are those of a node's start.
 func bootFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
-	add("old-kernel", "the boot loader was not updated: the node starts the kernel that it ran before", "", true, oldKernel)
-	add("kernel-hang", "a kernel hangs when it is started: only switching the power off and on helps, and starts what the boot loader takes then", "the kernel, and :late if it hangs after the first units have run; any but the one that runs now without", true, hangKernel)
-	add("unit-fails", "a unit of the node does not start", "the unit", true, failUnit)
-	add("nic-renamed", "a network card has another name than before: it is down, and has no address", "its name or address, and the new name: vmbr1=enp5s0; the last one without", true, renameNIC)
+	add("old-kernel", "the boot loader was not updated: the node boots its previous kernel", "", true, oldKernel)
+	add("kernel-hang", "a kernel hangs at boot until a power cycle, which boots the boot loader's next choice", "kernel, with :late to hang after the first units (default: any but the running one)", true, hangKernel)
+	add("unit-fails", "a systemd unit fails to start", "unit", true, failUnit)
+	add("nic-renamed", "a NIC is renamed: it is down and has no address", "name or address, and new name: vmbr1=enp5s0 (default: the last NIC)", true, renameNIC)
 }
 
 func (h *host) needLoader() error {
 	if h.loader == nil {
-		return fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	return nil
 }

@@ -10,18 +10,18 @@ import (
 
 // cephFaults are those of Ceph and of disks.
 func cephFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
-	add("ceph-hang", "no client of Ceph on the node gets through to a monitor: its commands hang", "", true, hangCeph)
-	add("osd-crash", "an OSD dies; systemd starts it again", "its number", false, crashOSD)
-	add("osd-down", "an OSD dies and does not start again: its disk is broken", "its number", false, breakOSD)
-	add("ceph-flag", "somebody has set a flag", "the flag, and the host if it is for one only: noout or noout=pve1; noout without", false, setCephFlag)
-	add("pg-stuck", "a placement group never gets clean", "the pool", false, stickPG)
-	add("snaptrim", "a snapshot was deleted: the placement groups trim it", "the pool", false, trimSnapshot)
-	add("mon-lost", "the store of the node's monitor is gone", "", true, loseMon)
-	add("mon-name", "the node's monitor has another name than the node", "the name", true, renameMon)
-	add("crush-name", "the node's host in the CRUSH map has another name", "the name", true, renameCrushHost)
-	add("disk-busy", "something holds a disk of the node", "the disk", true, holdDisk)
-	add("disk-used", "something lies on a disk of the node", "the disk and what: ata-A1=ext4, one of "+strings.Join(disk.Contents, ", "), true, useDisk)
-	add("disk-swap", "a disk of the node was replaced by another", "the disk and the other one's name: ata-A1=ata-Z9", true, swapDisk)
+	add("ceph-hang", "Ceph commands on the node hang: no monitor is reachable", "", true, hangCeph)
+	add("osd-crash", "an OSD crashes and systemd restarts it", "OSD ID", false, crashOSD)
+	add("osd-down", "an OSD stays down: its disk is broken", "OSD ID", false, breakOSD)
+	add("ceph-flag", "a Ceph flag is set", "flag and optional host: noout=pve1 (default: noout)", false, setCephFlag)
+	add("pg-stuck", "a placement group never becomes clean", "pool", false, stickPG)
+	add("snaptrim", "a snapshot was deleted: the placement groups trim it", "pool", false, trimSnapshot)
+	add("mon-lost", "the node's monitor loses its store", "", true, loseMon)
+	add("mon-name", "the monitor's name differs from the node's", "name", true, renameMon)
+	add("crush-name", "the CRUSH host name differs from the node's", "name", true, renameCrushHost)
+	add("disk-busy", "a disk is in use", "disk", true, holdDisk)
+	add("disk-used", "a disk is not empty", "disk and contents: ata-A1=ext4, one of "+strings.Join(disk.Contents, ", "), true, useDisk)
+	add("disk-swap", "a disk is replaced", "old and new disk: ata-A1=ata-Z9", true, swapDisk)
 }
 
 func hangCeph(_ context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
@@ -58,7 +58,7 @@ func loseMon(_ context.Context, l *Lab, h *host, _ Fault) (func() error, error) 
 
 func renameMon(ctx context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	if f.Value == "" {
-		return nil, fmt.Errorf("mon-name needs the name that the monitor shall have")
+		return nil, fmt.Errorf("mon-name needs the monitor's new name")
 	}
 	return func() error { return l.ceph.RenameMon(l.ctx, h.spec.Name, h.spec.Name) }, l.ceph.RenameMon(ctx, h.spec.Name, f.Value)
 }
@@ -71,7 +71,7 @@ func renameCrushHost(_ context.Context, l *Lab, h *host, f Fault) (func() error,
 func diskOf(h *host, value string) (name, rest string, err error) {
 	which, rest, _ := strings.Cut(value, "=")
 	if h.disks == nil {
-		return "", "", fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return "", "", fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	path, ok := h.disks.Path(which)
 	if !ok {

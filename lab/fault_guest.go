@@ -31,7 +31,7 @@ func guestsOf(l *Lab, h *host) (*guest.Host, error) {
 	if g := l.guests.Host(h.spec.Name); g != nil {
 		return g, nil
 	}
-	return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+	return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 }
 
 // addGuests puts guests on a node: "100,101", or one with its properties, "100 memory=2048 running=1".
@@ -83,7 +83,7 @@ func lockGuest(ctx context.Context, l *Lab, h *host, f Fault) (func() error, err
 	}
 	id, err := strconv.Atoi(number)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not the id of a guest", number)
+		return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", number)
 	}
 	return func() error { return g.SetLock(context.WithoutCancel(ctx), id, "") }, g.SetLock(ctx, id, lock)
 }
@@ -93,7 +93,7 @@ func guestFault(set func(w *guest.World, id int, on bool)) func(context.Context,
 	return func(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error) {
 		id, err := strconv.Atoi(f.Value)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not the id of a guest", f.Value)
+			return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", f.Value)
 		}
 		set(l.guests, id, true)
 		return func() error { set(l.guests, id, false); return nil }, nil
@@ -108,7 +108,7 @@ func crashGuest(_ context.Context, l *Lab, h *host, f Fault) (func() error, erro
 	}
 	id, err := strconv.Atoi(f.Value)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not the id of a guest", f.Value)
+		return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", f.Value)
 	}
 	return nil, g.Crash(id)
 }
@@ -137,7 +137,7 @@ func otherCPU(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error)
 	if ok {
 		n, err := strconv.Atoi(number)
 		if err != nil || n < 1 || n > 4 {
-			return nil, fmt.Errorf("%q is not an x86-64 level: 1 to 4", number)
+			return nil, fmt.Errorf("invalid x86-64 level %q: use 1 to 4", number)
 		}
 		level = n
 	}

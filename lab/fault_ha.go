@@ -13,7 +13,7 @@ func haStack(l *Lab, h *host) (*ha.Stack, error) {
 	if s := l.ha.Stack(h.spec.Name); s != nil {
 		return s, nil
 	}
-	return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+	return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 }
 
 // ignoreCommands has the HA master lose commands: those that contain the value, or all.
@@ -30,7 +30,7 @@ func haUnit(value string) (string, error) {
 	case "crm":
 		return "pve-ha-crm", nil
 	}
-	return "", fmt.Errorf("%q is neither lrm nor crm", value)
+	return "", fmt.Errorf("invalid HA daemon %q: use lrm or crm", value)
 }
 
 // killHA ends a daemon of the HA stack as a crash does. Its watchdog stays open.
@@ -63,7 +63,7 @@ func hangHA(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 // killWatchdog ends watchdog-mux. With active services on the node its device is not fed any more.
 func killWatchdog(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
 	if l.ha.Stack(h.spec.Name) == nil {
-		return nil, errors.New(h.spec.Name + " is no Proxmox node")
+		return nil, errors.New(h.spec.Name + " is not a Proxmox VE node")
 	}
 	h.machine.FailUnit("watchdog-mux")
 	return func() error { return h.machine.StartUnit(ctx, "watchdog-mux") }, nil

@@ -19,7 +19,7 @@ func timeAway(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error)
 // ailingDisk is a fault of a disk that its SMART values tell: "sdb:failing".
 func ailingDisk(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
 	if h.disks == nil {
-		return nil, fmt.Errorf("%s has no disks of its own", h.spec.Name)
+		return nil, fmt.Errorf("%s has no local disks", h.spec.Name)
 	}
 	name, what, _ := strings.Cut(f.Value, ":")
 	return func() error { return h.disks.Ail(name, "") }, h.disks.Ail(name, what)

@@ -55,7 +55,7 @@ func skewClock(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error
 func otherVersion(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	before := node.View().PVE
 	return func() error { return setVersion(h, node, before) }, setVersion(h, node, f.Value)
@@ -74,7 +74,7 @@ func reboot(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error) {
 func corosyncDown(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	node.CrashCorosync()
 	return func() error { return h.machine.StartUnit(ctx, "corosync") }, nil
@@ -83,7 +83,7 @@ func corosyncDown(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, 
 func holdLock(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	id := f.Value
 	if id == "" {

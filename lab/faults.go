@@ -113,7 +113,7 @@ func Phases() []string {
 func (l *Lab) AddFault(f Fault) (int, error) {
 	kind, ok := faultKinds[f.Kind]
 	if !ok {
-		return 0, fmt.Errorf("unknown fault %q; known are %s", f.Kind, strings.Join(faultNames(), ", "))
+		return 0, fmt.Errorf("unknown fault %q; use one of %s", f.Kind, strings.Join(faultNames(), ", "))
 	}
 	p := &planned{Fault: f, gone: make(chan struct{})}
 	if f.Match != "" {
@@ -124,13 +124,13 @@ func (l *Lab) AddFault(f Fault) (int, error) {
 		p.match = match
 	}
 	if f.Phase != "" && !slices.Contains(Phases(), phaseOf(f.Phase)) {
-		return 0, fmt.Errorf("fault %s: unknown phase %q; known are %s", f.Kind, f.Phase, strings.Join(Phases(), ", "))
+		return 0, fmt.Errorf("fault %s: unknown phase %q; use one of %s", f.Kind, f.Phase, strings.Join(Phases(), ", "))
 	}
 	if kind.needsTarget && l.net.host(f.Target) == nil {
 		return 0, fmt.Errorf("fault %s: no host %q in the lab", f.Kind, f.Target)
 	}
 	if kind.inProgram && f.Match == "" && f.Phase == "" {
-		return 0, fmt.Errorf("fault %s: needs match= or phase=, which says where it happens", f.Kind)
+		return 0, fmt.Errorf("fault %s: needs match= or phase= as its trigger", f.Kind)
 	}
 	l.faults.mu.Lock()
 	l.faults.last++

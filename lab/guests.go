@@ -19,7 +19,7 @@ func (l *Lab) AddGuest(ctx context.Context, node string, s guest.Spec) error {
 func (l *Lab) addGuests(ctx context.Context, node string, list []guest.Spec) error {
 	h := l.guests.Host(node)
 	if h == nil {
-		return fmt.Errorf("%s is no Proxmox node", node)
+		return fmt.Errorf("%s is not a Proxmox VE node", node)
 	}
 	return h.AddAll(ctx, list)
 }
@@ -28,7 +28,7 @@ func (l *Lab) addGuests(ctx context.Context, node string, list []guest.Spec) err
 func (l *Lab) RemoveGuest(node string, id int) error {
 	h := l.guests.Host(node)
 	if h == nil {
-		return fmt.Errorf("%s is no Proxmox node", node)
+		return fmt.Errorf("%s is not a Proxmox VE node", node)
 	}
 	return h.Remove(id)
 }
@@ -55,7 +55,7 @@ func (h *host) addGuests() error {
 func guestWords(value string) (guest.Spec, error) {
 	words := strings.Fields(value)
 	if len(words) == 0 {
-		return guest.Spec{}, fmt.Errorf("no guest is named")
+		return guest.Spec{}, fmt.Errorf("missing guest ID")
 	}
 	return guest.ParseSpec(words[0], words[1:])
 }

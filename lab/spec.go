@@ -157,7 +157,7 @@ func (s Spec) Validate() error {
 	names, addrs := map[string]bool{}, map[string]string{}
 	for _, h := range s.Hosts {
 		if h.Name == "" || strings.ContainsAny(h.Name, " /\t\n") {
-			problems = append(problems, fmt.Errorf("host name %q is not usable", h.Name))
+			problems = append(problems, fmt.Errorf("invalid host name %q", h.Name))
 		}
 		if names[h.Name] {
 			problems = append(problems, fmt.Errorf("two hosts are called %q", h.Name))
@@ -183,7 +183,7 @@ func (s Spec) Validate() error {
 		for _, i := range h.Interfaces {
 			for _, a := range i.Addresses {
 				if _, err := netip.ParsePrefix(a); err != nil {
-					problems = append(problems, fmt.Errorf("host %q: interface %s: %q is not like 192.0.2.11/24", h.Name, i.Name, a))
+					problems = append(problems, fmt.Errorf("host %q: interface %s: invalid address %q: use the form 192.0.2.11/24", h.Name, i.Name, a))
 				}
 			}
 		}
@@ -202,7 +202,7 @@ func (s Spec) Validate() error {
 				problems = append(problems, fmt.Errorf("host %q: %w", h.Name, err))
 			}
 			if h.PVE == "" {
-				problems = append(problems, fmt.Errorf("host %q: guest %d: the host is no Proxmox node", h.Name, g.ID))
+				problems = append(problems, fmt.Errorf("host %q: guest %d: the host is not a Proxmox VE node", h.Name, g.ID))
 			}
 		}
 		for _, b := range h.Bonds {
@@ -212,7 +212,7 @@ func (s Spec) Validate() error {
 		}
 		for _, u := range h.Users {
 			if !slices.Contains([]string{"", "none", "password", "nopasswd"}, u.Sudo) {
-				problems = append(problems, fmt.Errorf("host %q: user %q: sudo %q is none of none, password, nopasswd", h.Name, u.Name, u.Sudo))
+				problems = append(problems, fmt.Errorf("host %q: user %q: invalid sudo mode %q: use none, password or nopasswd", h.Name, u.Name, u.Sudo))
 			}
 		}
 	}

@@ -85,18 +85,18 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 var aptPhases = []string{"apt:update", "apt:download", "apt:unpack", "apt:setup", "apt:end"}
 
 func updateFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
-	add("conffile", "an admin has changed a configuration file that an update wants to replace", "the file; /etc/vzdump.conf without", true, changeConffile)
-	add("apt-401", "a repository answers 401, as without a subscription", "the beginning of its address; https://enterprise.proxmox.com/ without", true, refuseRepository)
-	add("apt-away", "repositories cannot be reached", "the beginning of an address; all without", true, loseRepository)
-	add("apt-slow", "packages come slowly", "KiB a second; 100 without", true, slowRepository)
-	add("apt-hold", "somebody has put a package on hold", "the package", true, holdPackage)
-	add("apt-removes", "an update conflicts with proxmox-ve: apt would remove it", "another package that would go", true, removesPackage)
-	add("apt-major", "the repositories hold the next major release", "ceph; Proxmox VE without", true, nextMajor)
-	add("apt-broken", "the script of a package fails when it is set up", "the package", true, breakPackage)
-	add("dpkg-lock", "another program holds the lock of dpkg", "for how long; for ever without", true, lockDpkg)
+	add("conffile", "an update conflicts with a modified configuration file", "file (default: /etc/vzdump.conf)", true, changeConffile)
+	add("apt-401", "a repository returns 401, as without a subscription", "URL prefix (default: https://enterprise.proxmox.com/)", true, refuseRepository)
+	add("apt-away", "repositories are unreachable", "URL prefix (default: all)", true, loseRepository)
+	add("apt-slow", "downloads are slow", "KiB/s (default: 100)", true, slowRepository)
+	add("apt-hold", "a package is on hold", "package", true, holdPackage)
+	add("apt-removes", "an update conflicts with proxmox-ve: apt would remove it", "package to remove instead", true, removesPackage)
+	add("apt-major", "the repositories offer the next major release", "ceph (default: Proxmox VE)", true, nextMajor)
+	add("apt-broken", "a package's script fails during configuration", "package", true, breakPackage)
+	add("dpkg-lock", "another program holds the dpkg lock", "duration (default: forever)", true, lockDpkg)
 	add("apt-lists-lock", "another program holds the lock of the package lists", "", true, lockLists)
-	add("dpkg-interrupted", "somebody has killed dpkg at work: a package is half configured", "the package; pve-manager without", true, interruptDpkg)
-	add("boot-full", "/boot is a partition of its own and full", "how many MiB are free; 20 without", true, fillBoot)
+	add("dpkg-interrupted", "dpkg was killed: a package is half configured", "package (default: pve-manager)", true, interruptDpkg)
+	add("boot-full", "/boot is a separate partition and is full", "free MiB (default: 20)", true, fillBoot)
 	add("esp-full", "the node boots from an EFI system partition that has no space for another kernel", "", true, fillESP)
 }
 
@@ -154,7 +154,7 @@ func slowRepository(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 	if f.Value != "" {
 		n, err := strconv.ParseInt(f.Value, 10, 64)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("%q is not a number of KiB a second", f.Value)
+			return nil, fmt.Errorf("invalid rate %q: use a number of KiB/s", f.Value)
 		}
 		speed = n
 	}
@@ -189,7 +189,7 @@ func removesPackage(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 	gone := []string{"proxmox-ve"}
 	if f.Value != "" {
 		if !foreignPackage.MatchString(f.Value) {
-			return nil, fmt.Errorf("%q is no name of a package", f.Value)
+			return nil, fmt.Errorf("invalid package name %q", f.Value)
 		}
 		gone = []string{f.Value}
 	}
@@ -205,7 +205,7 @@ func removesPackage(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 func nextMajor(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is no Proxmox node", h.spec.Name)
+		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
 	}
 	words := []string{"pve-manager=10.0.3", "proxmox-ve=10.0.0", "qemu-server=10.0.1"}
 	switch {
