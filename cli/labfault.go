@@ -152,7 +152,7 @@ func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 			if len(args) == 1 {
 				var err error
 				if id, err = strconv.Atoi(args[0]); err != nil || id < 1 {
-					return invalid("%q is not the number of a fault", args[0])
+					return invalid("invalid fault ID %q\nSee: pxrun lab fault list", args[0])
 				}
 			}
 			_, access, err := a.openLab(cmd.Context(), *site, nil)

@@ -58,7 +58,7 @@ func newGuestRemoveCommand(a *app, site *siteOptions) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.Atoi(args[1])
 			if err != nil {
-				return invalid("%q is not the id of a guest", args[1])
+				return invalid("invalid guest ID %q: use a number such as 100", args[1])
 			}
 			return askLab(cmd.Context(), a, *site, lab.Request{Op: "guest-remove", Node: args[0], Guest: &guest.Spec{ID: id}})
 		},

@@ -32,8 +32,8 @@ func TestGuestsOfTestsAreReadAsPeopleWriteThem(t *testing.T) {
 		want  string
 	}{
 		{map[string]any{"id": 100.0}, "a guest needs its id and node"},
-		{map[string]any{"id": 5.0, "node": "pve1"}, "an id is 100 or more"},
-		{map[string]any{"id": 100.0, "node": "pve1", "disk": "shared"}, "disk=shared: not like storage:GiB"},
+		{map[string]any{"id": 5.0, "node": "pve1"}, "the ID must be 100 or more"},
+		{map[string]any{"id": 100.0, "node": "pve1", "disk": "shared"}, "disk=shared: use the form storage:GiB"},
 		{map[string]any{"id": 100.0, "node": "pve1", "ha": 3.0}, "ha must be true or a table"},
 	} {
 		_, _, _, err := testGuest(c.guest)

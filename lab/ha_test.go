@@ -98,7 +98,7 @@ func TestFaultsOfTheHAStack(t *testing.T) {
 	eventually(t, l, "the watchdog resets the node", func() bool { return l.Machine("pve1").BootID() != boot })
 
 	_, err = l.AddFault(lab.Fault{Kind: "ha-dead", Target: "pve2", Value: "both"})
-	require.ErrorContains(t, err, `"both" is neither lrm nor crm`)
+	require.ErrorContains(t, err, `invalid HA daemon "both": use lrm or crm`)
 	_, err = l.AddFault(lab.Fault{Kind: "watchdog-dead", Target: "pve3"})
 	require.NoError(t, err)
 	out, _, _ = sh(t, l, "pve3", "systemctl is-active watchdog-mux")

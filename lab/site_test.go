@@ -94,13 +94,13 @@ func TestLabInADeepFolder(t *testing.T) {
 func TestSpecsThatMakeNoSenseAreRefused(t *testing.T) {
 	for want, hosts := range map[string][]lab.HostSpec{
 		"no hosts":          nil,
-		"is not usable":     {{Name: "", Address: "192.0.2.1"}},
+		"invalid host name": {{Name: "", Address: "192.0.2.1"}},
 		"two hosts":         {{Name: "a", Address: "192.0.2.1"}, {Name: "a", Address: "192.0.2.2"}},
 		"both have":         {{Name: "a", Address: "192.0.2.1"}, {Name: "b", Address: "192.0.2.2", Links: []string{"192.0.2.1"}}},
 		"is not an IP":      {{Name: "a", Address: "example"}},
 		"neither 8 nor 9":   {{Name: "a", Address: "192.0.2.1", PVE: "7.4.1"}},
 		"is not like 9.1.4": {{Name: "a", Address: "192.0.2.1", PVE: "nine"}},
-		"is none of none":   {{Name: "a", Address: "192.0.2.1", Users: []lab.UserSpec{{Name: "u", Sudo: "maybe"}}}},
+		"invalid sudo mode": {{Name: "a", Address: "192.0.2.1", Users: []lab.UserSpec{{Name: "u", Sudo: "maybe"}}}},
 	} {
 		_, err := lab.New(lab.Spec{Hosts: hosts})
 		require.ErrorContains(t, err, want)

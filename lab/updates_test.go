@@ -200,7 +200,7 @@ func TestSuitesOfTheNextReleaseBringIt(t *testing.T) {
 
 func TestUpdatesThatMakeNoSense(t *testing.T) {
 	_, err := lab.New(lab.Spec{Hosts: []lab.HostSpec{{Name: "a", Address: "192.0.2.1", Updates: []string{"everything"}}}})
-	require.ErrorContains(t, err, `host "a": update "everything" is none of release, kernel, `)
+	require.ErrorContains(t, err, `host "a": unknown update "everything": use one of release, kernel, `)
 	l, _ := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Versions = map[string]string{"pve-manager": "9.1.5"} })
 	require.ErrorContains(t, l.AddUpdates([]string{"pve9"}, "release"), `no host "pve9" in the lab`)
 	require.NoError(t, l.AddUpdates([]string{"pve1"}, "pve-manager=9.1.6"))

@@ -21,7 +21,7 @@ func (m *Model) SetDeaf(node string, on bool) error {
 	defer m.mu.Unlock()
 	n := m.nodes[node]
 	if n == nil {
-		return fmt.Errorf("%s is no Proxmox node", node)
+		return fmt.Errorf("%s is not a Proxmox VE node", node)
 	}
 	n.deaf = on
 	return nil
@@ -31,7 +31,7 @@ func (m *Model) SetDeaf(node string, on bool) error {
 func (m *Model) findOSD(id string) (*Cluster, *osd, error) {
 	number, err := strconv.Atoi(id)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%q is no OSD's number", id)
+		return nil, nil, fmt.Errorf("invalid OSD ID %q: use a number", id)
 	}
 	for _, c := range m.clusters {
 		if o := c.osds[number]; o != nil && o.node != nil {

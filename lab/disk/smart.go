@@ -24,7 +24,7 @@ func (d *Disks) Ail(name, what string) error {
 		return fmt.Errorf("there is no disk %q", name)
 	}
 	if what != "" && !slices.Contains(Ailments, what) {
-		return fmt.Errorf("%q is none of %s", what, strings.Join(Ailments, ", "))
+		return fmt.Errorf("unknown problem %q: use one of %s", what, strings.Join(Ailments, ", "))
 	}
 	on.ails = what
 	return nil

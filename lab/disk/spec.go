@@ -42,11 +42,11 @@ const (
 func (s Spec) Validate() error {
 	switch {
 	case s.Content != "" && !slices.Contains(Contents, s.Content):
-		return fmt.Errorf("disk %s: content %q is none of %s", s.label(), s.Content, strings.Join(Contents, ", "))
+		return fmt.Errorf("disk %s: unknown content %q: use one of %s", s.label(), s.Content, strings.Join(Contents, ", "))
 	case s.Size < 0:
-		return fmt.Errorf("disk %s: a size of %d bytes", s.label(), s.Size)
+		return fmt.Errorf("disk %s: invalid size of %d bytes", s.label(), s.Size)
 	case strings.ContainsAny(s.ID+s.Device, "/ \t\n"):
-		return fmt.Errorf("disk %s: a name with a slash or a blank", s.label())
+		return fmt.Errorf("disk %s: the name must not contain a slash or a space", s.label())
 	}
 	return nil
 }

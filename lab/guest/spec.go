@@ -59,13 +59,13 @@ func (s Spec) kind() *kind {
 // Validate reports what is wrong with a spec.
 func (s Spec) Validate() error {
 	if s.ID < 100 || s.ID > 999999999 {
-		return fmt.Errorf("guest %d: an id is 100 or more", s.ID)
+		return fmt.Errorf("guest %d: the ID must be 100 or more", s.ID)
 	}
 	if s.Type != "" && s.Type != "qemu" && s.Type != "lxc" {
-		return fmt.Errorf("guest %d: type %q is neither qemu nor lxc", s.ID, s.Type)
+		return fmt.Errorf("guest %d: invalid type %q: use qemu or lxc", s.ID, s.Type)
 	}
 	if s.Template && s.Running {
-		return fmt.Errorf("guest %d: a template does not run", s.ID)
+		return fmt.Errorf("guest %d: a template cannot be running", s.ID)
 	}
 	for _, d := range s.Disks {
 		if d.Storage == "" || d.SizeGiB < 1 {
@@ -166,7 +166,7 @@ func mac(id int) string {
 func ParseSpec(id string, words []string) (Spec, error) {
 	n, err := strconv.Atoi(id)
 	if err != nil {
-		return Spec{}, fmt.Errorf("%q is not the id of a guest", id)
+		return Spec{}, fmt.Errorf("invalid guest ID %q: use a number such as 100", id)
 	}
 	s := Spec{ID: n, Options: map[string]string{}}
 	flags := map[string]*bool{"running": &s.Running, "template": &s.Template, "onboot": &s.OnBoot, "dirty": &s.Dirty, "deaf": &s.Deaf}
@@ -179,7 +179,7 @@ func ParseSpec(id string, words []string) (Spec, error) {
 			continue
 		}
 		if !ok {
-			return s, fmt.Errorf("%q is not like key=value", word)
+			return s, fmt.Errorf("invalid property %q: use key=value", word)
 		}
 		switch {
 		case texts[key] != nil:
@@ -196,7 +196,7 @@ func ParseSpec(id string, words []string) (Spec, error) {
 			at, size, ok := strings.Cut(value, ":")
 			gib, err := strconv.Atoi(size)
 			if !ok || err != nil {
-				return s, fmt.Errorf("disk=%s: not like storage:GiB", value)
+				return s, fmt.Errorf("disk=%s: use the form storage:GiB", value)
 			}
 			s.Disks = append(s.Disks, Disk{Storage: at, SizeGiB: gib})
 		default:

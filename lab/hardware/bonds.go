@@ -30,7 +30,7 @@ var modes = map[string]string{
 func (b Bond) Validate() error {
 	switch {
 	case b.Name == "" || strings.ContainsAny(b.Name, " /"):
-		return fmt.Errorf("bond name %q is not usable", b.Name)
+		return fmt.Errorf("invalid bond name %q", b.Name)
 	case modes[b.Mode] == "":
 		return fmt.Errorf("bond %s: unknown mode %q", b.Name, b.Mode)
 	case len(b.Members) == 0:
@@ -76,7 +76,7 @@ func InstallBonds(m *machine.Machine, list []Bond) (*Bonds, error) {
 // SetDown takes the cable of a member out, or puts it back.
 func (b *Bonds) SetDown(member string, down bool) error {
 	if !slices.ContainsFunc(b.list, func(bond Bond) bool { return slices.Contains(bond.Members, member) }) {
-		return fmt.Errorf("%s is in no bond of %s", member, b.m.Name())
+		return fmt.Errorf("%s is not a bond member on %s", member, b.m.Name())
 	}
 	b.mu.Lock()
 	if down && !b.down[member] {

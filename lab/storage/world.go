@@ -37,13 +37,13 @@ var units = map[string]string{"nfs": "nfs-server.service", "cifs": "smbd.service
 func (e Export) Validate() error {
 	switch {
 	case Kinds[e.Kind] == 0:
-		return fmt.Errorf("export %q: kind %q is none of cifs, iscsi, nfs, pbs", e.Name, e.Kind)
+		return fmt.Errorf("export %q: unknown kind %q: use cifs, iscsi, nfs or pbs", e.Name, e.Kind)
 	case e.Kind == "nfs" && !strings.HasPrefix(e.Name, "/"):
-		return fmt.Errorf("export %q: nfs exports an absolute path", e.Name)
+		return fmt.Errorf("export %q: nfs needs an absolute path", e.Name)
 	case e.Name == "" || strings.ContainsAny(e.Name, "\t\n") || e.Kind != "cifs" && e.Kind != "nfs" && strings.Contains(e.Name, " "):
-		return fmt.Errorf("export %q: a name without blanks is needed", e.Name)
+		return fmt.Errorf("export %q: use a name without spaces", e.Name)
 	case e.SizeGiB < 0:
-		return fmt.Errorf("export %q: a size of %d GiB", e.Name, e.SizeGiB)
+		return fmt.Errorf("export %q: invalid size of %d GiB", e.Name, e.SizeGiB)
 	}
 	return nil
 }
@@ -193,7 +193,7 @@ func (w *World) Trouble(m *machine.Machine, name, what string) (undo func(), err
 		}
 	}
 	if len(hit) == 0 {
-		return nil, fmt.Errorf("%s exports no %q", m.Name(), name)
+		return nil, fmt.Errorf("%s has no export %q", m.Name(), name)
 	}
 	set := func(on bool) {
 		for _, e := range hit {

@@ -31,7 +31,7 @@ func (w *World) PoolTrouble(node, pool, what string) (undo func(), err error) {
 		return nil, fmt.Errorf("%s has no ZFS pool %q", node, pool)
 	}
 	if !slices.Contains(PoolTroubles, what) {
-		return nil, fmt.Errorf("%q is none of %s", what, strings.Join(PoolTroubles, ", "))
+		return nil, fmt.Errorf("unknown problem %q: use one of %s", what, strings.Join(PoolTroubles, ", "))
 	}
 	if n.ailing == nil {
 		n.ailing = map[string]string{}

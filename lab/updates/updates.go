@@ -147,7 +147,7 @@ func Validate(words []string) error {
 	for _, w := range words {
 		name, version, pinned := strings.Cut(w, "=")
 		if pinned && (name == "" || version == "" || strings.ContainsAny(w, " /'\"\n")) || !pinned && !slices.Contains(Sets, w) {
-			return fmt.Errorf("update %q is none of %s, nor a package and its version: pve-manager=9.1.9", w, strings.Join(Sets, ", "))
+			return fmt.Errorf("unknown update %q: use one of %s, or a package and version such as pve-manager=9.1.9", w, strings.Join(Sets, ", "))
 		}
 	}
 	return nil
