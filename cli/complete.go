@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -184,7 +183,7 @@ func (c complete) released(*cobra.Command, []string) []string {
 	}
 	var words []string
 	for _, p := range pending {
-		for _, word := range []string{controller.Subject(p) + "\t" + p.Undo.Summary, p.Run + "\trun"} {
+		for _, word := range []string{p.Subject() + "\t" + p.Undo.Summary, p.Run + "\trun"} {
 			if !slices.Contains(words, word) {
 				words = append(words, word)
 			}

@@ -227,6 +227,9 @@ func (a *app) runningLab(ctx context.Context, doc *runbooks.Document) (lab.Acces
 	if a.practice != nil {
 		return a.practice.access, nil
 	}
+	if _, err := a.stateDir(); err != nil {
+		return lab.Access{}, lab.ErrNoLab // a running lab is found only through the state folder
+	}
 	dir, err := a.labDir(doc)
 	if err != nil {
 		return lab.Access{}, err

@@ -99,7 +99,7 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 		if a.global.json {
 			err = report.WriteObject(a.Out, describeModule(m, sources[name]))
 		} else {
-			_, err = fmt.Fprintf(a.Out, "%-*s  %s%s\n", width, name, m.Spec().Summary, declaredIn(sources[name]))
+			_, err = fmt.Fprintln(a.Out, a.look().Hang(fmt.Sprintf("%-*s  %s%s", width, name, m.Spec().Summary, declaredIn(sources[name]))))
 		}
 		if err != nil {
 			return err
@@ -149,7 +149,7 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 	b.WriteString("\n")
 	describe(&b, "Arguments", m.Args())
 	describe(&b, "Outputs", m.Outputs())
-	_, err = fmt.Fprint(a.Out, b.String())
+	_, err = fmt.Fprint(a.Out, a.look().Reflow(b.String()))
 	return err
 }
 

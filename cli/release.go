@@ -67,7 +67,7 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	}
 	rows := make([][]string, len(pending))
 	for i, p := range pending {
-		rows[i] = []string{controller.Subject(p), p.Undo.Summary, p.Run, p.Since.Local().Format(time.DateTime)}
+		rows[i] = []string{p.Subject(), p.Undo.Summary, p.Run, p.Since.Local().Format(time.DateTime)}
 	}
 	return report.Table(a.Out, []string{"host", "to be done", "left by run", "since"}, rows, a.look())
 }

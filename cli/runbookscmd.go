@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
@@ -11,6 +13,7 @@ import (
 )
 
 func newRunbooksCommand(a *app) *cobra.Command {
+	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "runbooks", Short: "List the built-in runbooks, or show one", GroupID: groupLook,
 		Long: long(`Lists the runbooks that pxrun brings along. They are written in the same language as your own, with nothing hidden: "pxrun runbooks
@@ -18,13 +21,13 @@ show NAME" prints one. Run it by its name, or use it in a task of a runbook of y
 
   pxrun apply rolling_upgrade -i site.hcl`, exitOK),
 		Args: checked(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error { return runRunbooksList(a) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the built-in runbooks",
-		Long: long("Lists the built-in runbooks with one sentence each.", exitOK),
+		Long: long("Lists the built-in runbooks with one sentence each, and with -i the site's own.", exitOK),
 		Args: checked(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error { return runRunbooksList(a) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print a built-in runbook",
@@ -35,30 +38,61 @@ show NAME" prints one. Run it by its name, or use it in a task of a runbook of y
 		},
 		RunE: func(_ *cobra.Command, args []string) error { return runRunbooksShow(a, args[0]) },
 	}
+	o.flags(cmd.Flags())
+	o.flags(list.Flags())
 	cmd.AddCommand(list, show)
 	return cmd
 }
 
-// stockObject is a built-in runbook in the JSON form.
+// stockObject is a runbook in the JSON form.
 type stockObject struct {
 	Type        string `json:"type"`
 	Name        string `json:"name"`
 	Description string `json:"description"`
 	Source      string `json:"source,omitempty"`
+	BuiltIn     bool   `json:"built_in"`
 }
 
-func runRunbooksList(a *app) error {
-	width := 0
-	for _, name := range stock.Names() {
-		width = max(width, len(name))
+// listedRunbooks are those of the site that -i names, then the built-in ones that it does not replace.
+func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject, error) {
+	var all []stockObject
+	if len(a.global.inventory) > 0 {
+		doc, err := a.load(ctx, o, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range doc.Runbooks {
+			if !r.BuiltIn {
+				all = append(all, stockObject{Type: "runbook", Name: r.Name, Description: a.secrets.Redact(r.Description)})
+			}
+		}
 	}
 	for _, name := range stock.Names() {
-		o := stockObject{Type: "runbook", Name: name, Description: stock.Description(name)}
-		var err error
+		if !slices.ContainsFunc(all, func(r stockObject) bool { return r.Name == name }) {
+			all = append(all, stockObject{Type: "runbook", Name: name, Description: stock.Description(name), BuiltIn: true})
+		}
+	}
+	return all, nil
+}
+
+func runRunbooksList(ctx context.Context, a *app, o siteOptions) error {
+	all, err := a.listedRunbooks(ctx, o)
+	if err != nil {
+		return err
+	}
+	width := 0
+	for _, r := range all {
+		width = max(width, len(r.Name))
+	}
+	for _, r := range all {
+		line := strings.TrimSpace(fmt.Sprintf("%-*s  %s", width, r.Name, report.Clean(r.Description)))
+		if r.BuiltIn && !all[0].BuiltIn {
+			line += " (built in)"
+		}
 		if a.global.json {
-			err = report.WriteObject(a.Out, o)
+			err = report.WriteObject(a.Out, r)
 		} else {
-			_, err = fmt.Fprintf(a.Out, "%-*s  %s\n", width, name, o.Description)
+			_, err = fmt.Fprintln(a.Out, a.look().Hang(line))
 		}
 		if err != nil {
 			return err
@@ -73,7 +107,7 @@ func runRunbooksShow(a *app, name string) error {
 		return invalid("%q is not a built-in runbook.%s\nSee: pxrun runbooks", name, diag.DidYouMean(name, stock.Names()))
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text)})
+		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true})
 	}
 	_, err := fmt.Fprintln(a.Out, strings.TrimSpace(string(text)))
 	return err

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -89,7 +90,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		}
 		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took, r.LastBy()}
 	}
-	return report.Table(a.Out, []string{"run", "begun", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look())
+	return report.Table(a.Out, []string{"run", "begun", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look(), "by", "time", "changes", "cluster")
 }
 
 func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
@@ -109,7 +110,7 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	if a.global.json {
 		sink = report.NewJSON(a.Out)
 	} else {
-		sink = report.NewPlain(a.Out, report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag()})
+		sink = report.NewPlain(a.Out, report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag(), Replay: true})
 	}
 	for _, e := range record.Events {
 		if err := sink.Handle(ctx, e); err != nil {
@@ -137,6 +138,12 @@ func (a *app) aboutRun(r *journal.Record) error {
 	}
 	if by := r.By(); by != "" {
 		text = "Started by " + by + ".\n" + text
+	}
+	if logs := filepath.Join(r.Dir, "hosts"); exists(logs) {
+		text += "Host logs: " + logs + "\n"
+	}
+	if lost := filepath.Join(r.Dir, outputLog); exists(lost) {
+		text += "Output that could not be shown: " + lost + "\n"
 	}
 	if r.Damaged > 0 {
 		text += fmt.Sprintf("%s of the journal could not be read.\n", report.Count(r.Damaged, "line"))

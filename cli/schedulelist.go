@@ -84,7 +84,7 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 			break
 		}
 	}
-	_, err := fmt.Fprintln(a.Out, report.Clean(strings.Join(lines, "\n")))
+	_, err := fmt.Fprintln(a.Out, a.look().Hang(report.Clean(strings.Join(lines, "\n"))))
 	return err
 }
 

@@ -155,7 +155,7 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 		if i == 0 {
 			_, _ = fmt.Fprintln(out, "\nIn place for the time of a run, which takes it back; once the run is over, pxrun release does:")
 		}
-		_, _ = fmt.Fprintf(out, "  %s  %s (run %s)\n", controller.Subject(p), p.Undo.Summary, p.Run)
+		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))
 	}
 	return err
 }

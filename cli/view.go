@@ -17,6 +17,7 @@ import (
 type view struct {
 	*app
 	terminal *report.Terminal // nil when the report is no live one
+	queue    event.Flusher    // nil unless lines wait for their reader
 	mu       sync.Mutex       // one line at a time
 }
 
@@ -32,10 +33,23 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
 	}
 	sink, v.terminal = v.sink(logs)
+	// A pager or a stalled pipe must not hold up a run. The live view and JSON have queues of their own.
+	if run != nil && v.SurviveBrokenPipe != nil && v.terminal == nil && !v.global.json && !v.still && v.practice == nil {
+		v.queue = event.Buffered(sink, readerBacklog)
+		return v.queue
+	}
 	return sink
 }
 
+// flush writes the queued lines, so that a text from outside the run follows them.
+func (v *view) flush() {
+	if v.queue != nil {
+		v.queue.Flush()
+	}
+}
+
 func (v *view) Suspend(f func() error) error {
+	v.flush()
 	if v.terminal == nil {
 		return f()
 	}
@@ -61,6 +75,7 @@ func (v *view) Info(text string) {
 	if v.global.json || v.global.quiet {
 		return
 	}
+	v.flush()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for line := range strings.SplitSeq(v.secrets.Redact(text), "\n") {
@@ -86,7 +101,7 @@ func (a *app) sink(logs func(run string) string) (event.Sink, *report.Terminal) 
 	o := report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Logs: logs, Flags: a.stateFlag()}
 	switch {
 	case a.global.json:
-		return event.Buffered(report.NewJSON(a.Out), jsonBacklog), nil
+		return event.Buffered(report.NewJSON(a.Out), readerBacklog), nil
 	case a.global.quiet:
 		return report.NewQuiet(a.Out, o), nil
 	case a.OutTerminal && !a.still && a.Env("TERM") != "dumb":
@@ -100,5 +115,5 @@ func (a *app) sink(logs func(run string) string) (event.Sink, *report.Terminal) 
 	}
 }
 
-// jsonBacklog is how many events wait for a slow reader before output lines are left out.
-const jsonBacklog = 10_000
+// readerBacklog is how many events wait for a slow reader before output lines are left out.
+const readerBacklog = 10_000

@@ -21,6 +21,8 @@ type record struct {
 	reason    string // why it was not run, or not everywhere
 	skipped   bool   // the reason is no failure
 	outcomes  map[string]*outcome
+
+	doneElsewhere, notDoneElsewhere []made
 }
 
 // outcome is what became of a task on a host.

@@ -96,6 +96,7 @@ func (r *run) work(ctx context.Context, n *node, hosts []string, items []*Item) 
 	switch {
 	case n.whole():
 		o := r.host(ctx, n, r.subject(n, hosts), r.b.inventory(going), items)
+		r.records[n.index].noteElsewhere(o, going)
 		for h, part := range o.split(going) {
 			ended[h] = part
 		}
@@ -275,6 +276,9 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 	status := event.Skipped
 	for _, o := range rec.outcomes {
 		status = stepStatus(status, o.status)
+	}
+	if len(rec.doneElsewhere) > 0 {
+		status = stepStatus(status, event.Changed)
 	}
 	if len(rec.outcomes) == 0 && rec.reason != "" && !rec.skipped {
 		status = event.Failed

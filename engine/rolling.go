@@ -187,9 +187,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 	}
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		if g.b.Soak > 0 {
-			waiting, stop := r.stopper.untilStopped(ctx)
-			_ = r.e.cfg.Clock.Sleep(waiting, g.b.Soak) // nobody looks on for the sake of a next host that will not be begun
-			stop()
+			r.soak(ctx, host, g.b.Soak)
 		}
 		if r.blocked() == nil {
 			ok = r.steps(ctx, g.b.Between, []string{host})

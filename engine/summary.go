@@ -25,7 +25,7 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 	defer r.mu.Unlock()
 	for _, u := range r.pending {
 		if u.Run == r.e.cfg.RunID {
-			s.Left = append(s.Left, u.Undo)
+			s.Left = append(s.Left, u.Left())
 		}
 	}
 	return s
@@ -59,6 +59,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 		step.Status = stepStatus(step.Status, h.Status)
 		step.Hosts = append(step.Hosts, h)
 	}
+	rec.addElsewhere(&step)
 	switch {
 	case tp.Skipped != "":
 		step.Status, step.Reason = event.Skipped, cmp.Or(step.Reason, tp.Skipped)

@@ -11,13 +11,16 @@ export PXRUN_STATE_DIR="$state"
 
 finish() {
   status=$?
-  trap - EXIT INT TERM
+  trap - EXIT
+  trap '' HUP INT TERM PIPE
   "$pxrun" lab down "$site" >/dev/null 2>&1 || true
   rm -rf "$state"
   exit "$status"
 }
 trap finish EXIT
+trap 'exit 129' HUP
 trap 'exit 130' INT
+trap 'exit 141' PIPE
 trap 'exit 143' TERM
 
 bold='' plain=''

@@ -7,13 +7,20 @@ import (
 )
 
 // Buffered puts a queue and a goroutine before a sink for people, so that a slow terminal does not slow the run. When
-// size events wait, further output lines and remote commands are counted and dropped; every other event waits for room.
+// size events wait, further output lines and remote commands are counted and dropped; every other event is queued,
+// which takes no more memory than the journal takes space.
 // Close returns when all is told.
-func Buffered(to Sink, size int) Sink {
+func Buffered(to Sink, size int) Flusher {
 	b := &buffered{to: to, size: max(size, 1), done: make(chan struct{})}
 	b.some = sync.NewCond(&b.mu)
 	go b.drain()
 	return b
+}
+
+// Flusher is a sink with a queue. Flush returns when the events handled so far have been passed on.
+type Flusher interface {
+	Sink
+	Flush()
 }
 
 type buffered struct {
@@ -21,18 +28,19 @@ type buffered struct {
 	size int
 	done chan struct{}
 
-	mu      sync.Mutex
-	some    *sync.Cond // something changed: the queue, or closed
-	queue   []Event
-	dropped map[string]int // output lines by host, since the last one told
-	closed  bool
-	err     error
+	mu             sync.Mutex
+	some           *sync.Cond // something changed: the queue, or closed
+	queue          []Event
+	dropped        map[string]int // output lines by host, since the last one told
+	queued, passed int            // events, since the start
+	closed         bool
+	err            error
 }
 
 func (b *buffered) Handle(_ context.Context, e Event) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.queue) >= b.size && !b.closed {
+	if len(b.queue) >= b.size && !b.closed {
 		switch e.Body.(type) {
 		case Output:
 			if b.dropped == nil {
@@ -43,14 +51,22 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 		case CommandRan, Waiting, Waited:
 			return b.err
 		}
-		b.some.Wait()
 	}
 	if b.closed {
 		return errors.New("sink is closed")
 	}
 	b.queue = append(b.queue, e)
+	b.queued++
 	b.some.Broadcast()
 	return b.err
+}
+
+func (b *buffered) Flush() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for upTo := b.queued; b.passed < upTo; {
+		b.some.Wait()
+	}
 }
 
 func (b *buffered) drain() {
@@ -63,6 +79,10 @@ func (b *buffered) drain() {
 		for host, n := range dropped {
 			b.tell(Event{Time: events[len(events)-1].Time, Seq: events[len(events)-1].Seq, Run: events[0].Run, Host: host, Body: Dropped{Lines: n}})
 		}
+		b.mu.Lock()
+		b.passed += len(events)
+		b.some.Broadcast()
+		b.mu.Unlock()
 		if !more {
 			return
 		}

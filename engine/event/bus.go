@@ -32,7 +32,7 @@ type Bus struct {
 	mu     sync.Mutex
 	seq    uint64
 	closed bool
-	lost   []error // of sinks for people, told once at Close
+	lost   error // of sinks for people, told once at Close
 }
 
 // NewBus makes a bus. It owns the sinks from now on.
@@ -71,15 +71,15 @@ func (b *Bus) hand(ctx context.Context, e Event) (flush bool, err error) {
 	e.Seq, e.Time = b.seq, b.cfg.Now()
 	// Sinks write even while the run is being cancelled: what happened must be told.
 	ctx = context.WithoutCancel(ctx)
-	for i, s := range b.cfg.Sinks {
+	for _, s := range b.cfg.Sinks {
 		failed := s.Handle(ctx, e)
 		if failed == nil {
 			continue
 		}
 		if _, ok := s.(Syncer); ok {
 			err = errors.Join(err, failed)
-		} else if len(b.lost) < 8 {
-			b.lost = append(b.lost, fmt.Errorf("sink %d: %w", i, failed))
+		} else if b.lost == nil {
+			b.lost = fmt.Errorf("the output is incomplete: %w", failed)
 		}
 	}
 	return flushAfter(e.Body), err
@@ -104,7 +104,7 @@ func (b *Bus) Close() error {
 		return nil
 	}
 	b.closed = true
-	err := errors.Join(b.lost...)
+	err := b.lost
 	b.mu.Unlock()
 	for _, s := range b.cfg.Sinks {
 		err = errors.Join(err, s.Close())

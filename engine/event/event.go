@@ -232,6 +232,9 @@ func (StageDone) Kind() string      { return "stage_done" }
 func (Interrupted) Kind() string    { return "interrupted" }
 func (RunDone) Kind() string        { return "run_done" }
 
+// SoakOver is the For of the wait after a host's turn in a rolling block. It lasts for its whole Limit.
+const SoakOver = "the soak time is over"
+
 // Status is how something ended.
 type Status string
 

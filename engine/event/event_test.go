@@ -288,16 +288,11 @@ func TestASlowReaderLosesOutputAndNothingElse(t *testing.T) {
 		say(event.Output{Line: "2"})
 		say(event.Output{Line: "3"})
 		say(event.Output{Line: "4"})
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			say(event.HostDone{}) // waits for room
-		}()
-		synctest.Wait()
+		say(event.HostDone{}) // does not wait for the reader
 		close(c.hold)
-		<-done
+		s.Flush()
+		require.Equal(t, "note output output host_done dropped", c.kinds())
 		require.NoError(t, s.Close())
-		require.Equal(t, "note output output dropped host_done", c.kinds())
 		require.Equal(t, event.Dropped{Lines: 2}, c.all[3].Body)
 	})
 }

@@ -163,8 +163,12 @@ type Undo struct {
 	Anywhere bool
 	// Apart says that it does not rest on what was done after it for the same host: it is taken back although that could not be.
 	Apart bool
-	// State is what holds until it is reverted, where that matters to the person on call: "pve3 is in maintenance".
+	// State is what holds until it is reverted: "pve3 is in maintenance".
 	State string
+	// Minor keeps State out of notifications: it does not matter to the person on call.
+	Minor bool
+	// About is, in a summary, the host that it belongs to; modules leave it empty.
+	About string
 	// ByHand is what a person types to the same end, where that is shorter than the command.
 	ByHand string
 	// Guest is, for the report, the guest that it moves back, or starts again where From is To; nil if it is about something else.

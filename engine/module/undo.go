@@ -20,12 +20,14 @@ type undoJSON struct {
 	ByHand   string        `json:"by_hand,omitempty"`
 	Guest    *Moved        `json:"guest,omitempty"`
 	State    string        `json:"state,omitempty"`
+	Minor    bool          `json:"minor,omitempty"`
+	About    string        `json:"about,omitempty"`
 }
 
 // MarshalJSON writes the parts that another run needs to take the change back.
 func (u Undo) MarshalJSON() ([]byte, error) {
 	c := u.Command
-	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest, u.State})
+	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest, u.State, u.Minor, u.About})
 }
 
 // UnmarshalJSON reads them back. The command is marked as mutating, whatever it was.
@@ -34,11 +36,23 @@ func (u *Undo) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &j); err != nil {
 		return err
 	}
-	*u = Undo{Host: j.Host, Summary: j.Summary, Anywhere: j.Anywhere, Apart: j.Apart, ByHand: j.ByHand, Guest: j.Guest, State: j.State, Command: transport.Command{
+	*u = Undo{Host: j.Host, Summary: j.Summary, Anywhere: j.Anywhere, Apart: j.Apart, ByHand: j.ByHand, Guest: j.Guest, State: j.State, Minor: j.Minor, About: j.About, Command: transport.Command{
 		Argv: j.Argv, Script: j.Script, Mutates: true, Timeout: j.Timeout,
 	}}
 	if j.Stdin != "" {
 		u.Command.Stdin = []byte(j.Stdin)
 	}
 	return nil
+}
+
+// Describe is the state that holds until the change is reverted or, if that is not known, what remains to be done.
+func (u Undo) Describe() string {
+	switch {
+	case u.State != "":
+		return u.State
+	case u.Guest != nil && u.Guest.From != u.Guest.To:
+		return u.Guest.Guest + " is away from " + u.Guest.To
+	default:
+		return "to do: " + u.Summary
+	}
 }

@@ -64,11 +64,11 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	}
 	if err := run.SavePlan(func(w io.Writer) error { return plan.Save(w, s.c.redaction()) }); err != nil {
 		s.engine.Abandon(ctx, "the plan could not be recorded")
-		return err
+		return stateError(err)
 	}
 	if err := run.Update(func(m *journal.Meta) { m.Arguments, m.Withheld = s.publicArguments(), s.withheld() }); err != nil {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
-		return err
+		return stateError(err)
 	}
 	if s.req.Starting != nil {
 		if err := s.req.Starting(ctx, run.ID()); err != nil {

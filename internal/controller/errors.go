@@ -107,3 +107,8 @@ func RecordError(err error) error {
 		return err
 	}
 }
+
+// stateError explains a state folder that cannot be written before a run starts.
+func stateError(err error) error {
+	return fmt.Errorf("cannot write to the state folder, so nothing was changed: %w\nFix: free space or correct its permissions, or choose another with --state-dir", err)
+}

@@ -18,9 +18,12 @@ func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *I
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.planOnly(signals); err != nil {
-		return nil, err
+	if out != "" {
+		if s.source, err = c.digest(s.doc); err != nil {
+			return nil, stateError(err)
+		}
 	}
+	s.planOnly(signals)
 	plan, err := s.plan(ctx)
 	if err != nil {
 		return nil, err

@@ -146,7 +146,7 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 		done.Status, done.Reason = event.Failed, err.Error()
 	}
 	for _, p := range kept {
-		done.Summary.Left = append(done.Summary.Left, p.Undo)
+		done.Summary.Left = append(done.Summary.Left, p.Left())
 	}
 	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
 	if err != nil && len(kept) < len(chosen) && ctx.Err() == nil {

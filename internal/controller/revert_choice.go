@@ -31,7 +31,7 @@ func (o Selection) known(store *journal.Store, pending []event.Pending, site *in
 
 // named reports whether a word of the command line means something that is left by its host or its id.
 func named(p event.Pending, word string) bool {
-	return Subject(p) == word || strings.HasPrefix(p.ID, word+"/")
+	return p.Subject() == word || strings.HasPrefix(p.ID, word+"/")
 }
 
 // notUnderWay refuses to take back what a run has set that is still at work.

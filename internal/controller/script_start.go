@@ -37,7 +37,8 @@ func (s *scriptRun) open(ctx context.Context, describe func() (journal.Meta, err
 		return err
 	}
 	if s.req.Script.Check {
-		return s.planOnly(signals)
+		s.planOnly(signals)
+		return nil
 	}
 	meta, err := describe()
 	if err != nil {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -29,6 +30,8 @@ type session struct {
 	signals  *Interrupts
 	mirror   *records.Mirror // nil unless the run is recorded
 	reverted []journal.Meta  // the runs whose temporary changes this one reverts
+	run      *journal.Run    // nil unless the run is recorded
+	source   string          // digest of the files; "" unless the plan is saved or recorded
 	recorded bool            // the run is in the journal and ends with a summary
 }
 
@@ -39,9 +42,9 @@ func (s *session) connect(ctx context.Context) (err error) {
 }
 
 // planOnly makes an engine that changes and records nothing.
-func (s *session) planOnly(signals *Interrupts) error {
+func (s *session) planOnly(signals *Interrupts) {
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}})
-	return s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
+	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
 }
 
 // begin creates a new run in the journal, and its engine.
@@ -53,7 +56,7 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 	m.Generation = records.NextGeneration(m)
 	run, err := store.Create(m)
 	if err != nil {
-		return nil, err
+		return nil, stateError(err)
 	}
 	if err := s.record(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
 		return nil, errors.Join(err, run.Close())
@@ -64,7 +67,11 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 // record makes the engine of a run that is written down, that others are kept off, and that can be resumed.
 func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
-	s.recorded = true
+	source, err := c.digest(s.doc)
+	if err != nil {
+		return stateError(err)
+	}
+	s.recorded, s.run, s.source = true, run, source
 	s.mirror = s.mirrorTo(run)
 	sinks := []event.Sink{run, s.mirror, c.View.Report(run)}
 	if told := s.notifier(run, past); told != nil {
@@ -78,7 +85,8 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
 	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
 	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
-	return s.start(cfg, bus, signals)
+	s.start(cfg, bus, signals)
+	return nil
 }
 
 // leftBefore are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
@@ -114,13 +122,9 @@ func shareFiles(a, b []string) bool {
 }
 
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
-func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) error {
-	source, err := s.c.digest(s.doc)
-	if err != nil {
-		return err
-	}
+func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.bus, s.signals = bus, signals
-	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, source
+	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, s.source
 	cfg.BeginBy = s.req.BeginBy
 	cfg.FinishBegun = s.req.Schedule != ""
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
@@ -130,7 +134,6 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 		cfg.Approve = s.approve
 	}
 	s.engine = engine.New(cfg)
-	return nil
 }
 
 // note tells the user something that concerns no host in particular.
@@ -171,10 +174,19 @@ func (s *session) Close() error {
 	return err
 }
 
-// closing ends a session and keeps the first error.
+// closing ends a session and keeps the first error. The exit code of a recorded run describes the hosts, so a lost log is only a warning.
 func closing(s *session, err error) error {
-	if failed := s.Close(); err == nil && failed != nil {
-		return failed
+	failed := s.Close()
+	if failed == nil || err == nil && s.onlyOutput() {
+		return cmp.Or(err, failed)
+	}
+	if s.recorded {
+		s.c.View.Warn(failed.Error())
 	}
 	return err
+}
+
+// onlyOutput reports whether the output is all that the session produced: a plan, or a script that changed nothing.
+func (s *session) onlyOutput() bool {
+	return s.run == nil || s.run.Meta().Command == "run" && s.run.History().Changes == 0
 }

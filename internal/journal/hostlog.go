@@ -3,7 +3,6 @@ package journal
 import (
 	"bufio"
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,6 +22,8 @@ const logBuffer = 2 << 10
 type hostLogs struct {
 	dir    string
 	byHost map[string]*hostLog
+	// stopped is why nothing more is logged.
+	stopped error
 }
 
 type hostLog struct {
@@ -39,7 +40,7 @@ const flushEvery = time.Second
 func newHostLogs(dir string) *hostLogs { return &hostLogs{dir: dir, byHost: map[string]*hostLog{}} }
 
 func (l *hostLogs) write(e event.Event) {
-	if e.Host == "" {
+	if e.Host == "" || l.stopped != nil {
 		return
 	}
 	text, flush := logLine(e)
@@ -55,7 +56,7 @@ func (l *hostLogs) write(e event.Event) {
 	h.line(e.Time.Format("15:04:05.000 ") + text)
 	if h.w != nil && (flush || e.Time.Sub(h.flushed) >= flushEvery) {
 		h.flushed = e.Time
-		h.err = errors.Join(h.err, h.w.Flush())
+		h.err = cmp.Or(h.err, h.w.Flush())
 	}
 }
 
@@ -130,12 +131,18 @@ func logLine(e event.Event) (text string, flush bool) {
 }
 
 func (l *hostLogs) close() error {
-	var all []error
+	first := l.stopped
 	for _, h := range l.byHost {
 		if h.w != nil {
-			all = append(all, h.w.Flush(), h.f.Close())
+			if l.stopped == nil {
+				h.err = cmp.Or(h.err, h.w.Flush())
+			}
+			h.err = cmp.Or(h.err, h.f.Close())
 		}
-		all = append(all, h.err)
+		first = cmp.Or(first, h.err)
 	}
-	return errors.Join(all...)
+	if first != nil {
+		return fmt.Errorf("the host logs are incomplete: %w", first)
+	}
+	return nil
 }

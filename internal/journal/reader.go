@@ -17,6 +17,7 @@ import (
 // Record is a run as its folder tells it.
 type Record struct {
 	Info
+	Dir     string // the run's folder
 	Events  []event.Event
 	History event.History
 	// Damaged counts lines that could not be read. The last line of a run that was killed may be one.
@@ -35,7 +36,7 @@ func (s *Store) Load(id string) (*Record, error) {
 	}
 	f, err := os.Open(filepath.Join(s.folder(id), "journal.jsonl"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &Record{Info: info}, nil
+		return &Record{Info: info, Dir: s.folder(id)}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("journal: %w", err)
@@ -45,7 +46,7 @@ func (s *Store) Load(id string) (*Record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("journal: run %s: %w", id, err)
 	}
-	return &Record{Info: info, Events: events, Damaged: damaged, History: event.Fold(events)}, nil
+	return &Record{Info: info, Dir: s.folder(id), Events: events, Damaged: damaged, History: event.Fold(events)}, nil
 }
 
 // Read reads the lines of a journal. Lines that are no events are counted and passed over; only a failing reader is an

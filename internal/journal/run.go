@@ -129,7 +129,7 @@ func (r *Run) Update(change func(*Meta)) error {
 	if change(&r.meta); reflect.DeepEqual(before, r.meta) {
 		return nil
 	}
-	return r.store.writeMeta(r.meta)
+	return r.saveMeta()
 }
 
 // Size is the length of the journal in bytes. It ends with a whole line.
@@ -172,7 +172,7 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	if _, err := r.file.Write(append(line, '\n')); err != nil {
+	if err := r.appendLine(append(line, '\n')); err != nil {
 		r.failed = fmt.Errorf("journal: %w", err)
 		return r.failed
 	}
@@ -255,15 +255,15 @@ func (r *Run) Close() error {
 	}
 	r.closed = true
 	r.mu.Unlock()
-	err := errors.Join(r.file.Sync(), r.file.Close(), r.hosts.close())
+	err := errors.Join(r.file.Sync(), r.file.Close())
 	if h := r.story.History(); h.Ended {
 		r.meta.Ended = endOf(h)
-		err = errors.Join(err, r.store.writeMeta(r.meta))
+		err = errors.Join(err, r.saveMeta())
 	}
 	if err != nil {
 		err = fmt.Errorf("journal: close run %s: %w", r.id, err)
 	}
-	return errors.Join(err, r.lock.Close())
+	return errors.Join(err, r.hosts.close(), r.lock.Close())
 }
 
 func endOf(h event.History) *Ended {

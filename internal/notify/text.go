@@ -147,7 +147,7 @@ func (t *tracker) next(b event.RunDone) (action, command string) {
 func state(left []module.Undo) string {
 	var states []string
 	for _, u := range left {
-		if u.State != "" {
+		if u.State != "" && !u.Minor {
 			states = including(states, u.State)
 		}
 	}

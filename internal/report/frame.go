@@ -1,8 +1,10 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,8 +68,12 @@ func (t transcript) frame(b *bar, now time.Time) []string {
 			what = "planning " + what
 		}
 	}
-	if n := len(t.turns); n > 0 {
-		what = fmt.Sprintf("host %d of %d", t.through.Index, t.through.Of)
+	done, total := t.finished, t.start.Tasks
+	if r := t.rollout; r.total > 0 {
+		done, total, what = max(r.started-len(t.turns)-r.failed, 0), r.total, "hosts done"
+		if t.scripted() {
+			what = fmt.Sprintf("%d/%d %s", done, total, what)
+		}
 	}
 	if t.scripted() {
 		if len(t.active) == 0 {
@@ -76,8 +82,8 @@ func (t transcript) frame(b *bar, now time.Time) []string {
 		what = t.paint(accent, t.pick("▸", ">")) + " " + t.fit(what, 24)
 		return t.clipped(append([]string{what + t.paint(dim, "  "+since(t.began, now))}, t.rows(now)...))
 	}
-	head := fmt.Sprintf("%s %d/%d  %s", t.paint(accent, b.text(t.finished, t.start.Tasks)), min(t.finished, t.start.Tasks), t.start.Tasks, t.fit(what, 24))
-	lines := []string{head + t.paint(dim, "  "+since(t.began, now))}
+	head := fmt.Sprintf("%s %d/%d  %s", t.paint(accent, b.text(done, total)), min(done, total), total, t.fit(what, 24))
+	lines := []string{head + t.paint(dim, "  "+since(cmp.Or(t.working, t.began), now))}
 	return t.clipped(append(lines, t.rows(now)...))
 }
 
@@ -92,11 +98,11 @@ func (t transcript) clipped(lines []string) []string {
 }
 
 func (t transcript) rows(now time.Time) []string {
-	return append(t.hostRows(now), t.waitRows(now)...)
+	return slices.Concat(t.hostRows(now), t.waitRows(now), t.pauseRows())
 }
 
 func (t transcript) hostRows(now time.Time) []string {
-	if len(t.turns) > 0 {
+	if len(t.turns) > 0 || t.rollout.pause != nil {
 		return t.turnRows(now)
 	}
 	width := 0

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"charm.land/lipgloss/v2"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // cell is one field of a grid.
@@ -77,9 +78,10 @@ func (g *grid) narrow(width []int) {
 	}
 }
 
-// Table shows rows under titles; columns without content are left out.
-func Table(w io.Writer, titles []string, rows [][]string, l Look) error {
-	g := grid{Look: l, titles: titles}
+// Table shows rows under titles; columns without content are left out. On a narrow terminal so are the spare ones, in their order, and
+// then long cells are wrapped.
+func Table(w io.Writer, titles []string, rows [][]string, l Look, spare ...string) error {
+	g := grid{Look: l, titles: titles, spare: spare}
 	for _, row := range rows {
 		cells := make([]cell, len(titles))
 		for i, text := range row {
@@ -87,5 +89,12 @@ func Table(w io.Writer, titles []string, rows [][]string, l Look) error {
 		}
 		g.row(cells...)
 	}
-	return writeLines(w, g.lines())
+	if lines := g.lines(); !slices.ContainsFunc(lines, l.tooWide) {
+		return writeLines(w, lines)
+	}
+	wrapped := module.Table{Rows: rows}
+	for _, title := range titles {
+		wrapped.Columns = append(wrapped.Columns, module.Column{Name: title})
+	}
+	return writeLines(w, l.table(wrapped))
 }

@@ -122,6 +122,9 @@ type (
 		Step    string    `json:"step,omitempty"`
 		Since   time.Time `json:"since"`
 		Summary string    `json:"summary"`
+		// About is the host that it belongs to; Host reverts it.
+		About string `json:"about"`
+		State string `json:"state"`
 		// Command takes it back.
 		Command string `json:"command"`
 		// Released says that another run has taken it back since.

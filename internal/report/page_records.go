@@ -218,7 +218,7 @@ func (m *pageMaker) inTurn() {
 func (m *pageMaker) left() {
 	h := m.story.History()
 	for _, u := range h.Pending {
-		l := PageLeft{ID: u.ID, Host: u.Undo.Host, Step: u.Step, Since: u.Since, Summary: u.Undo.Summary, Command: "pxrun release " + cmp.Or(m.p.Run, u.Run) + m.p.flags}
+		l := PageLeft{ID: u.ID, Host: u.Undo.Host, Step: u.Step, Since: u.Since, Summary: u.Undo.Summary, About: u.Subject(), State: u.Undo.Describe(), Command: "pxrun release " + cmp.Or(m.p.Run, u.Run) + m.p.flags}
 		l.Released = slices.Contains(m.of.Released, event.Undone{Run: cmp.Or(u.Run, m.p.Run), Host: l.Host, ID: u.ID})
 		m.p.Left = append(m.p.Left, l)
 	}

@@ -203,7 +203,7 @@ func (p *Page) warningsSection() pageSection {
 
 func (p *Page) leftSection() pageSection {
 	s := pageSection{ID: "left", Title: "Left behind"}
-	t := pageTable{Columns: pageColumns("host", "the way back", "since", "task", "state")}
+	t := pageTable{Columns: pageColumns("host", "what", "since", "task", "state")}
 	commands := map[string]bool{}
 	for _, l := range p.Left {
 		state := pageMarked("in place", "warn")
@@ -213,7 +213,7 @@ func (p *Page) leftSection() pageSection {
 			commands[l.Command] = true
 			s.Commands = append(s.Commands, l.Command)
 		}
-		t.Rows = append(t.Rows, []pageField{pageText(l.Host), pageText(l.Summary), pageText(p.clock(l.Since)), pageText(stepName(l.Step, p.Runbook)), state})
+		t.Rows = append(t.Rows, []pageField{pageText(l.About), pageText(l.State), pageText(p.clock(l.Since)), pageText(stepName(l.Step, p.Runbook)), state})
 	}
 	s.Tables = []pageTable{t}
 	if len(s.Commands) > 0 {

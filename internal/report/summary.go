@@ -63,20 +63,39 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " taken back." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
 	}
 	if b.Status == event.Deferred {
-		return slices.Concat([]string{"", t.verdict(b, tallies)}, wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
+		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		b.Duration = e.Time.Sub(t.began) // the time went into looking
-		return []string{t.verdict(b, tallies)}
+		return t.hang(t.verdict(b, tallies))
 	}
-	lines := []string{"", t.verdict(b, tallies)}
+	lines := t.hang("", t.verdict(b, tallies))
+	if why := recordedReason(b); t.Replay && why != "" {
+		lines = append(lines, "Reason: "+Clean(why))
+	}
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
 		return lines // nothing was begun: why follows, with what to do
 	}
 	lines = append(lines, t.table(tallies)...)
-	lines = append(lines, t.notDone(b.Summary)...)
+	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
 	lines = append(lines, t.left(b.Summary)...)
 	return append(lines, t.next(b)...)
+}
+
+// recordedReason is why a run did not do everything. Older journals have it only with the tasks.
+func recordedReason(b event.RunDone) string {
+	reason := ""
+	for _, step := range b.Summary.Steps {
+		for _, h := range step.Hosts {
+			if h.Error != "" {
+				return cmp.Or(b.Reason, h.Error)
+			}
+		}
+		if step.Status == event.NotRun {
+			reason = cmp.Or(reason, step.Reason)
+		}
+	}
+	return cmp.Or(b.Reason, reason)
 }
 
 func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
@@ -235,12 +254,12 @@ func (t transcript) left(s event.Summary) []string {
 	}
 	lines := []string{"", t.paint(caution, "Left in place:")}
 	for _, undo := range s.Left {
-		lines = append(lines, fmt.Sprintf("  %s  %s", undo.Host, Clean(undo.Summary)))
+		lines = append(lines, t.hang(fmt.Sprintf("  %s  %s", cmp.Or(undo.About, undo.Host), Clean(undo.Describe())))...)
 	}
 	if t.start.Command == "" { // release: they are other runs'
 		return lines
 	}
-	return append(lines, "  Take it back with: pxrun release "+t.run+t.Flags)
+	return append(lines, t.suggest("  To revert:", "pxrun release "+t.run+t.Flags)...)
 }
 
 // abandoned reports whether a run ended before its first task: its plan could not be made, was stale, or nobody wanted
@@ -259,13 +278,14 @@ func (t transcript) next(b event.RunDone) []string {
 	if t.run == "" || t.start.Command == "exec" || t.start.Command == "repl" || abandoned(b.Summary) {
 		return nil
 	}
-	lines := []string{"", "Next: mend the cause, then  " + t.paint(accent, "pxrun resume "+t.run+t.Flags)}
+	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
 	switch {
 	case t.start.Command == "": // release
-		lines[1] = "Next: mend the cause, then repeat this  " + t.paint(accent, "pxrun release")
+		lead, command = "Fix the cause, then repeat this", "pxrun release"
 	case b.Status == event.Cancelled, b.Status == event.Deferred:
-		lines[1] = "Next: go on with  " + t.paint(accent, "pxrun resume "+t.run+t.Flags)
+		lead = "To continue:"
 	}
+	lines := append([]string{""}, t.suggest(lead, command)...)
 	if t.Logs != nil {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
 	}

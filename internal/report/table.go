@@ -82,7 +82,7 @@ func (l Look) squeeze(columns []module.Column, rows [][]string, shown []int, wid
 		}
 		width[i] = w
 		room -= 2
-		if w > short && !columns[i].Right {
+		if w > short && !columns[i].Right && longestWord(rows, i) < w {
 			long = append(long, i)
 			continue
 		}
@@ -94,10 +94,19 @@ func (l Look) squeeze(columns []module.Column, rows [][]string, shown []int, wid
 		if share < least && share < width[i] {
 			return false
 		}
-		width[i] = min(width[i], share)
+		width[i] = max(min(width[i], share), longestWord(rows, i))
 		room -= width[i]
 	}
 	return room >= 0
+}
+
+func longestWord(rows [][]string, column int) (width int) {
+	for _, row := range rows {
+		for word := range strings.FieldsSeq(row[column]) {
+			width = max(width, lipgloss.Width(word))
+		}
+	}
+	return width
 }
 
 // cells are the lines of one row.

@@ -30,6 +30,8 @@ type Options struct {
 	Logs func(run string) string
 	// Flags follow the commands that a summary suggests, such as " --state-dir /srv/pxrun".
 	Flags string
+	// Replay is set for a recorded run: no plan or error is shown beside its events, so the summary gives the reason.
+	Replay bool
 }
 
 // tracker is what is known of a run from its events so far. It is a fold: no clock, no writer.
@@ -49,7 +51,8 @@ type tracker struct {
 	hosts     []string                 // in the order in which they were first heard of
 	turns     []*turnState             // hosts of rolling blocks under way
 	waits     []*waitState
-	through   event.NodeStarted // how far the last block is
+	rollout   rollout
+	working   time.Time // when the first task after the plan started
 }
 
 // stepState is one task under way.
@@ -86,6 +89,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	s := t.steps[e.Step]
 	t.turn(e, s)
 	t.trackWaits(e)
+	t.trackProgress(e)
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		*t = *newTracker()
@@ -133,9 +137,6 @@ func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 	s := &stepState{
 		path: e.Step, module: b.Module, planning: b.Planning, hosts: b.Hosts, began: e.Time,
 		at: map[string]*hostState{}, outcome: map[event.Status]int{}, running: map[string]module.Change{},
-	}
-	if t.planning && !b.Planning && !t.acted {
-		t.finished, t.times = 0, map[string]time.Duration{} // from now on it is the work that counts
 	}
 	t.planning = b.Planning
 	t.steps[e.Step] = s
@@ -200,7 +201,7 @@ func (t *tracker) turn(e event.Event, s *stepState) {
 	switch b := e.Body.(type) {
 	case event.NodeStarted:
 		drop()
-		t.turns, t.through = append(t.turns, &turnState{host: e.Host, began: e.Time, takes: b.Takes}), b
+		t.turns = append(t.turns, &turnState{host: e.Host, began: e.Time, takes: b.Takes})
 		return
 	case event.NodeDone:
 		drop()

@@ -96,7 +96,11 @@ func (t transcript) opening(b event.StepStarted) []string {
 	if !t.scripted() {
 		size += ", " + Count(run.Tasks, "task")
 	}
-	return []string{"", text + t.paint(dim, " ("+size+")"), ""}
+	lines := []string{"", text + t.paint(dim, " ("+size+")")}
+	if t.Logs != nil && (run.Command == "apply" || run.Command == "resume") { // said now: a terminal that hangs up shows nothing more
+		lines = append(lines, t.suggest("From another terminal:", "pxrun runs show "+t.run+t.Flags)...)
+	}
+	return append(lines, "")
 }
 
 // scripted reports whether a script decides on the tasks, so that nobody knows how many there will be.

@@ -49,6 +49,9 @@ func (w *waitState) reading() string { return strings.Join(strings.Fields(Clean(
 // activity is what a host's row says: the latest reading while it waits, since the summary of a change tells how things were before it.
 func (t *tracker) activity(host, doing string) string {
 	for _, w := range t.waits {
+		if w.host == host && w.For == event.SoakOver {
+			return "soaking until " + w.began.Add(w.Limit).Local().Format(time.TimeOnly)
+		}
 		if w.host == host {
 			return w.reading()
 		}
@@ -60,17 +63,23 @@ func (t *tracker) activity(host, doing string) string {
 func (t transcript) waitRows(now time.Time) []string {
 	var rows []string
 	for _, w := range t.waits[:min(len(t.waits), frameRows)] {
+		if w.For == event.SoakOver { // the host's row has it
+			continue
+		}
 		row := fmt.Sprintf("    waiting up to %s more until %s", since(now, w.began.Add(w.Limit)), strings.Join(strings.Fields(Clean(w.For)), " "))
 		if len(t.turns) == 0 || t.activity(w.host, "") != w.reading() {
 			row += ": " + w.reading()
 		}
-		rows = append(rows, t.paint(dim, row))
+		rows = append(rows, t.paint(dim, t.fit(row, t.Width-1)))
 	}
 	return rows
 }
 
 // waitLines is the line of a log for a wait that the tracker has seen, if one is due.
 func (t transcript) waitLines(e event.Event, b event.Waiting) []string {
+	if b.For == event.SoakOver {
+		return t.remark(e, dim, "soaking for "+Duration(b.Limit))
+	}
 	w := t.waits[t.findWait(e, b.For)]
 	if quiet := b.Duration - w.logged.Duration; quiet < logNewReading || b.Saw == w.logged.Saw && quiet < logSameReading {
 		return nil

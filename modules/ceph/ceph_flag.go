@@ -98,7 +98,7 @@ func (w *world) flag(a flagArgs) []module.Change {
 		c.Risk = module.RiskDisruptive // all reads and writes stop
 	}
 	if a.Temporary {
-		c.Undo = &module.Undo{Host: actor, Summary: fmt.Sprintf("take %s back on %s", a.Flag, where), Command: transport.Command{
+		c.Undo = &module.Undo{Host: actor, Summary: fmt.Sprintf("take %s back on %s", a.Flag, where), State: a.Flag + " is set on " + where, Command: transport.Command{
 			Argv: append([]string{"timeout", "-k", "2", "30", "ceph", "--connect-timeout", "10"}, flagCommand(a.Flag, host, false)...), Mutates: true, Timeout: quickTimeout,
 		}, Anywhere: true}
 	}

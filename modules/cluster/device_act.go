@@ -301,7 +301,7 @@ func forgetDevice(ctx context.Context, t module.Target, host string) error {
 // the note in place when the number of nodes does not allow it.
 func undoDeviceOff(host, device string) *module.Undo {
 	return &module.Undo{
-		Host: host, Summary: fmt.Sprintf("set the QDevice %s up again", device),
+		Host: host, Summary: fmt.Sprintf("set the QDevice %s up again", device), State: "the cluster has no QDevice",
 		Command: transport.Command{
 			Script: strings.TrimSpace(`
 cd /

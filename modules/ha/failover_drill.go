@@ -265,7 +265,7 @@ exec systemctl start corosync`
 func drillChange(args failoverDrillArgs, guests []string, predicted string, turns *turns) module.Change {
 	node := args.Node[0]
 	how := "stop corosync on " + node
-	undo := &module.Undo{Host: node, Summary: "start corosync on " + node, Command: transport.Command{Script: backInCluster, Mutates: true, Timeout: time.Minute}}
+	undo := &module.Undo{Host: node, Summary: "start corosync on " + node, State: node + " is cut off from the cluster", Command: transport.Command{Script: backInCluster, Mutates: true, Timeout: time.Minute}}
 	if args.Fence != nil {
 		how = "cut the power of " + node
 		// The password of its controller is not stored: until somebody has switched it on, the node does not answer, and this stays listed.

@@ -66,7 +66,7 @@ func (e emptying) ignore(g guest.Guest) module.Change {
 		ID: ignoreID(e.node, sid), Host: e.node, Action: module.Update, Before: state, After: haIgnored,
 		Summary: fmt.Sprintf("suspend HA for %s, which stays on %s", g, e.node),
 		Undo: &module.Undo{
-			Host: e.node, Summary: "resume HA for " + g.String(), Command: restoreHACommand(sid, state),
+			Host: e.node, Summary: "resume HA for " + g.String(), State: "HA ignores " + g.String(), Minor: true, Command: restoreHACommand(sid, state),
 			Anywhere: true, Apart: true, ByHand: "ha-manager set " + sid + " --state " + state,
 		},
 		Apply: func(ctx context.Context, t module.Target) error {

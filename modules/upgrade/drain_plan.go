@@ -133,7 +133,7 @@ func (e emptying) note(l ledger) module.Change {
 	return module.Change{
 		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("write down what runs on %s, and where it goes", e.node) + listed("left running until the node goes down", left),
 		Imperative: true, // it is written anew when something is decided otherwise
-		Undo: &module.Undo{Host: e.node, Summary: "forget what ran on " + e.node, Command: transport.Command{
+		Undo: &module.Undo{Host: e.node, Summary: "forget what ran on " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
 			Script: unclaimLedgerScript, Argv: []string{l.claim()}, Mutates: true, Timeout: time.Minute,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },

@@ -46,7 +46,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
 			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: somebody stopped it during the run", g, e.node),
 			Undo: &module.Undo{
-				Host: e.node, Summary: "turn on onboot of " + g.String(), Command: restoreOnbootCommand(g), Apart: true,
+				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(), Minor: true, Command: restoreOnbootCommand(g), Apart: true,
 				ByHand: fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
 			},
 			Apply: func(ctx context.Context, t module.Target) error {

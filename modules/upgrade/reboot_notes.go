@@ -137,7 +137,7 @@ const bootToolTimeout = 5 * time.Minute
 
 func unpinUndo(host string) *module.Undo {
 	return &module.Undo{
-		Host: host, Summary: "take the pins of kernels on " + host + " back: the next start takes the newest again",
+		Host: host, Summary: "take the pins of kernels on " + host + " back: the next start takes the newest again", State: "a kernel is pinned on " + host, Minor: true,
 		Command: transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout},
 	}
 }

@@ -1,0 +1,66 @@
+package report
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReflow(t *testing.T) {
+	for text, want := range map[string]string{
+		"one two three four five\nsix\n\nseven":     "one two three four\nfive six\n\nseven",
+		"Flags:\n  --x  one two three four":         "Flags:\n  --x  one two three\n       four",
+		"  --a-long-flag  one two":                  "  --a-long-flag\n      one two",
+		"- one two three four five\n  six\n- seven": "- one two three four\n  five six\n- seven",
+		"```\none two three four five\nsix\n```":    "```\none two three four five\nsix\n```",
+		"  pxrun apply site.hcl --lab":              "  pxrun apply site.hcl --lab",
+	} {
+		require.Equal(t, want, Look{Width: 20}.Reflow(text))
+		require.Equal(t, text, Look{}.Reflow(text))
+	}
+}
+
+func TestATableFitsEveryWidth(t *testing.T) {
+	id := strings.Repeat("7", 26)
+	for width := 40; width < 120; width += 7 {
+		var out strings.Builder
+		l := Look{Width: width}
+		require.NoError(t, Table(&out, []string{"run", "status", "by"}, [][]string{{id, "waits for an approval before pve2", "root@controller"}}, l, "by"))
+		require.Contains(t, out.String(), id)
+		for line := range strings.SplitSeq(out.String(), "\n") {
+			require.LessOrEqual(t, len(line), width, line)
+		}
+	}
+}
+
+func TestTheLiveViewOfARollingBlock(t *testing.T) {
+	view := transcript{Options{Look: Look{Width: 80}}, newTracker()}
+	frameAt := func(minute int, host string, bodies ...event.Body) string {
+		now := time.Date(2026, 1, 3, 1, minute, 0, 0, time.Local)
+		for _, body := range bodies {
+			view.see(event.Event{Time: now, Host: host, Body: body})
+		}
+		return strings.Join(view.frame(newBar(view.Look), now), "\n")
+	}
+	frameAt(0, "", event.RunStarted{Command: "apply", Tasks: 11})
+	require.Contains(t, frameAt(10, "pve1", event.NodeStarted{Index: 1, Of: 3}), "0/3  hosts done  0:00")
+	require.Contains(t, frameAt(15, "pve1", event.Waiting{For: event.SoakOver, Limit: 5 * time.Minute}), "soaking until 01:20:00")
+	require.Contains(t, frameAt(20, "pve1", event.Waited{For: event.SoakOver}, event.NodeDone{Status: event.OK}, event.Paused{Reason: "approve pve2"}),
+		"1/3  hosts done  10:00\n  approve pve2")
+	require.Contains(t, frameAt(30, "pve2", event.NodeStarted{Index: 2, Of: 3}, event.NodeDone{Status: event.Failed}), "1/3  hosts done")
+}
+
+func TestASummaryNamesTheReasonAndTheState(t *testing.T) {
+	view := transcript{Options{Replay: true}, newTracker()}
+	left := []module.Undo{
+		event.Pending{ID: "pve1/maintenance", Undo: module.Undo{Host: "pve2", State: "pve1 is in maintenance"}}.Left(),
+		event.Pending{ID: "pve1/drain/vm:100", Undo: module.Undo{Host: "pve2", Guest: &module.Moved{Guest: "vm 100", From: "pve3", To: "pve1"}}}.Left(),
+		{Host: "web1", Summary: "start nginx"},
+	}
+	text := strings.Join(view.summary(event.Event{}, event.RunDone{Status: event.Refused, Reason: "no quorum", Summary: event.Summary{Left: left}}), "\n")
+	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance\n  pve1  vm 100 is away from pve1\n  web1  to do: start nginx")
+}
