@@ -28,7 +28,7 @@ var exitCodes = []struct {
 }{
 	{exitOK, "done, or nothing to do"},
 	{exitFailed, "failed; no change was completed"},
-	{exitChanges, "the plan has changes (only with --detailed-exitcode)"},
+	{exitChanges, "the plan has changes (only plan --detailed-exitcode and run --check)"},
 	{exitInvalid, "invalid files or arguments; nothing was contacted"},
 	{exitUnreachable, "a host could not be reached; nothing was changed"},
 	{exitPartly, "partly done: something was changed before the run stopped"},

@@ -90,7 +90,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		}
 		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took, r.LastBy()}
 	}
-	return report.Table(a.Out, []string{"run", "begun", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look(), "by", "time", "changes", "cluster")
+	return report.Table(a.Out, []string{"run", "started", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look(), "by", "time", "changes", "cluster")
 }
 
 func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {

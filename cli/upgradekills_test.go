@@ -60,7 +60,7 @@ func TestUpgradeIsKilledAtEveryChange(t *testing.T) {
 			kills := s.killAtEach(moment)
 			require.GreaterOrEqual(t, kills, 12)
 			s.upgraded(guests)
-			require.Contains(t, s.must("release"), "Nothing is left in place", "what was taken back right before a kill is crossed off")
+			require.Contains(t, s.must("release"), "Nothing is left in place", "what was reverted right before a kill is crossed off")
 			out, _ := s.run("status", "-i", s.path, "--lab")
 			require.NotContains(t, out, "Left in place")
 			require.NotContains(t, out, "out of service")

@@ -208,7 +208,7 @@ func TestHoldErrorsSayWhoIsToBlame(t *testing.T) {
 	tests := []struct {
 		name, becomes, want string
 	}{
-		{"nothing happened", "old", "its state is what it was before"},
+		{"nothing happened", "old", "its state did not change"},
 		{"something else happened", "half", "still not what module kv wants"},
 	}
 	for _, tt := range tests {
@@ -271,7 +271,7 @@ func TestWaitsSeeThePresent(t *testing.T) {
 		m.onSet = noEffect
 		s, err := w.engine(t).apply(t, w.runbook(task("one", kv{Key: "x", Value: "2", Wait: true})))
 		require.Error(t, err)
-		require.Contains(t, s.Steps[0].Hosts[0].Error, `waited 1m0s until x is there, which did not come: x is "1"`)
+		require.Contains(t, s.Steps[0].Hosts[0].Error, `timed out after 1m0s waiting until x is there: x is "1"`)
 	})
 }
 

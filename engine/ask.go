@@ -28,7 +28,7 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 			c.Host = t.Host().Name
 		}
 		if c.Apply == nil || seen[c.ID] {
-			return nil, fmt.Errorf("module %s: change %q has no act or is not the only one of its name", n.spec.Name, c.ID)
+			return nil, fmt.Errorf("module %s: change %q has no apply function, or its ID is not unique", n.spec.Name, c.ID)
 		}
 		seen[c.ID] = true
 		if asked.item != "" {

@@ -183,7 +183,7 @@ func holdError(name string, made, left []module.Change) error {
 		why := fmt.Sprintf("module %s wants it only after its own changes, so it is not idempotent", name)
 		switch {
 		case i >= 0 && reflect.DeepEqual(made[i].Before, l.Before) && reflect.DeepEqual(made[i].After, l.After):
-			why = "the host reported success, and its state is what it was before"
+			why = "the host reported success, but its state did not change"
 		case i >= 0 && reflect.DeepEqual(made[i].After, l.After):
 			why = fmt.Sprintf("the state of the host changed, and is still not what module %s wants", name)
 		case i >= 0:

@@ -18,26 +18,26 @@ func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration)
 	}
 	now := g.r.e.cfg.Clock.Now()
 	if end := g.r.e.cfg.BeginBy; !end.IsZero() && !g.b.earliest(now).Add(takes).Before(end) {
-		g.w.postpone(fmt.Sprintf("%s was not begun: it would not be done when the schedule's window ends, %s", host, stamp(end)))
+		g.w.postpone(fmt.Sprintf("%s was not started: it would not be done when the schedule's window ends, %s", host, stamp(end)))
 		return false, false
 	}
 	if h := g.b.Hours; h != nil {
 		open, change := h.At(now)
 		switch {
 		case !open && g.count == 0:
-			waited, ok := g.wait(ctx, "the hours in which hosts may be begun", change)
+			waited, ok := g.wait(ctx, "the window", change)
 			g.began = g.r.e.cfg.Clock.Now() // stop_after is the time for work
 			return waited, ok
 		case !open:
-			g.w.postpone(fmt.Sprintf("%s was not begun: the hours for it are over; resume the run when they begin again, %s", host, stamp(change)))
+			g.w.postpone(fmt.Sprintf("%s was not started: the window is closed; resume the run when it opens again, %s", host, stamp(change)))
 			return false, false
 		case now.Add(takes).After(change):
-			g.w.postpone(fmt.Sprintf("%s was not begun: it takes about %s, and the hours for it end %s; resume the run in the next", host, minutes(takes), stamp(change)))
+			g.w.postpone(fmt.Sprintf("%s was not started: it takes about %s, and the window closes %s; resume the run in the next window", host, minutes(takes), stamp(change)))
 			return false, false
 		}
 	}
 	if end := g.began.Add(g.b.StopAfter); g.b.StopAfter > 0 && now.Add(takes).After(end) {
-		g.w.postpone(fmt.Sprintf("%s was not begun: it takes about %s, and stop_after ends %s; resume the run when there is time", host, minutes(takes), stamp(end)))
+		g.w.postpone(fmt.Sprintf("%s was not started: it takes about %s, and stop_after ends %s; resume the run when there is time", host, minutes(takes), stamp(end)))
 		return false, false
 	}
 	if !g.mustAsk(host) {
@@ -84,7 +84,7 @@ func (g *rolling) wait(ctx context.Context, what string, until time.Time) (waite
 	}
 	if retake != nil {
 		if err := g.relock(waiting, retake); err != nil {
-			g.w.refuse("no host was begun: " + err.Error())
+			g.w.refuse("no host was started: " + err.Error())
 			return true, false
 		}
 		r.e.links.forget(everyHost)
@@ -109,7 +109,7 @@ func (g *rolling) mustAsk(host string) bool {
 func (g *rolling) ask(ctx context.Context, host string) (waited, ok bool) {
 	r := g.r
 	if r.e.cfg.Consent == nil {
-		g.w.refuse(fmt.Sprintf("%s was not begun: somebody must approve it, and nobody can be asked", host))
+		g.w.refuse(fmt.Sprintf("%s was not started: it needs approval, and there is no way to ask for it", host))
 		return false, false
 	}
 	limit := g.b.PauseLimit
@@ -122,14 +122,14 @@ func (g *rolling) ask(ctx context.Context, host string) (waited, ok bool) {
 	})
 	waiting, stop := r.stopper.untilStopped(ctx)
 	defer stop()
-	waiting, cancel := context.WithTimeoutCause(waiting, limit, errors.New("nobody has approved it within "+limit.String()))
+	waiting, cancel := context.WithTimeoutCause(waiting, limit, errors.New("no approval within "+limit.String()))
 	defer cancel()
 	by, err := r.e.cfg.Consent(waiting, PausePoint{Block: g.b.Name, Host: host, Number: g.asked})
 	if err != nil {
 		if cause := context.Cause(waiting); cause != nil {
 			err = cause
 		}
-		g.w.refuse(fmt.Sprintf("%s was not begun: %v", host, err))
+		g.w.refuse(fmt.Sprintf("%s was not started: %v", host, err))
 		return true, false
 	}
 	g.passed = host

@@ -89,6 +89,6 @@ func TestASecondInterruptEndsTheTakingBack(t *testing.T) {
 		for _, u := range s.Left {
 			left = append(left, u.Summary)
 		}
-		require.Equal(t, []string{"unset ledger", "unset flag"}, left, "what was not taken back, and what stands before it")
+		require.Equal(t, []string{"unset ledger", "unset flag"}, left, "what was not reverted, and what stands before it")
 	})
 }

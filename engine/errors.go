@@ -20,7 +20,7 @@ type BlockedError struct {
 }
 
 func (e *BlockedError) Error() string {
-	return fmt.Sprintf("the plan has %s and was not performed; nothing was changed:\n  %s", plural(len(e.Failures), "problem"), strings.Join(e.Failures, "\n  "))
+	return fmt.Sprintf("the plan has %s and was not applied; nothing was changed:\n  %s", plural(len(e.Failures), "problem"), strings.Join(e.Failures, "\n  "))
 }
 
 // StaleError is a plan, or one of its changes, that no longer fits the cluster.

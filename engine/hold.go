@@ -60,7 +60,7 @@ func (r *run) confirm(ctx context.Context, host string) error {
 		return gone
 	}
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("that no other run is at work could not be proved, so it was not begun: %w", err)
+		err = fmt.Errorf("the lease could not be confirmed, so it was not started: %w", err)
 	}
 	return cause(ctx, err)
 }
@@ -120,7 +120,7 @@ func (e *Engine) keep(ctx context.Context, lease Lease, lost func(error)) (relea
 		within, done := context.WithTimeout(context.WithoutCancel(ctx), releaseWithin)
 		defer done()
 		if err := lease.Release(within); err != nil {
-			e.tell(ctx, "", "", event.Warning{Text: "the lease could not be given back and will run out: " + err.Error()})
+			e.tell(ctx, "", "", event.Warning{Text: "the lease could not be released and will expire: " + err.Error()})
 		}
 	}
 }
@@ -153,11 +153,11 @@ func (e *Engine) await(ctx context.Context, take func() (Lease, error)) (Lease, 
 
 // waitsFor says for what a run waits, and how that can be cut short.
 func waitsFor(other *LockedError, gone bool) string {
-	why := "and it was not renewed of late"
+	why := "and it has not been renewed recently"
 	if gone {
 		why = "and its process is gone"
 	}
-	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s, %s: waiting for that\nTo go on with that run instead: pxrun resume %s. To free the hosts now: pxrun release %s",
+	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s, %s: waiting for that\nTo continue that run instead: pxrun resume %s. To free the hosts now: pxrun release %s",
 		other.Host, other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Expires.Format(time.TimeOnly), why, other.Owner.Run, other.Owner.Run)
 }
 

@@ -42,7 +42,7 @@ func TestALeaseThatIsAboutToEndIsWaitedFor(t *testing.T) {
 		err, told       string
 	}{
 		{name: "of a process that is gone", left: 110 * time.Second, free: 110 * time.Second, known: true, waits: 110 * time.Second, told: "its process is gone"},
-		{name: "that was not renewed of late", left: 40 * time.Second, free: 40 * time.Second, waits: 40 * time.Second, told: "it was not renewed of late"},
+		{name: "that has not been renewed recently", left: 40 * time.Second, free: 40 * time.Second, waits: 40 * time.Second, told: "it has not been renewed recently"},
 		{name: "that is given back meanwhile", left: 100 * time.Second, free: 9 * time.Second, known: true, waits: 10 * time.Second, told: "waiting for that"},
 		{name: "of a run at work", left: 90 * time.Second, free: time.Hour, err: "a is locked by run 01DEAD"},
 		{name: "that never ends", left: 10 * time.Second, free: time.Hour, waits: 150 * time.Second, err: "a is locked by run 01DEAD", told: "waiting for that"},
@@ -110,7 +110,7 @@ func TestUndoTakesTheLeaseOfTheWholeCluster(t *testing.T) {
 	left, err = w.engine(t, with).Undo(t.Context(), site, []event.Pending{unset("01OLD", "a")})
 	require.ErrorContains(t, err, "locked by run 01OTHER")
 	require.Len(t, left, 1)
-	require.Equal(t, []string{"lock 2 hosts for 01RUN"}, w.notes(), "nothing was taken back under a run that is at work")
+	require.Equal(t, []string{"lock 2 hosts for 01RUN"}, w.notes(), "nothing was reverted under a run that is at work")
 	require.Equal(t, 6, engine.ExitCode(event.Summary{}, err))
 }
 
@@ -141,7 +141,7 @@ func TestNoChangeIsBegunWithoutALease(t *testing.T) {
 		}}
 		s, err := w.engine(t, func(c *engine.Config) { c.Locker = l }).
 			apply(t, w.runbook(task("one", kv{Key: "x", Value: "1", Extra: "xx"}), task("two", kv{Key: "y", Value: "1"})))
-		require.ErrorContains(t, err, "the lease was lost, so no further change is begun: 01OTHER was at work")
+		require.ErrorContains(t, err, "the lease was lost, so no further change is started: 01OTHER was at work")
 		require.Equal(t, []string{"one a failed: set x to 1; not: set xx to 1", "two a not_run; not: set y to 1"}, told(s))
 		require.Equal(t, []string{"lock 1 hosts for 01RUN", "set a x=1", "unlock"}, w.notes())
 	})
@@ -159,9 +159,9 @@ func TestNoChangeIsBegunWithoutALease(t *testing.T) {
 			g := w.engine(t, func(c *engine.Config) { c.Locker = l })
 			_, err := g.apply(t, w.runbook(task("one", kv{Key: "x", Value: "1", Temporary: true}, again)))
 			require.NoError(t, err)
-			require.Len(t, bodies[event.UndoRegistered](g.rec), 1, "what was not begun is not written down as begun")
+			require.Len(t, bodies[event.UndoRegistered](g.rec), 1, "what was not started is not written down as begun")
 			require.Len(t, bodies[event.ChangeStarted](g.rec), 1)
-			require.Contains(t, bodies[event.Note](g.rec)[0].Text, "that no other run is at work could not be proved")
+			require.Contains(t, bodies[event.Note](g.rec)[0].Text, "the lease could not be confirmed")
 		})
 	})
 }

@@ -64,7 +64,7 @@ func TestACheckThatSaysNoRefusesTheTask(t *testing.T) {
 	var ended *engine.RunError
 	require.ErrorAs(t, err, &ended)
 	require.Equal(t, event.Refused, ended.Status)
-	require.Empty(t, w.notes(), "nothing is touched, and the next task is not begun")
+	require.Empty(t, w.notes(), "nothing is touched, and the next task is not started")
 	require.Contains(t, told(s), "one a refused; not: before: set mark to out, set x to 1, after: set mark to in")
 
 	p, _ = w.engine(t).Plan(t.Context(), rb)

@@ -113,7 +113,7 @@ func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCau
 			defer timer.Stop()
 			pending = grace
 		case <-pending:
-			s.endWaits(fmt.Errorf("%w: the wait was given up after %s", ErrInterrupted, e.cfg.Grace))
+			s.endWaits(fmt.Errorf("%w: stopped waiting after %s", ErrInterrupted, e.cfg.Grace))
 			pending = nil
 		}
 	}

@@ -12,7 +12,7 @@ import (
 type forecast struct {
 	opens time.Time // when the first host is begun, if that is waited for
 	late  []string  // hosts that would not be begun
-	ends  string    // what ends the time: "the hours for it end Sat 05:00 UTC"
+	ends  string    // what ends the time: "the window closes Sat 05:00 UTC"
 	// most says that the gates may let fewer go at once, so that more hosts are late.
 	most string
 }
@@ -27,7 +27,7 @@ func (b *Rolling) foresee(now time.Time, order []string, takes map[string]time.D
 			f.opens, now = change, change
 			_, change = b.Hours.At(change)
 		}
-		end, f.ends = change, "the hours for it end "+stamp(change)
+		end, f.ends = change, "the window closes "+stamp(change)
 	}
 	if b.StopAfter > 0 && (end.IsZero() || now.Add(b.StopAfter).Before(end)) {
 		end, f.ends = now.Add(b.StopAfter), "stop_after ends "+stamp(now.Add(b.StopAfter))
@@ -69,17 +69,17 @@ func (b *Rolling) foresee(now time.Time, order []string, takes map[string]time.D
 func (f forecast) tell(block string, c *module.Course) {
 	var lead []string
 	if !f.opens.IsZero() {
-		lead = append(lead, fmt.Sprintf("The first is begun when the hours for it begin, %s.", stamp(f.opens)))
+		lead = append(lead, fmt.Sprintf("The first starts when the window opens, %s.", stamp(f.opens)))
 	}
 	switch {
 	case len(f.late) == 0:
 	case len(f.late) == len(c.Order):
 		c.Refusals = append(c.Refusals, &module.Refusal{
 			Host: f.late[0], Gate: fmt.Sprintf("rolling %q", block), Saw: fmt.Sprintf("it takes about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
-			Want: "time for one at least", Override: "a longer window or stop_after, or another hour",
+			Want: "time for at least one host", Fix: "set a longer window or stop_after, or start at another time",
 		})
 	default:
-		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d: %s. Not begun this time: %s.", f.most, len(c.Order)-len(f.late), len(c.Order), f.ends, strings.Join(f.late, ", ")))
+		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d: %s. Left for the next run: %s.", f.most, len(c.Order)-len(f.late), len(c.Order), f.ends, strings.Join(f.late, ", ")))
 	}
 	if len(lead) > 0 && c.Showing != nil {
 		shown := *c.Showing

@@ -49,7 +49,7 @@ type Lease interface {
 type LostLeaseError struct{ Cause error }
 
 func (e *LostLeaseError) Error() string {
-	return "the lease was lost, so no further change is begun: " + e.Cause.Error()
+	return "the lease was lost, so no further change is started: " + e.Cause.Error()
 }
 
 // Unwrap gives the cause.
@@ -64,6 +64,6 @@ type LockedError struct {
 }
 
 func (e *LockedError) Error() string {
-	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s\nWait for it to end. A run that died gives way at that time, or on its own machine at once to: pxrun resume %s", e.Host, e.Owner.Run,
+	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s\nWait for it to end. If that run has died, its lease expires then. To continue it now, on its own machine: pxrun resume %s", e.Host, e.Owner.Run,
 		e.Owner.Controller, e.Owner.Runbook, e.Expires.Format(time.RFC3339), e.Owner.Run)
 }

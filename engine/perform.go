@@ -176,7 +176,7 @@ func (r *run) standIn(n *node, first string) *outcome {
 	if o := rec.outcomes[first]; o != nil && !isFailure(o.status) {
 		return &outcome{status: event.Skipped, result: o.result}
 	}
-	return &outcome{status: event.NotRun, err: fmt.Errorf("%s, which stands for all, did not get there", first), result: HostResult{Status: event.NotRun}}
+	return &outcome{status: event.NotRun, err: fmt.Errorf("%s, which runs this task for all hosts, did not complete it", first), result: HostResult{Status: event.NotRun}}
 }
 
 // outBefore is the outcome on a host that does not take part: it failed in an earlier task, or when this one was planned.
@@ -304,7 +304,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 			return err
 		}
 		r.e.tell(ctx, n.task.Path, subject, event.Note{Text: fmt.Sprintf(
-			"attempt %d of %d failed, the next one follows in %s: %v", try, n.task.Retry.Attempts, n.task.Retry.Delay, err)})
+			"attempt %d of %d failed, retrying in %s: %v", try, n.task.Retry.Attempts, n.task.Retry.Delay, err)})
 		waiting, stop := r.stopper.waiting(ctx)
 		slept := r.e.cfg.Clock.Sleep(waiting, n.task.Retry.Delay)
 		stop()

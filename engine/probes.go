@@ -187,7 +187,7 @@ func (e *Engine) patiently(ctx context.Context, b *book, host string) (*link, er
 	}
 	for _, pause := range patience {
 		e.tell(ctx, "", host, event.Note{Text: fmt.Sprintf(
-			"it cannot be reached, and %q may still be going on there: tried again in %s", e.cfg.Past.Unknown[amidst].Change.Summary, pause)})
+			"it cannot be reached, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, pause)})
 		if e.cfg.Clock.Sleep(ctx, pause) != nil {
 			return k, err
 		}

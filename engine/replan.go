@@ -43,7 +43,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		case err != nil && invalidated:
 			return err
 		case err != nil:
-			return fmt.Errorf("it was done and cannot be proved: %w", err)
+			return fmt.Errorf("the change was made but could not be verified: %w", err)
 		case len(changes) == 0 || !invalidated && (!n.spec.Replans || repeats(applied, changes)):
 			o.notDone = nil
 			return r.prove(ctx, n, look, applied, changes, o)

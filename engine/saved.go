@@ -160,7 +160,7 @@ func (p *Plan) Same(now *Plan) error {
 		stale.Differences = p.changedDetails(now)
 	}
 	if len(stale.Differences) == 0 {
-		differ("what stands behind the changes is different")
+		differ("the details of the changes differ")
 	}
 	return stale
 }

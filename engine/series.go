@@ -189,7 +189,7 @@ func (s *Series) until(ctx context.Context) (own *stopper, release func()) {
 			return
 		}
 		if s.e.cfg.Clock.Sleep(own.waits, s.e.cfg.Grace) == nil {
-			own.endWaits(fmt.Errorf("%w: the wait was given up after %s", context.Cause(ctx), s.e.cfg.Grace))
+			own.endWaits(fmt.Errorf("%w: stopped waiting after %s", context.Cause(ctx), s.e.cfg.Grace))
 		}
 	})
 	return own, func() {

@@ -134,7 +134,7 @@ func TestInterruptOfASeriesFinishesWhatIsUnderWay(t *testing.T) {
 		sum, err := s.End(t.Context(), err)
 		require.Equal(t, 130, engine.ExitCode(sum, err))
 		require.Empty(t, sum.Left)
-		require.Equal(t, "", w.machines["a"].get("m"), "what was temporary is taken back")
+		require.Equal(t, "", w.machines["a"].get("m"), "what was temporary is reverted")
 	})
 }
 

@@ -37,7 +37,7 @@ func (e *Engine) settle(ctx context.Context, t *target) (waited bool) {
 				break
 			}
 			if !told {
-				e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("%q was under way when the run was cut off, and still is: waiting for its end (%s)",
+				e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("%q is still running from the interrupted run: waiting for it to end (%s)",
 					u.Change.Summary, strings.Join(jobs, ", "))})
 			}
 			waited = true

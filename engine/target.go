@@ -171,7 +171,7 @@ func (t *target) Sleep(ctx context.Context, d time.Duration) error {
 
 func (t *target) Approve(ctx context.Context, question string) error {
 	if !t.acts || t.e.cfg.Approve == nil {
-		return fmt.Errorf("this needs an answer and nobody can be asked: %s", question)
+		return fmt.Errorf("no terminal to ask this question: %s", question)
 	}
 	t.e.asking.Lock()
 	defer t.e.asking.Unlock()
@@ -253,14 +253,14 @@ func (t *target) waitFor(ctx context.Context, c module.Condition, told *event.Wa
 			last = err // what the deadline itself cut off explains nothing
 		}
 		if t.e.cfg.Clock.Now().Sub(began) >= timeout { // of a clock that runs faster than time
-			return fmt.Errorf("waited %s until %s, which did not come: %w", timeout, c.Name, last)
+			return fmt.Errorf("timed out after %s waiting until %s: %w", timeout, c.Name, last)
 		}
 		t.reportWait(ctx, &progress, last, t.e.cfg.Clock.Now().Sub(began))
 		if err := t.e.cfg.Clock.Sleep(limited, pause); err != nil {
 			if ctx.Err() != nil {
 				return fmt.Errorf("waiting until %s: %w", c.Name, context.Cause(ctx))
 			}
-			return fmt.Errorf("waited %s until %s, which did not come: %w", timeout, c.Name, last)
+			return fmt.Errorf("timed out after %s waiting until %s: %w", timeout, c.Name, last)
 		}
 		told.Pause = pause
 		pause = pauseAfter(t.e.cfg.Clock.Now().Sub(began), every)

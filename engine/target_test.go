@@ -86,7 +86,7 @@ func TestWhatATargetOffers(t *testing.T) {
 		{
 			name:  "nobody can be asked",
 			apply: func(ctx context.Context, t module.Target) error { return t.Approve(ctx, "Really?") },
-			want:  "nobody can be asked: Really?",
+			want:  "no terminal to ask this question: Really?",
 		},
 		{
 			name:   "somebody says yes",

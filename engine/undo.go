@@ -218,7 +218,7 @@ func (r *run) announceBack(ctx context.Context, p pendingUndo, told map[string]b
 		return
 	}
 	told[p.on] = true
-	r.e.tell(ctx, p.Step, p.on, event.Note{Text: "taking back what was done for it, the newest first", Result: true})
+	r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting its temporary changes, newest first", Result: true})
 }
 
 // onlyMadeWay reports whether a temporary change made way for the work of a rolling block that was not begun on the host: it is as it

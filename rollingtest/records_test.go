@@ -117,7 +117,7 @@ func TestRecordsLetAColleagueResume(t *testing.T) {
 		require.Contains(t, bob.expect(done, "runs"), "no runs yet")
 		require.Contains(t, bob.expect(done, "runs", "-i", site), "running")
 		resume := []string{"resume", "--auto-approve", "-i", site, "--arg", "token=hunter2-secret"}
-		require.Contains(t, bob.expect(refused, resume...), "is still going on")
+		require.Contains(t, bob.expect(refused, resume...), "is still running")
 
 		ann = ann.kill()
 		wait()
@@ -148,7 +148,7 @@ func TestRecordsShowThatARunWithoutALeaseLives(t *testing.T) {
 		annEnds := ann.start("apply", "turns", "--arg", "window="+opens.Format("15:04-")+opens.Add(time.Hour).Format("15:04"))
 		w.pass(3 * time.Minute)
 		w.must("pve1", "[ ! -e /etc/pve/priv/pxrun-lease.json ]")
-		require.Contains(t, bob.expect(refused, "resume", "--auto-approve", "-i", site), "is still going on")
+		require.Contains(t, bob.expect(refused, "resume", "--auto-approve", "-i", site), "is still running")
 
 		ann.setCut(true)
 		bobEnds := bob.start("resume")
@@ -175,7 +175,7 @@ func TestRecordsCarryApprovals(t *testing.T) {
 		bob.expect(done, "approve", "--reject", "-i", site)
 		_, out := wait()
 		require.Contains(t, out, "approved by")
-		require.Contains(t, out, "said no")
+		require.Contains(t, out, "rejected by ")
 		require.False(t, w.has("pve2", "/root/begun")())
 	})
 }

@@ -55,8 +55,12 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 	if b.closed {
 		return errors.New("sink is closed")
 	}
+	for host, n := range b.dropped { // in their place, never after the end of the run
+		b.queue = append(b.queue, Event{Time: e.Time, Seq: b.queue[len(b.queue)-1].Seq, Run: e.Run, Host: host, Body: Dropped{Lines: n}})
+	}
 	b.queue = append(b.queue, e)
-	b.queued++
+	b.queued += len(b.dropped) + 1
+	b.dropped = nil
 	b.some.Broadcast()
 	return b.err
 }

@@ -291,7 +291,7 @@ func TestASlowReaderLosesOutputAndNothingElse(t *testing.T) {
 		say(event.HostDone{}) // does not wait for the reader
 		close(c.hold)
 		s.Flush()
-		require.Equal(t, "note output output host_done dropped", c.kinds())
+		require.Equal(t, "note output output dropped host_done", c.kinds())
 		require.NoError(t, s.Close())
 		require.Equal(t, event.Dropped{Lines: 2}, c.all[3].Body)
 	})
@@ -324,7 +324,7 @@ func TestFold(t *testing.T) {
 	say(event.UndoDone{ID: "z", Of: "01B"})
 	h = event.Fold(events)
 	require.Empty(t, h.Unknown, "the attempt that follows has read the host again")
-	require.Len(t, h.Pending, 1, "what could not be taken back is still there")
+	require.Len(t, h.Pending, 1, "what could not be reverted is still there")
 	require.Equal(t, []event.Undone{{Run: "01B", Host: "a", ID: "z"}}, h.Undone)
 
 	say(event.UndoDone{ID: "m"})

@@ -12,7 +12,7 @@ import (
 // Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
 func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
 	if !r.AutoApprove && c.Prompter == nil {
-		return "", Invalid("apply changes hosts, and nobody is there to be asked.\nSay --auto-approve, or apply a plan that was made with: pxrun plan --out FILE")
+		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
 	s, err := c.prepare(ctx, r)
 	if err != nil {

@@ -41,7 +41,7 @@ func (s *session) reforming(runs []string) func(context.Context, inventory.Host)
 		})
 		if i := slices.IndexFunc(jobs, func(j detach.Left) bool { return j.State == detach.Running && slices.Contains(runs, j.Run) }); i >= 0 {
 			ended = time.Time{}
-			return fmt.Sprintf("the job %q is still at work", jobs[i].Name)
+			return fmt.Sprintf("the job %q is still running", jobs[i].Name)
 		}
 		now := s.c.Now()
 		if ended.IsZero() {

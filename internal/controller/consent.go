@@ -108,7 +108,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		if s.c.Prompter != nil {
 			asking.Go(func() {
 				err := s.c.View.Suspend(func() error {
-					yes, err := s.c.Prompter.Confirm(ctx, fmt.Sprintf("Begin with %s? (or elsewhere: pxrun approve)", p.Host))
+					yes, err := s.c.Prompter.Confirm(ctx, fmt.Sprintf("Start %s? (or elsewhere: pxrun approve)", p.Host))
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})
@@ -122,7 +122,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		case got.err != nil:
 			return "", got.err
 		case !got.answer.Yes:
-			return "", fmt.Errorf("%s said no", got.answer.By)
+			return "", fmt.Errorf("rejected by %s", got.answer.By)
 		}
 		return got.answer.By, nil
 	}

@@ -52,7 +52,7 @@ func (e *ProblemsError) Error() string { return e.List.Error() }
 type AmbiguousError struct{ Runbooks []string }
 
 func (e *AmbiguousError) Error() string {
-	return fmt.Sprintf("the files hold %d runbooks; name one of them", len(e.Runbooks))
+	return fmt.Sprintf("the files contain %d runbooks; name one of them", len(e.Runbooks))
 }
 
 // ScriptError is why a script failed. Its run has reported that as a warning.

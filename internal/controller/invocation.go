@@ -167,16 +167,16 @@ func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (R
 		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
 		switch {
 		case entry == secretWords:
-			return r, Invalid("the script of run %s was given a secret, which is not on record: run it again", m.ID)
+			return r, Invalid("the script of run %s was given a secret, which is not recorded: run it again", m.ID)
 		case r.gives(entry), isVar && inEnviron:
 			continue
 		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
-			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not on record: its value now comes from a variable file or its default", m.ID, entry))
+			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
 			continue
 		case c.AskSecret == nil:
-			return r, Invalid("run %s was given a sensitive argument, which is not on record.\nGive it again: %s=...", m.ID, entry)
+			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nGive it again: %s=...", m.ID, entry)
 		}
-		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not on record): ", entry))
+		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
 		if err != nil {
 			return r, err
 		}

@@ -35,7 +35,7 @@ func (c *Controller) clearJobs(ctx context.Context, net Network, hosts []string,
 				errs = append(errs, err)
 			}
 			for _, j := range jobs {
-				c.View.Info(fmt.Sprintf("%s: cleared away the job %q of run %s, which had ended with exit %d", host, j.Name, j.Run, j.Exit))
+				c.View.Info(fmt.Sprintf("%s: removed the job %q of run %s, which had ended with exit %d", host, j.Name, j.Run, j.Exit))
 			}
 		})
 	}
@@ -99,7 +99,7 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 			return nil // if the host cannot be read at all, what is to be reverted there says so
 		default:
 			if running == nil {
-				s.c.View.Info(fmt.Sprintf("%s: the job %q of run %s is still at work: waiting for that", host, jobs[i].Name, jobs[i].Run))
+				s.c.View.Info(fmt.Sprintf("%s: the job %q of run %s is still running: waiting for that", host, jobs[i].Name, jobs[i].Run))
 			}
 			running = &jobs[i]
 		}
@@ -112,9 +112,9 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 		return context.Cause(ctx)
 	}
 	if running == nil {
-		return Fail(engine.ExitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was taken back", host, humanize.Duration(within)))
+		return Fail(engine.ExitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was reverted", host, humanize.Duration(within)))
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was taken back\nLook: systemctl status %s, on %s",
+	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was reverted\nLook: systemctl status %s, on %s",
 		host, running.Name, running.Run, humanize.Duration(within), running.Unit, host))
 
 }

@@ -118,7 +118,7 @@ func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine
 	if name == "" {
 		switch names := doc.RunbookNames(); len(names) {
 		case 0:
-			return nil, Invalid("the files hold no runbook")
+			return nil, Invalid("the files contain no runbook")
 		case 1:
 			name = names[0]
 		default:

@@ -125,7 +125,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about, Superseded: s.req.Superseded}
 	for _, n := range s.doc.Notifies {
 		if n.URL.Empty() {
-			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so nobody is told", n.Name))
+			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so no message is sent", n.Name))
 			continue
 		}
 		o.Targets = append(o.Targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On})

@@ -175,7 +175,7 @@ func (s *session) catchUp(ctx context.Context, store *journal.Store, id string) 
 				humanize.Duration(first.LiveUntil.Sub(s.c.Now()))))
 		}
 		if info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter {
-			return info, Fail(engine.ExitRefused, fmt.Errorf("run %s is still going on: %s is working on it\nSee: pxrun runs show %s%s", id, info.LastBy(), id, s.c.Flags))
+			return info, Fail(engine.ExitRefused, fmt.Errorf("run %s is still running: %s is working on it\nSee: pxrun runs show %s%s", id, info.LastBy(), id, s.c.Flags))
 		}
 		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
 			return info, err

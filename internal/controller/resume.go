@@ -15,7 +15,7 @@ import (
 // Resume continues the run that word names, or the unfinished one if it is "". What r sets wins over what was recorded.
 func (c *Controller) Resume(ctx context.Context, word string, r Request, signals *Interrupts) (err error) {
 	if !r.AutoApprove && c.Prompter == nil {
-		return Invalid("resume changes hosts, and nobody is there to be asked.\nSay --auto-approve")
+		return Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	store, err := c.Store()
 	if err != nil {
@@ -43,9 +43,9 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case run.State == journal.Running && run.Remote == nil:
 		return RecordError(&journal.BusyError{ID: run.ID})
 	case run.Command == "release":
-		return Invalid("run %s took temporary changes back; what is left of them: pxrun release", run.ID)
+		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
 	case run.Command == replName:
-		return Invalid("run %s was typed at a prompt, so nobody knows how it goes on; what is left of it: pxrun release", run.ID)
+		return Invalid("run %s was typed at a prompt and cannot be resumed. To list what is still in place: pxrun release", run.ID)
 	case run.Command == "run" && len(r.Arguments) > 0:
 		return Invalid("run %s is a script, which takes no --arg", run.ID)
 	case run.Command != "run" && r.Script.File != "":
@@ -100,7 +100,7 @@ func (c *Controller) finishedElsewhere(run journal.Info) bool {
 func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, script *scriptRun, signals *Interrupts) (err error) {
 	c, id := s.c, known.ID
 	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
-		return Invalid("run %s was made in a lab that no longer runs; there is nothing left to go on with", id)
+		return Invalid("run %s was made in a lab that no longer runs; there is nothing to resume", id)
 	}
 	if err := s.connect(ctx); err != nil {
 		return err

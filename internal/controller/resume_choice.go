@@ -79,14 +79,14 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	newest := open[0]
 	for _, r := range runs { // one that waits for its window holds no lease that would refuse
 		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
-			return "", Fail(engine.ExitRefused, fmt.Errorf("a newer run of cluster %s is still going on: %s\nTo go on with the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
+			return "", Fail(engine.ExitRefused, fmt.Errorf("a newer run of cluster %s is still running: %s\nTo continue the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
 		}
 	}
 	if len(open) == 1 {
 		return newest.ID, nil
 	}
 	if req.AutoApprove {
-		c.View.Warn(fmt.Sprintf("%d runs are unfinished; going on with the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
+		c.View.Warn(fmt.Sprintf("%d runs are unfinished; resuming the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
 		return newest.ID, nil
 	}
 	return c.Prompter.ChooseRun(ctx, open)
@@ -153,11 +153,11 @@ func nothingToResume(runs []journal.Info) error {
 	}
 	switch {
 	case n == 0:
-		return Invalid("there is no run to go on with; every run has ended well.\nSee: pxrun runs")
+		return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
 	case n > most:
 		fmt.Fprintf(&text, "\n  and %d more", n-most)
 	}
-	return Invalid("there is no run to go on with: these were given up before their first task, so nothing of them was done:%s\n"+
+	return Invalid("there is no run to resume: these ended before their first task and changed nothing:%s\n"+
 		"Apply again, or name one: pxrun resume %s", text.String(), newest)
 }
 

@@ -62,7 +62,7 @@ func TestNothingToResumeNamesTheRunsThatWerePassedOver(t *testing.T) {
 		require.Contains(t, text, part)
 	}
 	require.NotContains(t, text, "R2")
-	require.Contains(t, nothingToResume(nil).Error(), "every run has ended well")
+	require.Contains(t, nothingToResume(nil).Error(), "every run has succeeded")
 }
 
 func TestBareResumeWithARunThatWaitsForItsWindow(t *testing.T) {
@@ -76,7 +76,7 @@ func TestBareResumeWithARunThatWaitsForItsWindow(t *testing.T) {
 	require.NoError(t, waiting.SavePlan(func(io.Writer) error { return nil }))
 	c := &Controller{View: silent{}, Prompter: oldest{}}
 	_, err = c.chooseRun(t.Context(), store, "", Request{AutoApprove: true})
-	require.ErrorContains(t, err, "still going on: "+waiting.ID())
+	require.ErrorContains(t, err, "still running: "+waiting.ID())
 
 	require.NoError(t, waiting.Handle(t.Context(), event.Event{Body: event.RunDone{Status: event.Cancelled}}))
 	require.NoError(t, waiting.Close())

@@ -42,7 +42,7 @@ func notUnderWay(store *journal.Store, chosen []event.Pending) error {
 	}
 	for _, r := range runs {
 		if r.State == journal.Running && (r.Remote == nil || r.Remote.Diverged) && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
-			return Fail(engine.ExitRefused, fmt.Errorf("run %s is still going on, and takes back itself what it has set\nSee: pxrun runs", r.ID))
+			return Fail(engine.ExitRefused, fmt.Errorf("run %s is still running and will revert its own temporary changes\nSee: pxrun runs", r.ID))
 		}
 	}
 	return nil

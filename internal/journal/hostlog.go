@@ -122,9 +122,9 @@ func logLine(e event.Event) (text string, flush bool) {
 		return "warning: " + b.Text, false
 	case event.UndoDone:
 		if b.Error != "" {
-			return fmt.Sprintf("could not be put back: %s: %s", cmp.Or(b.Summary, b.ID), b.Error), true
+			return fmt.Sprintf("could not be reverted: %s: %s", cmp.Or(b.Summary, b.ID), b.Error), true
 		}
-		return "put back: " + cmp.Or(b.Summary, b.ID), true
+		return "reverted: " + cmp.Or(b.Summary, b.ID), true
 	default:
 		return "", false
 	}

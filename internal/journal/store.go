@@ -131,7 +131,7 @@ func (e *NotFoundError) Error() string {
 type BusyError struct{ ID string }
 
 func (e *BusyError) Error() string {
-	return fmt.Sprintf("run %s is still going on in another process", e.ID)
+	return fmt.Sprintf("run %s is still running in another process", e.ID)
 }
 
 func (s *Store) now() time.Time {

@@ -40,7 +40,7 @@ func (t transcript) turn(e event.Event) []string {
 		return t.remark(event.Event{}, caution, text)
 	case event.Continued:
 		if b.By == "" {
-			return t.remark(e, dim, "goes on")
+			return t.remark(e, dim, "continuing")
 		}
 		return t.remark(e, dim, "approved by "+b.By)
 	case module.Moved:

@@ -62,7 +62,7 @@ func truth(b bool) float64 {
 
 func (m *metrics) votes(r health.Report) {
 	m.set("cluster_quorate", "Whether a node that answered is quorate.", truth(r.Quorate))
-	m.set("cluster_votes", "Votes that are there.", float64(r.Votes.Total))
+	m.set("cluster_votes", "Votes present.", float64(r.Votes.Total))
 	m.set("cluster_votes_expected", "All votes.", float64(r.Votes.Expected))
 	m.set("cluster_votes_needed", "Votes that quorum needs.", float64(r.Votes.Quorum))
 	m.set("cluster_bearable_failures", "Nodes that may fail before quorum is lost; -1 when it is.", float64(r.Votes.Bearable))
@@ -97,10 +97,10 @@ func (m *metrics) load(l health.Load) {
 	m.set("node_uptime_seconds", "Time since the node started.", l.Uptime.Seconds(), "node", l.Node)
 	m.set("node_load1", "Load average of one minute.", l.Load, "node", l.Node)
 	m.set("node_memory_bytes", "Memory.", float64(l.MemoryTotal), "node", l.Node)
-	m.set("node_memory_available_bytes", "Memory that programs may have.", float64(l.MemoryFree), "node", l.Node)
+	m.set("node_memory_available_bytes", "Memory available to programs.", float64(l.MemoryFree), "node", l.Node)
 	m.set("node_root_bytes", "Size of the root file system.", float64(l.RootTotal), "node", l.Node)
-	m.set("node_root_used_bytes", "What is used of it.", float64(l.RootUsed), "node", l.Node)
-	m.set("node_kernel_pending", "Whether the next boot takes another kernel.", truth(l.PendingKernel != ""), "node", l.Node)
+	m.set("node_root_used_bytes", "Used space of the root file system.", float64(l.RootUsed), "node", l.Node)
+	m.set("node_kernel_pending", "Whether the next boot uses a different kernel.", truth(l.PendingKernel != ""), "node", l.Node)
 }
 
 func (m *metrics) services(r health.Report) {
@@ -123,13 +123,13 @@ func (m *metrics) services(r health.Report) {
 		m.set("ceph_osds_in", "OSDs that are in.", float64(c.In))
 		m.set("ceph_pgs_clean", "Whether all placement groups are active and clean.", truth(c.NotClean == ""))
 		m.set("ceph_bytes", "Capacity.", float64(c.Bytes))
-		m.set("ceph_used_bytes", "What is used of it.", float64(c.Used))
+		m.set("ceph_used_bytes", "Used space of the root file system.", float64(c.Used))
 	}
 	for _, s := range r.Storages {
-		m.set("storage_missing_nodes", "Nodes that should have the storage and have told nothing of it.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
+		m.set("storage_missing_nodes", "Nodes that should have the storage and have not reported it.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
 		if s.Total > 0 {
 			m.set("storage_bytes", "Size.", float64(s.Total), "storage", s.ID, "type", s.Type)
-			m.set("storage_used_bytes", "What is used of it.", float64(s.Used), "storage", s.ID, "type", s.Type)
+			m.set("storage_used_bytes", "Used space of the root file system.", float64(s.Used), "storage", s.ID, "type", s.Type)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (p *Page) bars() (rows []string, spans map[string][]PageSpan) {
 				how = "cut off"
 			}
 			spans[pageRun] = append(spans[pageRun], PageSpan{
-				Kind: "gap", Label: how + "; taken up again by " + p.Attempts[i+1].Command, From: a.Ended, To: p.Attempts[i+1].Began, Cut: a.CutOff,
+				Kind: "gap", Label: how + "; resumed by " + p.Attempts[i+1].Command, From: a.Ended, To: p.Attempts[i+1].Began, Cut: a.CutOff,
 			})
 		}
 	}

@@ -85,7 +85,7 @@ func (m *pageMaker) add(e event.Event) {
 	case event.UndoDone:
 		if b.Error != "" {
 			e.Host = cmp.Or(b.About, e.Host)
-			m.failure(e, "could not be put back: "+cmp.Or(b.Summary, b.ID)+": "+b.Error)
+			m.failure(e, "could not be reverted: "+cmp.Or(b.Summary, b.ID)+": "+b.Error)
 		} else if b.Guest != nil {
 			m.guestBack(e.Time, *b.Guest)
 		}

@@ -12,7 +12,7 @@ import (
 
 // turnsSection is the course as it was planned beside what happened.
 func (p *Page) turnsSection() pageSection {
-	s := pageSection{ID: "nodes", Title: "Nodes, planned and real"}
+	s := pageSection{ID: "nodes", Title: "Nodes, planned and actual"}
 	t := pageTable{Columns: pageColumns("node", "planned>", "went>", "began", "planned time>", "took>", "how it ended")}
 	blocks := map[string]bool{}
 	for _, turn := range p.Turns {
@@ -30,11 +30,11 @@ func (p *Page) turnsSection() pageSection {
 	}
 	s.Tables = []pageTable{t}
 	if through, of, _ := p.through(); of > 0 {
-		s.Lead = []string{fmt.Sprintf("%d of %s through.%s", through, Count(of, "node"), p.sums())}
+		s.Lead = []string{fmt.Sprintf("%d of %s done.%s", through, Count(of, "node"), p.sums())}
 	}
 	for _, c := range p.Courses {
 		if c.Reordered {
-			s.Notes = append(s.Notes, fmt.Sprintf("The order of %s changed on the way: it is proved anew before each node.", c.Block))
+			s.Notes = append(s.Notes, fmt.Sprintf("The order of %s changed during the run: it is planned again before each node.", c.Block))
 		}
 	}
 	return s
@@ -62,14 +62,14 @@ func (t PageTurn) outcome() pageField {
 	}
 	switch t.Status {
 	case event.OK, event.Changed:
-		return pageMarked("through", "ok")
+		return pageMarked("done", "ok")
 	case event.Skipped:
 		return pageMarked("left alone: "+t.Reason, "dim")
 	case event.NotRun:
-		return pageMarked("not begun", "warn")
+		return pageMarked("not started", "warn")
 	case "":
 		if t.Ended.IsZero() {
-			return pageMarked("under way", "")
+			return pageMarked("running", "")
 		}
 		return pageMarked("cut off", "warn")
 	case event.Failed, event.Unreachable:
@@ -294,7 +294,7 @@ func (p *Page) versionsSection() pageSection {
 	}
 	s := pageSection{ID: "versions", Title: "Versions", Tables: []pageTable{t}}
 	if len(packages) > 0 {
-		s.Lead = []string{Count(len(packages), "package") + " changed. What changed alike on several nodes is one line."}
+		s.Lead = []string{Count(len(packages), "package") + " changed. Identical changes on several nodes share a line."}
 	}
 	return s
 }
@@ -315,7 +315,7 @@ func (p *Page) keptSection() pageSection {
 	}
 	s.Tables = []pageTable{t}
 	if len(t.Rows) > 0 {
-		s.Lead = []string{"A package wanted to replace them; they stay as they were, and its version lies beside them."}
+		s.Lead = []string{"A package has a new version of each. The files are unchanged, and the new version is stored next to them."}
 	}
 	return s
 }
@@ -351,7 +351,7 @@ func (p *Page) planned() []pageSection {
 			}
 		}
 		if c.Again > 0 {
-			s.Notes = append(slices.Clone(s.Notes), fmt.Sprintf("It was proved anew %s.", pageTimesWord(c.Again)))
+			s.Notes = append(slices.Clone(s.Notes), fmt.Sprintf("It was planned again %s.", pageTimesWord(c.Again)))
 		}
 		all = append(all, s)
 	}

@@ -293,18 +293,18 @@ func (p *Page) verdict() string {
 	var text string
 	switch {
 	case p.Running:
-		text = "It is still going on: " + done + " so far"
+		text = "It is still running: " + done + " so far"
 	case len(p.Attempts) == 0:
 		return "Nothing is recorded of this run."
 	case p.Status == "":
 		text = "It was cut off: " + done + ", and the rest was not done"
 	case p.well() || p.Status == event.Skipped:
-		text = "It ended well: " + done
+		text = "It succeeded: " + done
 		if p.Changes > 0 {
 			text += ", checked"
 		}
 	case p.Status == event.Deferred:
-		text = "It used its time and left the rest for the next run: " + done
+		text = "It ran out of time and left the rest for the next run: " + done
 	case p.Status == event.Refused:
 		text = "It was refused" + p.culprit() + ": " + done
 	case p.Status == event.Cancelled:
@@ -349,7 +349,7 @@ func (p *Page) culprit() string {
 func (p *Page) bottom() string {
 	var parts []string
 	if through, of, _ := p.through(); of > 0 {
-		parts = append(parts, fmt.Sprintf("%d of %s through", through, Count(of, "node")))
+		parts = append(parts, fmt.Sprintf("%d of %s done", through, Count(of, "node")))
 	}
 	if n := p.moved(); n > 0 {
 		parts = append(parts, Count(n, "guest")+" moved")

@@ -61,7 +61,7 @@ func (p *Page) pageFacts() [][2]string {
 		if idle > 0 {
 			text += fmt.Sprintf(", %d left alone", idle)
 		}
-		add("nodes through", text)
+		add("nodes done", text)
 	} else {
 		add("hosts", fmt.Sprint(len(p.Hosts)))
 	}
@@ -132,7 +132,7 @@ func (p *Page) sections() []pageSection {
 	mishaps := pageSection{}
 	if p.well() {
 		mishaps = p.errorsSection()
-		mishaps.Title = "Errors on the way"
+		mishaps.Title = "Earlier errors"
 	}
 	return pageFilled(
 		p.tasksSection(), p.notDoneSection(), p.turnsSection(), p.phasesSection(), p.downtimeSection(), p.movesSection(), p.votesSection(),
@@ -173,13 +173,13 @@ func (p *Page) errorsSection() pageSection {
 	s := pageSection{ID: "errors", Title: "Errors", Tables: []pageTable{p.messages(p.Errors, "bad")}}
 	if len(p.Unknown) > 0 {
 		t := p.messages(p.Unknown, "warn")
-		t.Title = "Begun, and it is not known whether it was done"
+		t.Title = "Started, outcome unknown"
 		s.Tables = append(s.Tables, t)
 	}
 	switch {
 	case p.Running || p.Run == "" || p.well():
 	case len(p.Errors)+len(p.Unknown) > 0:
-		s.Notes, s.Commands = []string{"Mend the cause and go on where the run ended:"}, []string{"pxrun resume " + p.Run + p.flags}
+		s.Notes, s.Commands = []string{"Fix the cause, then continue the run:"}, []string{"pxrun resume " + p.Run + p.flags}
 	}
 	return s
 }
@@ -202,13 +202,13 @@ func (p *Page) warningsSection() pageSection {
 }
 
 func (p *Page) leftSection() pageSection {
-	s := pageSection{ID: "left", Title: "Left behind"}
+	s := pageSection{ID: "left", Title: "Left in place"}
 	t := pageTable{Columns: pageColumns("host", "what", "since", "task", "state")}
 	commands := map[string]bool{}
 	for _, l := range p.Left {
 		state := pageMarked("in place", "warn")
 		if l.Released {
-			state = pageMarked("taken back by a later run", "dim")
+			state = pageMarked("reverted by a later run", "dim")
 		} else if !commands[l.Command] {
 			commands[l.Command] = true
 			s.Commands = append(s.Commands, l.Command)
@@ -217,7 +217,7 @@ func (p *Page) leftSection() pageSection {
 	}
 	s.Tables = []pageTable{t}
 	if len(s.Commands) > 0 {
-		s.Notes = []string{"Take it back with:"}
+		s.Notes = []string{"To revert:"}
 	}
 	return s
 }
@@ -236,13 +236,24 @@ func (p *Page) tasksSection() pageSection {
 	for _, c := range p.Cells {
 		cells[[2]string{c.Step, c.Host}] = c
 	}
+	s := pageSection{ID: "tasks", Title: "Tasks"}
+	for tasks := range slices.Chunk(p.Tasks, tasksAcross) {
+		s.Tables = append(s.Tables, p.tasksTable(tasks, cells))
+	}
+	return s
+}
+
+// tasksAcross is how many tasks fit side by side on paper.
+const tasksAcross = 6
+
+func (p *Page) tasksTable(tasks []PageTask, cells map[[2]string]PageCell) pageTable {
 	t := pageTable{Columns: pageColumns("host")}
-	for _, task := range p.Tasks {
+	for _, task := range tasks {
 		t.Columns = append(t.Columns, pageColumn{Name: stepName(task.Step, p.Runbook)})
 	}
 	for _, host := range p.Hosts {
 		row, any := []pageField{pageText(host)}, false
-		for _, task := range p.Tasks {
+		for _, task := range tasks {
 			c, ok := cells[[2]string{task.Step, host}]
 			any = any || ok
 			row = append(row, c.field(ok))
@@ -251,7 +262,7 @@ func (p *Page) tasksSection() pageSection {
 			t.Rows = append(t.Rows, row)
 		}
 	}
-	return pageSection{ID: "tasks", Title: "Tasks", Tables: []pageTable{t}}
+	return t
 }
 
 // field shows how a task went on a host.
@@ -303,9 +314,9 @@ func (p *Page) attemptsSection() pageSection {
 		how := pageText(statusWord(a.Status))
 		switch {
 		case a.CutOff:
-			how = pageMarked("cut off: its process went away", "bad")
+			how = pageMarked("interrupted: its process is gone", "bad")
 		case a.Status == "":
-			how = pageText("going on")
+			how = pageText("running")
 		}
 		if a.Interrupts > 0 {
 			how.Text += ", interrupted"
@@ -317,7 +328,7 @@ func (p *Page) attemptsSection() pageSection {
 		began = append(began, a.Began)
 	}
 	for _, w := range p.Waits {
-		by := "went on by itself"
+		by := "continued automatically"
 		switch {
 		case w.To.IsZero():
 			by = "waits"

@@ -174,13 +174,13 @@ func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 
 func TestPageTellsOneStoryOfSeveralAttempts(t *testing.T) {
 	p := nightPage()
-	require.Equal(t, "It failed in restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes through, 4 guests moved, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
+	require.Equal(t, "It failed in restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests moved, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
 	require.Len(t, p.Attempts, 2)
 	require.True(t, p.Attempts[0].CutOff)
 	require.False(t, p.Attempts[1].CutOff)
 	require.Equal(t, 9*time.Hour, p.Attempts[1].Began.Sub(p.Attempts[0].Ended))
 	page := asHTML(t, p)
-	require.Contains(t, page, "cut off; taken up again by resume")
+	require.Contains(t, page, "cut off; resumed by resume")
 	require.Contains(t, page, "in which nothing was done, not drawn to scale")
 	require.Contains(t, page, "approved by ada@controller")
 }
@@ -189,11 +189,11 @@ func TestPageTellsWhyARunEndedThatNoTaskFailedIn(t *testing.T) {
 	n := &night{at: began}
 	n.tell(0, "", "", event.RunStarted{Command: "apply", Runbook: "site", Tasks: 1, Hosts: []string{"pve1"}})
 	n.tell(time.Second, "", "", event.RunDone{Status: event.Refused, Summary: event.Summary{Steps: []event.StepSummary{{
-		Step: "site/evacuate", Module: "drain", Status: event.NotRun, Reason: "pve1 was not begun: the hours for it are over",
+		Step: "site/evacuate", Module: "drain", Status: event.NotRun, Reason: "pve1 was not started: the hours for it are over",
 		Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun, NotDone: []string{"empty pve1"}}},
 	}}}})
 	p := report.NewPage(report.PageOf{Run: "01JDEMO"}, n.events)
-	require.Equal(t, "It was refused: nothing was changed. The reason: pve1 was not begun: the hours for it are over", p.Verdict)
+	require.Equal(t, "It was refused: nothing was changed. The reason: pve1 was not started: the hours for it are over", p.Verdict)
 }
 
 func TestPageCountsDowntimeOnce(t *testing.T) {

@@ -203,10 +203,10 @@ func changeNotes(c module.Change) []string {
 	case module.RiskDisruptive:
 		notes = append(notes, "interrupts service for a while")
 	case module.RiskDestructive:
-		notes = append(notes, "cannot be taken back")
+		notes = append(notes, "cannot be reverted")
 	}
 	if c.Undo != nil {
-		notes = append(notes, "for the time of the run; then: "+Clean(c.Undo.Summary))
+		notes = append(notes, "temporary; afterwards: "+Clean(c.Undo.Summary))
 	}
 	if c.Predicted != "" {
 		notes = append(notes, "expected: "+Clean(c.Predicted))
@@ -302,12 +302,12 @@ func (v *planView) total() {
 		v.line("")
 	}
 	if v.plan.Blocked() != nil {
-		v.line("%s Mend what is listed above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
+		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
 	}
 	if changes == 0 && unknown == 0 {
 		if v.plan.Empty() {
-			v.line("%s Everything is as wanted.", v.paint(strong, "No changes."))
+			v.line("%s Everything matches the configuration.", v.paint(strong, "No changes."))
 		}
 		return
 	}

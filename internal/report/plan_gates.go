@@ -52,7 +52,7 @@ func gateText(g engine.GatePlan) string {
 	text := Clean(g.Gate)
 	switch {
 	case g.Later != "":
-		return text + " is asked in the run: " + Clean(g.Later)
+		return text + " is checked during the run: " + Clean(g.Later)
 	case g.OK:
 		text += " is open"
 	default:

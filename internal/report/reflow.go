@@ -11,6 +11,7 @@ import (
 var (
 	// labelled matches what precedes the last column of a line: "  --limit HOSTS   ", or the mark of a list item.
 	labelled = regexp.MustCompile(`^(.*\S {2,}| *(?:[-*|]|\d+\.) | *)`)
+	listItem = regexp.MustCompile(`^([-*]|\d+\.) `)
 	// startsBlock matches a line that does not continue the paragraph above it.
 	startsBlock = regexp.MustCompile("^($| |[-*|] |\\|-|#|\\d+\\. |```)")
 )
@@ -69,8 +70,8 @@ func (l Look) Reflow(text string) string {
 
 // continues reports whether a line belongs to the paragraph or list item that starts with first.
 func continues(first, line string) bool {
-	if strings.HasPrefix(first, "- ") {
-		return !startsBlock.MatchString(strings.TrimPrefix(line, "  "))
+	if mark := listItem.FindString(first); mark != "" {
+		return !startsBlock.MatchString(strings.TrimPrefix(line, strings.Repeat(" ", len(mark))))
 	}
 	return !startsBlock.MatchString(first) && !startsBlock.MatchString(line)
 }

@@ -16,7 +16,7 @@ func (l Look) Connected(host string, b event.HostConnected) string {
 func (l Look) Waited(host string, b event.Waited) string {
 	how := "until"
 	if b.Error != "" {
-		how = "in vain until"
+		how = "without success until"
 	}
 	return l.paint(dim, l.fit(fmt.Sprintf("%s waited %s %s %s (%s)", pad(host, 8), Duration(b.Duration), how, Clean(b.For), Count(b.Looks, "look")), l.Width))
 }

@@ -14,6 +14,7 @@ func TestReflow(t *testing.T) {
 	for text, want := range map[string]string{
 		"one two three four five\nsix\n\nseven":     "one two three four\nfive six\n\nseven",
 		"Flags:\n  --x  one two three four":         "Flags:\n  --x  one two three\n       four",
+		"1. one two three four\n   five":            "1. one two three\n   four five",
 		"  --a-long-flag  one two":                  "  --a-long-flag\n      one two",
 		"- one two three four five\n  six\n- seven": "- one two three four\n  five six\n- seven",
 		"```\none two three four five\nsix\n```":    "```\none two three four five\nsix\n```",

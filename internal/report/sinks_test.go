@@ -92,9 +92,9 @@ func TestPlainTellsWhatWasTakenBack(t *testing.T) {
 	s.tell("", "pve1", event.UndoDone{ID: "pve1/maintenance", ByChange: true})
 	s.tell("", "", event.RunDone{Status: event.Changed, Duration: 2 * time.Second})
 	play(t, report.NewPlain(&out, options(report.Normal)), s.events)
-	require.Contains(t, out.String(), "put back: pve1/drill")
+	require.Contains(t, out.String(), "reverted: pve1/drill")
 	require.NotContains(t, out.String(), "pve1/maintenance", "the change that did it has been told")
-	require.Contains(t, out.String(), "Done. 1 temporary change taken back.  2.0s, run 01JDEMO")
+	require.Contains(t, out.String(), "Done. 1 temporary change reverted.  2.0s, run 01JDEMO")
 	require.NotContains(t, out.String(), "No changes")
 }
 

@@ -65,9 +65,9 @@ func (l Look) subsystems(r health.Report) []string {
 	if h := r.HA; h != nil && h.Resources > 0 {
 		line := fmt.Sprintf("HA: %s, master %s%s", Count(h.Resources, "guest"), h.Master, states(h))
 		if r.Stale != "" {
-			line = fmt.Sprintf("HA: %s, as %s remembers it", l.paint(caution, "not known"), r.Stale)
+			line = fmt.Sprintf("HA: %s, as last seen by %s", l.paint(caution, "not known"), r.Stale)
 			if h.Age > 0 {
-				line += fmt.Sprintf(" from %s ago", h.Age.Round(time.Second))
+				line += fmt.Sprintf(" %s ago", h.Age.Round(time.Second))
 			}
 			line += fmt.Sprintf(": %s, master %s%s", Count(h.Resources, "guest"), h.Master, states(h))
 		}
@@ -238,7 +238,7 @@ func services(n pve.NodeReport) cell {
 
 func (l Look) findings(findings []pve.Finding) []string {
 	if len(findings) == 0 {
-		return []string{"", l.paint(good, "Nothing to mend.")}
+		return []string{"", l.paint(good, "No problems found.")}
 	}
 	marks := map[pve.Severity]string{
 		pve.Critical: l.paint(bad, l.pick("✗", "x")), pve.Warning: l.paint(caution, "!"), pve.Info: l.paint(dim, l.pick("·", "-")),
@@ -275,7 +275,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 			continue
 		}
 		for i, line := range wrap(Clean(f.Remedy), l.Width-12) {
-			label := l.paint(dim, "remedy:") + " "
+			label := l.paint(dim, "fix:") + "    "
 			if i > 0 {
 				label = "        "
 			}

@@ -60,7 +60,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	}
 	tallies := tally(b.Summary, t.hosts)
 	if t.start.Command == "" && b.Status == event.Changed { // release: a run without tasks
-		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " taken back." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
+		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " reverted." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
 	}
 	if b.Status == event.Deferred {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
@@ -119,9 +119,9 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		if t.broken > 1 {
 			was = " were"
 		}
-		changed += "; " + Count(t.broken, "change") + was + " begun and may be half done"
+		changed += "; " + Count(t.broken, "change") + was + " started and may be half done"
 	}
-	switch restored := Count(t.restored, "temporary change") + " taken back"; {
+	switch restored := Count(t.restored, "temporary change") + " reverted"; {
 	case t.restored == 0:
 	case done == 0 && t.broken == 0:
 		changed = restored
@@ -134,7 +134,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}
 		if done == 0 {
-			return t.paint(good, "No changes.") + " Everything is as wanted." + tail
+			return t.paint(good, "No changes.") + " Everything matches the configuration." + tail
 		}
 		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + ", checked." + tail
 	default:
@@ -175,7 +175,7 @@ func (t transcript) table(tallies []hostTally) []string {
 		lines = append(lines, t.row(h, columns, max(width, 5)))
 	}
 	if hidden > 0 {
-		lines = append(lines, t.paint(dim, fmt.Sprintf("  and %s without trouble", Count(hidden, "host"))))
+		lines = append(lines, t.paint(dim, fmt.Sprintf("  and %s without problems", Count(hidden, "host"))))
 	}
 	return lines
 }

@@ -18,7 +18,7 @@ func TestSummariesOfRunsThatEndEarly(t *testing.T) {
 		}
 		return out.String()
 	}
-	require.Contains(t, summary(event.UndoDone{}, event.RunDone{Status: event.Failed}), "Failed: 1 temporary change taken back.")
-	require.Regexp(t, `Deferred: .*\n1 of 3 nodes done\n\nNext: go on with  pxrun resume 01RUN --state-dir /srv\n`,
+	require.Contains(t, summary(event.UndoDone{}, event.RunDone{Status: event.Failed}), "Failed: 1 temporary change reverted.")
+	require.Regexp(t, `Deferred: .*\n1 of 3 nodes done\n\nTo continue: pxrun resume 01RUN --state-dir /srv\n`,
 		summary(event.RunStarted{Command: "apply"}, event.RunDone{Status: event.Deferred, Reason: "1 of 3 nodes done"}))
 }

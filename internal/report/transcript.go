@@ -64,7 +64,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 			return t.remark(e, caution, "Interrupted while planning; nothing was changed.")
 		}
 		if b.Count == 1 {
-			return t.remark(e, caution, "Interrupted: finishing what is under way, then taking back what can be, and stopping. Interrupt again to stop now.")
+			return t.remark(e, caution, "Interrupted: finishing the running changes, reverting what is safe to revert, then stopping. Interrupt again to stop now.")
 		}
 		return t.remark(e, bad, "Interrupted again: stopping now.")
 	case event.RunDone:
@@ -146,9 +146,9 @@ func (t transcript) undone(e event.Event, b event.UndoDone) []string {
 	what := cmp.Or(b.Summary, b.ID)
 	e.Host = cmp.Or(b.About, e.Host)
 	if b.Error == "" {
-		return t.remark(e, dim, "put back: "+what)
+		return t.remark(e, dim, "reverted: "+what)
 	}
-	return t.remark(e, bad, "could not be put back: "+what+": "+b.Error)
+	return t.remark(e, bad, "could not be reverted: "+what+": "+b.Error)
 }
 
 // ended is the paragraph of a task: how it ended, what was changed, what went wrong.
