@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
@@ -130,11 +131,15 @@ func formatFile(a *app, name string, o fmtOptions) (changed bool, problems diag.
 	if err != nil || o.check || o.diff {
 		return true, nil, err
 	}
-	info, err := os.Stat(name)
+	target, err := filepath.EvalSymlinks(name) // a rename would replace the link itself
 	if err != nil {
 		return true, nil, err
 	}
-	return true, nil, renameio.WriteFile(name, after, info.Mode().Perm())
+	info, err := os.Stat(target)
+	if err != nil {
+		return true, nil, err
+	}
+	return true, nil, renameio.WriteFile(target, after, info.Mode().Perm())
 }
 
 // formattedObject is a file that is not in the canonical form, or was not.
@@ -153,6 +158,9 @@ func (o fmtOptions) difference(name string, before, after []byte) string {
 }
 
 func format(name string, src []byte) ([]byte, diag.List) {
+	if problems := budget.CheckSource(src, name); problems != nil {
+		return nil, problems
+	}
 	if _, problems := hclsyntax.ParseConfig(src, name, hcl.InitialPos); problems.HasErrors() {
 		return nil, problems
 	}

@@ -19,6 +19,8 @@ type Site struct {
 	// Hosts are all hosts, nodes of clusters included, in the files' order. Names are unique over the site.
 	Hosts  []Host
 	Groups []Group
+
+	positions map[string]int // in Hosts, by name; see IndexHosts
 }
 
 // Cluster is a Proxmox VE cluster as it is wanted.
@@ -116,8 +118,19 @@ type Become struct {
 	Password secret.String
 }
 
+// IndexHosts makes Host take constant time. Host stays correct without it, and if Hosts changes afterwards.
+func (s *Site) IndexHosts() {
+	s.positions = make(map[string]int, len(s.Hosts))
+	for i := range s.Hosts {
+		s.positions[s.Hosts[i].Name] = i
+	}
+}
+
 // Host returns the host of a name.
 func (s *Site) Host(name string) (Host, bool) {
+	if i, ok := s.positions[name]; ok && i < len(s.Hosts) && s.Hosts[i].Name == name {
+		return s.Hosts[i], true
+	}
 	i := slices.IndexFunc(s.Hosts, func(h Host) bool { return h.Name == name })
 	if i < 0 {
 		return Host{}, false

@@ -22,6 +22,9 @@ import (
 // A term that stands for nobody is an error, also as an exclusion: it is a mistake in the spelling, and acting on the
 // rest could act on too much.
 func Select(site *Site, pattern string) ([]string, error) {
+	if _, ok := site.Host(pattern); ok && pattern != "all" { // a list of n names must not cost n passes over the site
+		return []string{pattern}, nil
+	}
 	var in, out map[string]bool
 	terms := 0
 	for term := range strings.SplitSeq(pattern, ",") {

@@ -28,7 +28,7 @@ type item struct {
 
 // checkAttributes reports the attributes in an expression that do not exist.
 func (l *loader) checkAttributes(expr hcl.Expression, sc scope) diag.List {
-	syntax, ok := expr.(hclsyntax.Expression)
+	syntax, ok := hcl.UnwrapExpression(expr).(hclsyntax.Expression)
 	if !ok {
 		return nil
 	}
@@ -156,7 +156,7 @@ func (c *attributeCheck) root(t hcl.Traversal, locals map[string]*shape) (*shape
 	case root == "self" && c.sc.self:
 		return selfShape(c.l.opts.Facts), 1
 	case root == "task" && named && c.sc.tasks != nil:
-		if info, ok := c.sc.tasks.visible[name]; ok && !info.any {
+		if info, ok := c.sc.tasks.visible.get(name); ok && !info.any {
 			return resultShape(info.outputs), 2
 		}
 	case root == "cluster" && named && name == "nodes":
@@ -225,11 +225,10 @@ func (c *attributeCheck) source(expr hclsyntax.Expression) string {
 
 // unknownHost reports a key of results that is no host: most often somebody forgot to say which host is meant.
 func (c *attributeCheck) unknownHost(at hcl.Traverser, s *shape, name, before string) bool {
-	known := c.l.skeleton.hostNames()
-	if slices.Contains(known, name) {
+	if c.l.skeleton.hostBy[name] != nil {
 		return false
 	}
-	hint := suggestion(name, known)
+	hint := suggestion(name, c.l.skeleton.hostNames())
 	if s.elem != nil && s.elem.attrs != nil {
 		if _, output := s.elem.attrs[name]; output {
 			before, _, _ := strings.Cut(before, "[")

@@ -108,11 +108,16 @@ func (l *loader) callable(name string) (*hcl.Block, bool) {
 	return l.stockRunbook(name)
 }
 
+// maxExpandedTasks bounds what runbooks that use each other expand to: thirty that each use the next twice make a billion tasks.
+const maxExpandedTasks = 20000
+
 // expand puts the steps of a runbook in the place of a task that uses it as a module.
 func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l, label := bu.l, b.Labels[1]
 	wrong := map[string]taskInfo{label: {any: true}}
 	switch {
+	case l.taskCount > maxExpandedTasks, l.src.budget.Stopped() != nil:
+		return nil, wrong
 	case p.rolling != nil || p.parallel:
 		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot stand inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
 		return nil, wrong
@@ -132,7 +137,11 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	values, missing := bu.givenTo(b, declared)
 	inner.bind(declared, values, missing, called.Labels[0])
 	inner.collectTasks(content.Blocks)
-	steps, _ := inner.steps(content.Blocks, position{visible: map[string]taskInfo{}})
+	if l.taskCount += len(inner.all); l.taskCount > maxExpandedTasks {
+		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))
+		return nil, wrong
+	}
+	steps, _ := inner.steps(content.Blocks, position{})
 	inner.hooksDone()
 	bu.checks = append(bu.checks, inner.checks...)
 	for _, name := range inner.all {

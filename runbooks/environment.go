@@ -3,6 +3,7 @@ package runbooks
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
@@ -16,10 +17,9 @@ import (
 type environment struct {
 	// base holds all that is the same everywhere and always.
 	base *hcl.EvalContext
-	// self is the current host without its facts, by name, as attributes.
-	self map[string]map[string]cty.Value
-	// objects are the same as values, ready for use where facts are not needed.
-	objects map[string]cty.Value
+	site *inventory.Site
+	// objects caches self without facts, by host name, for all runbooks of the site.
+	objects *sync.Map
 	hostNames
 	// tasks are all tasks of the runbook that exist so far.
 	tasks map[string]*taskShape
@@ -45,17 +45,13 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 	}
 	e := &environment{
 		base:    &hcl.EvalContext{Variables: values, Functions: l.functions(filename)},
-		self:    make(map[string]map[string]cty.Value, len(l.site.Hosts)),
-		objects: make(map[string]cty.Value, len(l.site.Hosts)),
+		site:    l.site,
+		objects: &l.selves,
 		tasks:   map[string]*taskShape{},
 	}
 	e.hosts = l.skeleton.hostNames()
 	if cluster != nil {
 		e.nodes, e.cluster = cluster.nodeNames(), cluster.name
-	}
-	for _, h := range l.site.Hosts {
-		parts := selfParts(h)
-		e.self[h.Name], e.objects[h.Name] = parts, cty.ObjectVal(parts)
 	}
 	return e
 }
@@ -114,15 +110,21 @@ func (e *environment) selfValue(m moment, facts bool) cty.Value {
 		return cty.DynamicVal
 	}
 	if !facts {
-		if v, ok := e.objects[m.Host.Name]; ok {
+		cached, _ := e.objects.Load(m.Host.Name)
+		if v, ok := cached.(cty.Value); ok {
 			return v
 		}
 	}
-	parts, ok := e.self[m.Host.Name]
+	h, ok := e.site.Host(m.Host.Name)
 	if !ok {
-		parts = selfParts(*m.Host) // a host that is not of the site, made up by a test
+		h = *m.Host // a host that is not of the site, made up by a test
 	}
-	parts = maps.Clone(parts)
+	parts := selfParts(h)
+	if ok && !facts {
+		v := cty.ObjectVal(parts)
+		e.objects.Store(h.Name, v)
+		return v
+	}
 	parts["facts"] = cty.DynamicVal
 	if hasFacts(m.Facts) {
 		parts["facts"] = m.Facts

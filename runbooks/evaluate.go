@@ -138,6 +138,9 @@ func (l *loader) namesUnder(root string) []string {
 	return l.skeleton.groupNames()
 }
 
+// maxReferenceChain bounds the recursion of get.
+const maxReferenceChain = 1000
+
 // get returns the value of something by name, evaluating it when it was not yet. Something that depends on itself is
 // reported once.
 func (l *loader) get(r ref, at hcl.Range) cty.Value {
@@ -149,6 +152,10 @@ func (l *loader) get(r ref, at hcl.Range) cty.Value {
 			l.report(cycle(append(l.evaluation.busy[i:len(l.evaluation.busy):len(l.evaluation.busy)], r), at))
 			return cty.DynamicVal
 		}
+	}
+	if len(l.evaluation.busy) >= maxReferenceChain {
+		l.report(diag.Error("Reference chain too long", fmt.Sprintf("%s depends on a chain of more than %d values. Shorten the chain.", l.evaluation.busy[0], maxReferenceChain), at))
+		return cty.DynamicVal
 	}
 	l.evaluation.busy = append(l.evaluation.busy, r)
 	v := l.compute(r)

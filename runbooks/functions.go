@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2/ext/tryfunc"
+	"github.com/pxrun/pxrun/internal/budget"
 	ctyyaml "github.com/zclconf/go-cty-yaml"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -59,6 +60,8 @@ type surroundings struct {
 	home string
 	now  time.Time // zero: no clock
 	seen *filesSeen
+	// budget bounds the evaluation of templates.
+	budget *budget.Budget
 	// inputs records arguments and environment variables: see Document.Inputs.
 	inputs *filesSeen
 	// hidden receives the values that sensitive() marks.
@@ -73,7 +76,7 @@ func (s surroundings) in(dir string) map[string]function.Function {
 	all["pathexpand"] = pathFunc(files.expand)
 	all["file"] = files.fileFunc()
 	all["fileexists"] = files.existsFunc()
-	all["templatefile"] = files.templateFunc(func() map[string]function.Function {
+	all["templatefile"] = files.templateFunc(s.budget, func() map[string]function.Function {
 		inner := s.in(dir)
 		delete(inner, "templatefile") // or a template could include itself without end
 		return inner

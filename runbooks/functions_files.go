@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
@@ -143,7 +144,7 @@ func (r fileReader) existsFunc() function.Function {
 }
 
 // templateFunc reads a file and evaluates it as a template over the attributes of its second argument.
-func (r fileReader) templateFunc(functions func() map[string]function.Function) function.Function {
+func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]function.Function) function.Function {
 	functions = sync.OnceValue(functions)
 	render := func(args []cty.Value) (cty.Value, error) {
 		path, vars := args[0].AsString(), args[1]
@@ -161,7 +162,7 @@ func (r fileReader) templateFunc(functions func() map[string]function.Function) 
 			}
 			ctx.Variables[name] = v
 		}
-		return renderTemplate([]byte(text), filepath.Base(path), ctx)
+		return renderTemplate(b, []byte(text), filepath.Base(path), ctx)
 	}
 	return function.New(&function.Spec{
 		Params: []function.Parameter{stringParam("path"), {Name: "vars", Type: cty.DynamicPseudoType, AllowDynamicType: true}},
@@ -170,8 +171,8 @@ func (r fileReader) templateFunc(functions func() map[string]function.Function) 
 	})
 }
 
-func renderTemplate(text []byte, name string, ctx *hcl.EvalContext) (cty.Value, error) {
-	if diags := tooDeepTemplate(text, name); diags != nil {
+func renderTemplate(b *budget.Budget, text []byte, name string, ctx *hcl.EvalContext) (cty.Value, error) {
+	if diags := budget.CheckTemplate(text, name); diags != nil {
 		return cty.NilVal, errors.New(diags[0].Detail)
 	}
 	expr, diags := hclsyntax.ParseTemplate(text, name, hcl.InitialPos)
@@ -184,7 +185,7 @@ func renderTemplate(text []byte, name string, ctx *hcl.EvalContext) (cty.Value, 
 			return cty.NilVal, fmt.Errorf("%s: the template uses %q, which is not among its values %v", place(t.SourceRange()), t.RootName(), known)
 		}
 	}
-	v, diags := expr.Value(ctx)
+	v, diags := b.Evaluate(expr, ctx)
 	if diags.HasErrors() {
 		return cty.NilVal, templateError(diags)
 	}

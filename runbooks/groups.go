@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -16,12 +15,20 @@ func (l *loader) evalGroup(g *groupDecl) cty.Value {
 	a.object("vars", &g.group.Vars)
 	if v, _, ok := a.value("hosts"); ok {
 		// Groups of groups are written with references, so that circles among them are found.
-		names := &inventory.Site{Hosts: bareHosts(l.skeleton.hosts), Clusters: bareClusters(l.skeleton.clusters)}
-		hosts, diags := selectHosts(names, v, placesIn(g.content.Attributes["hosts"].Expr))
+		hosts, diags := selectHosts(l.namesOnly(), v, placesIn(g.content.Attributes["hosts"].Expr))
 		l.report(diags)
 		g.group.Hosts = hosts
 	}
 	return groupObject(g.group, func(name string) cty.Value { return l.get(ref{"host", name}, g.block.DefRange) })
+}
+
+// namesOnly is the site from which groups select their hosts.
+func (l *loader) namesOnly() *inventory.Site {
+	if l.bareSite == nil {
+		l.bareSite = &inventory.Site{Hosts: bareHosts(l.skeleton.hosts), Clusters: bareClusters(l.skeleton.clusters)}
+		l.bareSite.IndexHosts()
+	}
+	return l.bareSite
 }
 
 // bareHosts are hosts of which only what Select looks at is filled in.
@@ -70,12 +77,14 @@ func placesIn(expr hcl.Expression) placesOf {
 func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, diag.List) {
 	var (
 		at    = places.whole
+		seen  = map[string]bool{}
 		names []string
 		diags diag.List
 	)
 	add := func(more ...string) {
 		for _, name := range more {
-			if !slices.Contains(names, name) {
+			if !seen[name] {
+				seen[name] = true
 				names = append(names, name)
 			}
 		}

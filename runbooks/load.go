@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
@@ -18,11 +19,15 @@ import (
 
 // Load reads files and folders as one document and checks all of it. Problems come sorted; when there are errors among
 // them the document is still returned, for its Files, but nothing of it should be run. The context bounds the commands
-// that secrets are read with.
+// that secrets are read with, and slow evaluations, also those of a later run.
 func Load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
-	l := newLoader(ctx, o, readSources(paths, o.BaseDir, o.Unsaved))
+	l := newLoader(ctx, o, readSources(ctx, paths, o.BaseDir, o.Unsaved))
+	defer l.src.budget.Loaded()
 	l.report(l.src.diags)
 	l.load()
+	if why := l.src.budget.Stopped(); why != nil { // other problems may only follow from it
+		l.diags = slices.Concat(l.src.diags, why)
+	}
 	return l.document(), shown(diag.Sort(l.believable()))
 }
 
@@ -75,6 +80,10 @@ type loader struct {
 	clusterSSH  map[string]inventory.SSH
 	stock       map[string]*hcl.Block // built-in runbooks that were asked for
 
+	bareSite  *inventory.Site // see namesOnly
+	selves    sync.Map        // see environment.objects
+	taskCount int             // see maxExpandedTasks
+
 	site      *inventory.Site
 	values    map[string]cty.Value // of the runbooks' expressions
 	modules   []ModuleDecl
@@ -98,6 +107,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		clusterSSH:  map[string]inventory.SSH{},
 		stock:       map[string]*hcl.Block{},
 	}
+	l.around.budget = src.budget
 	if o.Now != nil {
 		l.around.now = o.Now()
 	}
@@ -149,6 +159,7 @@ func (l *loader) load() {
 		l.get(ref{"local", name}, l.decls.locals[name].NameRange)
 	}
 	l.loadSite()
+	l.src.budget.StopCounting()
 	l.declareModules()
 	l.checkHooks()
 	l.checkGates()
@@ -219,6 +230,7 @@ func (l *loader) assemble() *inventory.Site {
 		host.Vars = vars
 		site.Hosts = append(site.Hosts, host)
 	}
+	site.IndexHosts()
 	return site
 }
 
@@ -226,6 +238,10 @@ func (l *loader) assemble() *inventory.Site {
 func (l *loader) staticValues() map[string]cty.Value {
 	hosts := map[string]cty.Value{}
 	for _, h := range l.site.Hosts {
+		if own := l.skeleton.hostBy[h.Name]; len(own.host.Vars) == len(h.Vars) && own.object != cty.NilVal {
+			hosts[h.Name] = own.object // its groups add nothing
+			continue
+		}
 		hosts[h.Name] = hostObject(h)
 	}
 	groups := map[string]cty.Value{}

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"context"
 	"os"
 	"slices"
 )
@@ -12,7 +13,7 @@ func Peek(paths []string) (names []string, isSite bool) {
 		info, err := os.Stat(path)
 		return err != nil || !info.IsDir() && !info.Mode().IsRegular()
 	})
-	decls, _ := declare(readSources(files, "", nil).bodies()) // Load reports what is wrong
+	decls, _ := declare(readSources(context.Background(), files, "", nil).bodies()) // Load reports what is wrong
 	return decls.runbooks.order, decls.blocks > 0 || len(files) < len(paths)
 }
 

@@ -79,17 +79,27 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	if sc.constant && (root == "cluster" || root == "host" || root == "group") {
 		return diag.Error("Reference not possible here", fmt.Sprintf("Only var, local and secret can be used here, not %s.", root), at)
 	}
+	name, _ := step(t, 1)
 	switch root {
 	case "var":
 		return l.checkStep(t, "variable", l.decls.variables.order)
 	case "local":
+		if l.decls.locals[name] != nil {
+			return nil
+		}
 		return l.checkStep(t, "local value", l.decls.localNames)
 	case "secret":
 		return l.checkStep(t, "secret", l.decls.secrets.order)
 	case "group":
-		return l.checkObject(t, "group", l.skeleton.groupNames(), []string{"hosts", "name", "vars"})
+		if l.skeleton.groupBy[name] != nil {
+			return l.checkAttribute(t, 2, "group", []string{"hosts", "name", "vars"})
+		}
+		return l.checkStep(t, "group", l.skeleton.groupNames())
 	case "host":
-		return l.checkObject(t, "host", l.skeleton.hostNames(), hostAttributes)
+		if l.skeleton.hostBy[name] != nil {
+			return l.checkAttribute(t, 2, "host", hostAttributes)
+		}
+		return l.checkStep(t, "host", l.skeleton.hostNames())
 	case "cluster":
 		return l.checkCluster(t, sc)
 	case "self":
@@ -154,14 +164,6 @@ func (l *loader) checkStep(t hcl.Traversal, kind string, known []string) diag.Li
 	return diag.Error("Unknown "+kind, fmt.Sprintf("There is no %s %q.%s", kind, name, suggestion(name, known)), t[:2].SourceRange())
 }
 
-// checkObject checks <root>.<name>.<attribute>.
-func (l *loader) checkObject(t hcl.Traversal, kind string, known, attributes []string) diag.List {
-	if diags := l.checkStep(t, kind, known); diags != nil {
-		return diags
-	}
-	return l.checkAttribute(t, 2, kind, attributes)
-}
-
 func (l *loader) checkAttribute(t hcl.Traversal, i int, kind string, attributes []string) diag.List {
 	name, ok := step(t, i)
 	if !ok || slices.Contains(attributes, name) {
@@ -215,11 +217,11 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 		return nil
 	}
 	at := t[:2].SourceRange()
-	if _, visible := sc.tasks.visible[name]; !visible {
+	if _, visible := sc.tasks.visible.get(name); !visible {
 		switch {
 		case name == sc.tasks.current:
 			return diag.Error("Reference to itself", fmt.Sprintf("The task %q cannot use its own result.", name), at)
-		case slices.Contains(sc.tasks.beside, name):
+		case sc.tasks.beside.has(name):
 			return diag.Error("Task runs at the same time", fmt.Sprintf("The task %q is in the same parallel block, so it runs at the same time and its result is not known yet. "+
 				"Move one of the two out of the block.", name), at)
 		case sc.tasks.later(name):
@@ -277,9 +279,9 @@ type taskNames struct {
 	// all are the tasks of the runbook in order.
 	all []string
 	// visible are those that have ended by the time that the expression is evaluated.
-	visible map[string]taskInfo
+	visible visibleTasks
 	// beside are those that run at the same time.
-	beside  []string
+	beside  *otherBranches
 	current string
 }
 
@@ -291,4 +293,4 @@ type taskInfo struct {
 
 func (n *taskNames) later(name string) bool { return slices.Contains(n.all, name) }
 
-func (n *taskNames) names() []string { return slices.Collect(maps.Keys(n.visible)) }
+func (n *taskNames) names() []string { return n.visible.names() }

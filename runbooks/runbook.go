@@ -33,6 +33,8 @@ type builder struct {
 	content      *hcl.BodyContent
 	// hosts is the runbook's own hosts attribute; nil without one.
 	hosts *hcl.Attribute
+	// defaultHosts evaluates it, once for all tasks.
+	defaultHosts func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 	// all are the tasks of the whole runbook in the files' order, defined where their blocks stand.
 	all     []string
 	defined map[string]hcl.Range
@@ -134,10 +136,12 @@ func (l *loader) loadRunbook(b *hcl.Block) {
 	info.known = at != hcl.Range{}
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()
-	rb.Steps, _ = bu.steps(content.Blocks, position{visible: map[string]taskInfo{}})
+	rb.Steps, _ = bu.steps(content.Blocks, position{})
 	bu.hooksDone()
 	for _, check := range bu.checks {
-		check()
+		if l.src.budget.Stopped() == nil {
+			check()
+		}
 	}
 	if len(rb.Steps) == 0 && !l.diags.HasErrors() {
 		l.report(diag.Warning("Empty runbook", fmt.Sprintf("The runbook %q has no steps.", rb.Name), b.DefRange))
@@ -232,8 +236,8 @@ func (bu *builder) collectTasks(blocks hcl.Blocks) {
 
 // position is where a step stands: what it can see, and what it is inside of.
 type position struct {
-	visible  map[string]taskInfo
-	beside   []string
+	visible  visibleTasks
+	beside   *otherBranches
 	rolling  *engine.Rolling
 	parallel bool
 	hook     bool // inside of a hook
@@ -241,14 +245,7 @@ type position struct {
 
 // with is the position after some tasks.
 func (p position) with(done map[string]taskInfo) position {
-	visible := make(map[string]taskInfo, len(p.visible)+len(done))
-	for name, info := range p.visible {
-		visible[name] = info
-	}
-	for name, info := range done {
-		visible[name] = info
-	}
-	p.visible = visible
+	p.visible = p.visible.with(done)
 	return p
 }
 
@@ -325,19 +322,16 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 	par := &engine.Parallel{Range: b.DefRange}
 	made := map[string]taskInfo{}
 	// A branch sees what ran before the block, and what stands earlier in the branch itself.
-	names := make([][]string, len(content.Blocks))
+	branchOf := map[string]int{}
 	for i, inner := range content.Blocks {
-		names[i] = tasksIn(inner)
+		for _, name := range tasksIn(inner) {
+			branchOf[name] = i
+		}
 	}
 	for i, inner := range content.Blocks {
 		branch := p
 		branch.parallel = true
-		branch.beside = slices.Clone(p.beside)
-		for j, others := range names {
-			if j != i {
-				branch.beside = append(branch.beside, others...)
-			}
-		}
+		branch.beside = &otherBranches{branchOf: branchOf, own: i, outer: p.beside}
 		if called, ok := bu.calledBy(inner); ok {
 			_, _ = bu.expand(called, inner, branch) // which says that it cannot stand here
 			continue

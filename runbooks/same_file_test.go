@@ -13,5 +13,5 @@ func TestAFileNamedByAbsoluteAndRelativePathIsReadOnce(t *testing.T) {
 	file := filepath.Join(dir, "site.hcl")
 	require.NoError(t, os.WriteFile(file, []byte("host \"a\" {}\n"), 0o600))
 
-	require.Equal(t, []string{file}, readSources([]string{dir, ".", "site.hcl"}, dir, nil).order)
+	require.Equal(t, []string{file}, readSources(t.Context(), []string{dir, ".", "site.hcl"}, dir, nil).order)
 }

@@ -73,6 +73,7 @@ type skeleton struct {
 	clusters []*clusterDecl
 	hosts    []*hostDecl // nodes included
 	groups   []*groupDecl
+	names    []string // of hosts; shared, read-only
 
 	clusterBy map[string]*clusterDecl
 	hostBy    map[string]*hostDecl
@@ -153,7 +154,10 @@ func (s *skeleton) clusterNames() []string {
 	return valuesOf(s.clusters, func(c *clusterDecl) string { return c.name })
 }
 func (s *skeleton) hostNames() []string {
-	return valuesOf(s.hosts, func(h *hostDecl) string { return h.name })
+	if len(s.names) != len(s.hosts) {
+		s.names = valuesOf(s.hosts, func(h *hostDecl) string { return h.name })
+	}
+	return s.names
 }
 func (s *skeleton) groupNames() []string {
 	return valuesOf(s.groups, func(g *groupDecl) string { return g.name })

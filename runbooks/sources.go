@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
 )
@@ -27,6 +29,7 @@ const (
 // sources are the files of a document.
 type sources struct {
 	base    string
+	budget  *budget.Budget
 	unsaved map[string][]byte // of Options
 	files   map[string]*hcl.File
 	// order is the names in the order of the command line, then by name: the order of everything else.
@@ -37,8 +40,8 @@ type sources struct {
 }
 
 // readSources reads and parses files and folders.
-func readSources(paths []string, base string, unsaved map[string][]byte) *sources {
-	s := &sources{base: base, unsaved: unsaved, files: map[string]*hcl.File{}, broken: map[string]bool{}}
+func readSources(ctx context.Context, paths []string, base string, unsaved map[string][]byte) *sources {
+	s := &sources{base: base, budget: budget.New(ctx, budget.Default()), unsaved: unsaved, files: map[string]*hcl.File{}, broken: map[string]bool{}}
 	if len(paths) == 0 {
 		s.diags = diag.Error("No files", "No file or folder was given to read.", diag.Range{})
 	}
@@ -111,7 +114,7 @@ func (s *sources) fail(path, missing, other string, err error) {
 }
 
 func (s *sources) read(name string) {
-	if _, twice := s.files[name]; twice {
+	if _, twice := s.files[name]; twice || s.budget.Stopped() != nil {
 		return
 	}
 	src, diags := s.text(name)
@@ -125,6 +128,7 @@ func (s *sources) read(name string) {
 	}
 	s.add(diags)
 	if file != nil {
+		s.budget.Apply(file.Body)
 		s.files[name] = file
 		s.order = append(s.order, name)
 	}
@@ -183,7 +187,7 @@ func parse(src []byte, name string) (*hcl.File, diag.List) {
 	if diags := notText(src, name); diags != nil {
 		return nil, diags
 	}
-	if diags := tooDeep(src, name); diags != nil {
+	if diags := budget.CheckSource(src, name); diags != nil {
 		return &hcl.File{Bytes: src, Body: hcl.EmptyBody()}, diags
 	}
 	file, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)

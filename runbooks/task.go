@@ -160,7 +160,10 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	case p.rolling != nil:
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	case bu.hosts != nil:
-		return bu.hostsFunc(bu.hosts, position{visible: map[string]taskInfo{}}, t.Name)
+		if bu.defaultHosts == nil {
+			bu.defaultHosts = bu.hostsFunc(bu.hosts, position{}, t.Name)
+		}
+		return bu.defaultHosts
 	case bu.cluster != nil:
 		nodes := bu.cluster.nodeNames()
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nodes, nil, nil }
@@ -191,7 +194,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if diags.HasErrors() {
 			return nil, nil, clean(diags)
 		}
-		if plain, _ := v.UnmarkDeep(); !plain.IsWhollyKnown() && !namesKnown(plain) {
+		if !namesKnown(v) && !v.IsWhollyKnown() {
 			return nil, bu.env.unknown(m, u), nil
 		}
 		names, diags := selectHosts(bu.l.site, v, places)
@@ -217,6 +220,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 
 // namesKnown tells whether the hosts in a value are known, whatever else of them is not (an address from a secret).
 func namesKnown(v cty.Value) bool {
+	v, _ = v.Unmark()
 	if !v.IsKnown() || v.IsNull() {
 		return false
 	}

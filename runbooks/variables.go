@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/ext/typeexpr"
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
@@ -231,14 +233,14 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 	wrong := func(why string) diag.List {
 		return diag.Error("Invalid value for "+v.word(), fmt.Sprintf("The value of %s %q from %s is no HCL expression of type %s: %s", v.word(), v.Name, from, v.Type, why), diag.Range{})
 	}
-	if diags := tooDeep([]byte(text), filename); diags != nil {
+	if diags := budget.CheckSource([]byte(text), filename); diags != nil {
 		return cty.NilVal, wrong(diags[0].Detail)
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(text), filename, hcl.InitialPos)
 	if diags.HasErrors() {
 		return cty.NilVal, wrong(diags[0].Detail)
 	}
-	val, diags := expr.Value(nil)
+	val, diags := budget.New(context.Background(), budget.Default()).Evaluate(expr, nil)
 	if diags.HasErrors() {
 		return cty.NilVal, wrong(diags[0].Detail)
 	}

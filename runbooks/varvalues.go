@@ -117,6 +117,7 @@ func readVarFile(name string, src *sources, functions map[string]function.Functi
 	if file == nil {
 		return nil
 	}
+	src.budget.Apply(file.Body)
 	src.files[name] = file
 	attrs, more := file.Body.JustAttributes()
 	*diags = append(*diags, more...)

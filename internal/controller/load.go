@@ -59,6 +59,9 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		opts.Arguments = append(opts.Arguments, v)
 	}
 	doc, problems := runbooks.Load(ctx, r.Paths(), opts)
+	if ctx.Err() != nil && problems.HasErrors() { // they may only follow from the interrupt
+		return nil, nil, context.Cause(ctx)
+	}
 	return doc, problems, nil
 }
 

@@ -1,11 +1,13 @@
 package schema
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -16,7 +18,10 @@ import (
 // RenderTemplate fills in an HCL template: ${…} for values, %{ for … } and %{ if … } for control. vars is an object
 // whose attributes are the names in scope. Only functions that depend on nothing but their arguments are there. The
 // result is sensitive when anything secret went into it.
-func RenderTemplate(name, src string, vars cty.Value) (secret.Text, error) {
+func RenderTemplate(ctx context.Context, name, src string, vars cty.Value) (secret.Text, error) {
+	if diags := budget.CheckTemplate([]byte(src), name); diags != nil {
+		return secret.Text{}, templateError(diags)
+	}
 	expr, diags := hclsyntax.ParseTemplate([]byte(src), name, hcl.InitialPos)
 	if diags.HasErrors() {
 		return secret.Text{}, templateError(diags)
@@ -25,7 +30,7 @@ func RenderTemplate(name, src string, vars cty.Value) (secret.Text, error) {
 	if err != nil {
 		return secret.Text{}, fmt.Errorf("%s: %w", name, err)
 	}
-	v, diags := expr.Value(&hcl.EvalContext{Variables: scope, Functions: templateFunctions()})
+	v, diags := budget.New(ctx, budget.Default()).Evaluate(expr, &hcl.EvalContext{Variables: scope, Functions: templateFunctions()})
 	if diags.HasErrors() {
 		return secret.Text{}, templateError(diags)
 	}

@@ -1,4 +1,4 @@
-package runbooks
+package budget
 
 import (
 	"cmp"
@@ -16,21 +16,25 @@ import (
 const (
 	maxNesting   = 100
 	maxOperators = 1000
+	maxDigits    = 400
 )
 
-// tooDeep refuses a text whose brackets are nested too deeply or whose expressions chain too many operators.
-func tooDeep(src []byte, name string) diag.List {
+// CheckSource refuses a text whose brackets are nested too deeply or whose expressions chain too many operators.
+func CheckSource(src []byte, name string) diag.List {
+	if clearlyWithinLimits(src) {
+		return nil
+	}
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos) // the parser reports what is wrong with them
-	return tooDeepTokens(tokens)
+	return checkTokens(tokens)
 }
 
-// tooDeepTemplate is tooDeep for a file that is a template.
-func tooDeepTemplate(src []byte, name string) diag.List {
+// CheckTemplate is CheckSource for a file that is a template.
+func CheckTemplate(src []byte, name string) diag.List {
 	tokens, _ := hclsyntax.LexTemplate(src, name, hcl.InitialPos)
-	return tooDeepTokens(tokens)
+	return checkTokens(tokens)
 }
 
-func tooDeepTokens(tokens hclsyntax.Tokens) diag.List {
+func checkTokens(tokens hclsyntax.Tokens) diag.List {
 	type frame struct {
 		lines     bool // a new line ends the expression at hand
 		operators int
@@ -55,7 +59,7 @@ func tooDeepTokens(tokens hclsyntax.Tokens) diag.List {
 			}
 		case hclsyntax.TokenNumberLit:
 			if tooLarge(string(t.Bytes)) {
-				return diag.Error("Number too large", "Numbers may have up to 400 digits.", t.Range)
+				return diag.Error("Number too large", fmt.Sprintf("Numbers may have up to %d digits.", maxDigits), t.Range)
 			}
 		case hclsyntax.TokenComma, hclsyntax.TokenEqual:
 			top.operators = 0
@@ -75,8 +79,7 @@ func tooDeepTokens(tokens hclsyntax.Tokens) diag.List {
 
 // tooLarge tells whether a number would fill the memory when it is written out: 1e999999999.
 func tooLarge(number string) bool {
-	const digits = 400
 	mantissa, exponent, _ := strings.Cut(strings.ToLower(number), "e")
 	n, err := strconv.Atoi(cmp.Or(strings.TrimLeft(exponent, "+-"), "0"))
-	return len(mantissa) > digits || err != nil || n > digits
+	return len(mantissa) > maxDigits || err != nil || n > maxDigits
 }

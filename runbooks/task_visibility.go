@@ -1,0 +1,70 @@
+package runbooks
+
+import "slices"
+
+// visibleTasks is an immutable set of the tasks that have ended before a step. Consecutive steps share one log and differ only in how
+// much of it they see, so a runbook of n tasks costs n entries, not n sets.
+type visibleTasks struct {
+	log   *taskLog
+	count int
+}
+
+type taskLog struct {
+	names    []string
+	infos    []taskInfo
+	position map[string]int
+}
+
+func (l *taskLog) add(name string, info taskInfo) {
+	if _, twice := l.position[name]; !twice {
+		l.position[name] = len(l.names)
+		l.names, l.infos = append(l.names, name), append(l.infos, info)
+	}
+}
+
+func (v visibleTasks) get(name string) (taskInfo, bool) {
+	if v.log != nil {
+		if i, ok := v.log.position[name]; ok && i < v.count {
+			return v.log.infos[i], true
+		}
+	}
+	return taskInfo{}, false
+}
+
+func (v visibleTasks) names() []string {
+	if v.log == nil {
+		return nil
+	}
+	return slices.Clone(v.log.names[:v.count])
+}
+
+// with returns the set that also holds some more tasks.
+func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
+	log := v.log
+	foreign := func(name string) bool { _, ours := done[name]; return !ours }
+	if log == nil || slices.ContainsFunc(log.names[v.count:], foreign) { // another branch has continued the log
+		log = &taskLog{position: map[string]int{}}
+		for i := range v.count {
+			log.add(v.log.names[i], v.log.infos[i])
+		}
+	}
+	for name, info := range done {
+		log.add(name, info)
+	}
+	return visibleTasks{log, len(log.names)}
+}
+
+// otherBranches are the tasks that run at the same time as one branch of a parallel block. It is nil outside of such blocks.
+type otherBranches struct {
+	branchOf map[string]int
+	own      int
+	outer    *otherBranches
+}
+
+func (o *otherBranches) has(name string) bool {
+	if o == nil {
+		return false
+	}
+	branch, inside := o.branchOf[name]
+	return inside && branch != o.own || o.outer.has(name)
+}
