@@ -210,3 +210,14 @@ func TestPositionsCountInUnitsOfUTF16(t *testing.T) {
 	require.Equal(t, 12, offsetOf(text, lspPosition{0, 99}), "beyond the end of a line is its end")
 	require.Equal(t, len(text), offsetOf(text, lspPosition{9, 9}))
 }
+
+func TestLuaFilesAreCheckedAsLua(t *testing.T) {
+	e := startEditor(t, map[string]string{"site.hcl": oneHost})
+	e.open("gate.lua", "local x = 1\nx = = 2\n")
+	problems := e.until("gate.lua")
+	require.Len(t, problems, 1)
+	require.Contains(t, problems[0].Message, "Lua syntax error")
+	require.Equal(t, 1, problems[0].Range.Start.Line)
+	e.open("gate.lua", "pass('ok')\n")
+	require.Empty(t, e.until("gate.lua"))
+}

@@ -94,7 +94,7 @@ func (s *languageServer) initialize(context.Context, *jrpc2.Request) (any, error
 		"capabilities": map[string]any{
 			"textDocumentSync": map[string]any{"openClose": true, "change": wholeTexts, "save": true},
 			"hoverProvider":    true, "definitionProvider": true, "documentFormattingProvider": true,
-			"completionProvider": map[string]any{"triggerCharacters": []string{`"`, ".", ":"}},
+			"completionProvider": map[string]any{"triggerCharacters": []string{`"`, ".", ":", "/"}},
 		},
 		"serverInfo": map[string]any{"name": "pxrun", "version": Version},
 	}, nil
@@ -140,6 +140,9 @@ func (s *languageServer) changed(ctx context.Context, uri string, text []byte) e
 
 // check loads the site around a file and tells its problems, and that those of before are gone.
 func (s *languageServer) check(ctx context.Context, path string) error {
+	if isLua(path) {
+		return s.checkLua(ctx, path)
+	}
 	site := s.site
 	site.paths = slices.Clone(site.paths)
 	if _, open := s.open[path]; len(s.app.global.inventory) == 0 {
@@ -147,7 +150,8 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	} else if open && !slices.ContainsFunc(s.app.global.inventory, func(p string) bool { return absolutePath(p) == path || absolutePath(p) == filepath.Dir(path) }) {
 		site.paths = append(site.paths, path)
 	}
-	site.unsaved = s.open
+	site.unsaved = maps.Clone(s.open)
+	maps.DeleteFunc(site.unsaved, func(path string, _ []byte) bool { return isLua(path) })
 	doc, problems, err := s.app.read(ctx, site, false)
 	if err != nil {
 		return err
@@ -239,7 +243,8 @@ func (s *languageServer) completion(_ context.Context, p lspAt) ([]lspItem, erro
 	place := editor.At(text, offset)
 	begun := lspRange{positionOf(text, offset-len(place.Word)), p.Position}
 	items := []lspItem{}
-	for _, i := range editor.Complete(s.language, s.names, place) {
+	path, _ := pathOf(p.TextDocument.URI) // text has read it
+	for _, i := range s.candidates(path, text, offset) {
 		items = append(items, lspItem{i.Label, itemKinds[i.Kind], lspText{"markdown", i.Doc}, snippet, lspEdit{begun, i.Insert}})
 	}
 	return items, nil
@@ -251,7 +256,7 @@ func (s *languageServer) hover(_ context.Context, p lspAt) (*lspHover, error) {
 		return nil, err
 	}
 	explained := editor.Explain(s.language, text, offsetOf(text, p.Position))
-	if explained == "" {
+	if explained == "" || isLua(p.TextDocument.URI) {
 		return nil, nil //nolint:nilnil // the protocol's answer when there is nothing to say
 	}
 	return &lspHover{lspText{"markdown", explained}}, nil
@@ -288,7 +293,7 @@ func (s *languageServer) formatting(_ context.Context, p lspAt) ([]lspEdit, erro
 		return nil, err
 	}
 	formatted, problems := runbooks.Format(text, "")
-	if problems.HasErrors() || bytes.Equal(formatted, text) {
+	if problems.HasErrors() || bytes.Equal(formatted, text) || isLua(p.TextDocument.URI) {
 		return []lspEdit{}, nil
 	}
 	return []lspEdit{{lspRange{End: positionOf(text, len(text))}, string(formatted)}}, nil

@@ -93,8 +93,8 @@ func (b *testBench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, 
 	if err != nil {
 		return nil, err
 	}
-	l.kept = &practice{access: access, clock: practiceClock(l.made, b.app.Now), pace: newPace(l.made, b.speed, idleSpeed)}
-	l.kept.clock.Sleep = l.kept.pace.sleep
+	l.kept = &practice{access: access, pace: newPace(l.made, b.speed, idleSpeed)}
+	l.kept.clock = l.clock(l.kept.pace)
 	if l.net, err = l.app(l.kept, &commandOutput{}).network(ctx, l.doc, networkOptions{}, func(string) {}); err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (b *testBench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, 
 		cluster = l.doc.Site.Clusters[0]
 	}
 	l.env = scripts.Reach(l.doc.Site, cluster, l.net.Conn)
-	l.env.Now, l.env.Sleep = l.kept.clock.Now, l.kept.clock.Sleep
+	l.env.Now, l.env.Sleep = l.kept.clock.Now, l.advance
 	return l, nil
 }
 

@@ -190,7 +190,7 @@ func (r *testRunner) run(ctx context.Context, job testJob) (t report.Tested) {
 	}()
 	if err != nil {
 		t.Failure = err.Error()
-		if at, ok := errors.AsType[*lua.Error](err); ok && len(at.Trace) > 1 {
+		if at, ok := errors.AsType[*lua.Error](err); ok && len(at.Trace) > 1 && (at.Caller == "" || len(at.Trace) > 2) {
 			t.Failure += "\n  called from " + strings.Join(at.Trace[1:], "\n  called from ")
 		}
 		if limit, ok := errors.AsType[*lua.LimitError](err); ok && limit.Limit == "time" {

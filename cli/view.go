@@ -103,7 +103,7 @@ func (a *app) sink(logs func(run string) string) (event.Sink, *report.Terminal) 
 	case a.global.json:
 		return event.Buffered(report.NewJSON(a.Out), readerBacklog), nil
 	case a.global.quiet:
-		return report.NewQuiet(a.Out, o), nil
+		return newQuietOutput(a.Out, a.Err, o), nil
 	case a.OutTerminal && !a.still && a.Env("TERM") != "dumb":
 		o.Columns = a.Width
 		t := report.NewTerminal(a.Out, o)

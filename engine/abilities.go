@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -41,4 +42,12 @@ func (t *target) GoOn(ctx context.Context, host string) error {
 		return err
 	}
 	return t.run.confirm(ctx, host)
+}
+
+// WallTime implements module.WallClock.
+func (t *target) WallTime() time.Time {
+	if wall := t.e.cfg.Clock.Wall; wall != nil {
+		return wall()
+	}
+	return time.Now()
 }

@@ -109,7 +109,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	before := r.footing(c.Host)
 	r.begun(n, c)
 	r.owe(n, c, false)
-	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: shown}); err != nil {
+	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: shown, HookDue: n.task.After != nil}); err != nil {
 		return err
 	}
 	start := r.e.cfg.Clock.Now()

@@ -65,6 +65,8 @@ type Config struct {
 	Past *event.History
 	// Pending are temporary changes of any run that the journal still knows as being in place.
 	Pending []event.Pending
+	// DueHooks maps the after hooks that other runs have left due to those runs. It is called often, and may be nil.
+	DueHooks func() map[event.Owed]string
 	// Clock is the engine's time. Default: the system's.
 	Clock Clock
 }
@@ -90,6 +92,8 @@ type Detach func(ctx context.Context, c transport.Conn, host, run string, j modu
 type Clock struct {
 	Now   func() time.Time
 	Sleep func(ctx context.Context, d time.Duration) error
+	// Wall is the time of day for scripts. Default: the system's.
+	Wall func() time.Time
 }
 
 // SystemClock is the real time.

@@ -147,16 +147,29 @@ func (n *node) hookChanges(ctx context.Context, t *target, asked *call, h *Hook,
 func (r *run) owes(n *node) func(host string) bool {
 	return func(host string) bool {
 		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.owed[event.Owed{Step: n.task.Path, Host: host}]
+		due, known := r.owed[event.Owed{Step: n.task.Path, Host: host}]
+		r.mu.Unlock()
+		return due || !known && r.e.hookLeftBy(n, host) != ""
 	}
 }
 
 // owedBefore is the same as an earlier process of the run has left it.
 func (e *Engine) owedBefore(n *node) func(host string) bool {
 	return func(host string) bool {
+		if run := e.hookLeftBy(n, host); run != "" {
+			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the after hook is still due: run " + run + " did not complete it"})
+			return true
+		}
 		return e.cfg.Past != nil && slices.Contains(e.cfg.Past.Owed, event.Owed{Step: n.task.Path, Host: host})
 	}
+}
+
+// hookLeftBy is the earlier run that left the task's after hook due on a host, or "".
+func (e *Engine) hookLeftBy(n *node, host string) string {
+	if n.task.After == nil || e.cfg.DueHooks == nil {
+		return ""
+	}
+	return e.cfg.DueHooks()[event.Owed{Step: n.task.Path, Host: host}]
 }
 
 // owe notes that a task is about to change a host, or has done what it does afterwards. Only the latter settles it.

@@ -22,6 +22,8 @@ type Plan struct {
 	Tasks  []TaskPlan `json:"tasks"`
 	// Blocks are the courses of rolling blocks.
 	Blocks []BlockPlan `json:"blocks,omitempty"`
+	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
+	ErrorsCaught bool `json:"-"`
 
 	digest string // of a plan that was loaded; its texts may have been redacted since
 }

@@ -96,6 +96,13 @@ func (s *Series) Planned() *Plan {
 	return &p
 }
 
+// AddPlanned adds something to the plan that the script would do without a module.
+func (s *Series) AddPlanned(t TaskPlan) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.plan.Tasks = append(s.plan.Tasks, t)
+}
+
 // Target is for reads of whoever decides on the tasks. Nothing of what it reads is remembered.
 func (s *Series) Target() module.Target {
 	rb := s.rb

@@ -40,6 +40,9 @@ func (a *API) Annotations() string {
 		if c.Name == typeSecret {
 			b.WriteString("---@operator concat(any): secret\n")
 		}
+		if c.Name == (hostObject{}).Class() {
+			b.WriteString("---@operator concat(any): string\n")
+		}
 		for _, f := range c.Fields {
 			fmt.Fprintf(&b, "---@field %s %s %s\n", f.Name, annotated(f.Param), f.Doc)
 		}
@@ -82,6 +85,7 @@ func (f *Func) annotate(b *strings.Builder, id, name string) {
 	}
 	names := make([]string, len(f.Params))
 	for i, p := range f.Params {
+		params[i] = strings.ReplaceAll(params[i], typeTexts, "(string|number|host)[]") // see asTexts
 		names[i] = p.Name
 		mark := ""
 		if p.Optional {

@@ -187,7 +187,7 @@ func TestCommandsReachTheHostAsTheyWereMeant(t *testing.T) {
 		h:write("/secret", secret("db_password"))`)
 	require.NoError(t, err)
 	first, second := machines[0].ran[0], machines[0].ran[1]
-	require.Equal(t, lua.Command{Script: "a | b", Timeout: 5 * time.Second, Env: map[string]secret.String{}}, first)
+	require.Equal(t, lua.Command{Script: "a | b", Check: true, Timeout: 5 * time.Second, Env: map[string]secret.String{}}, first)
 	require.Equal(t, []string{"psql", "-f", "-", "5"}, second.Argv)
 	require.True(t, second.Mutates, "whoever does not say otherwise changes something")
 	require.Equal(t, password, second.Stdin.Reveal())

@@ -2,6 +2,7 @@ package lua
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -46,6 +47,8 @@ func newLibrary() library {
 		return all
 	}
 	globals := l.G.Global
+	globals.RawSetString("tonumber", l.NewFunction(tonumber(globals.RawGetString("tonumber").(*lua.LFunction).GFunction)))
+	l.SetField(globals.RawGetString("math"), "huge", lua.LNumber(math.Inf(1)))
 	math, table := globals.RawGetString("math").(*lua.LTable), globals.RawGetString("table").(*lua.LTable)
 	return library{
 		base:   entries(globals, func(name string) bool { return kept[name] }),
@@ -306,6 +309,9 @@ func (s *session) tell(text string) {
 
 // shown is what tostring gives.
 func (s *session) shown(l *lua.LState, v lua.LValue) string {
+	if n, ok := v.(lua.LNumber); ok {
+		return number(float64(n))
+	}
 	shown, ok := l.ToStringMeta(v).(lua.LString)
 	if !ok {
 		l.RaiseError("__tostring must return a string")

@@ -127,6 +127,8 @@ func asTexts(v Value) (Value, bool, error) {
 			texts[i] = item
 		case float64:
 			texts[i] = number(item)
+		case hostObject:
+			texts[i] = item.Name()
 		case secret.String:
 			return nil, false, fmt.Errorf("[%d] is a secret: arguments of programs can be seen by everybody on the host; hand it over as stdin or env", i+1)
 		default:
@@ -151,14 +153,6 @@ func asDuration(v Value) (Value, bool, error) {
 		return d, true, nil
 	}
 	return nil, false, nil
-}
-
-// number shows a number as Lua does.
-func number(n float64) string {
-	if n == math.Trunc(n) && math.Abs(n) < 1e15 {
-		return fmt.Sprintf("%d", int64(n))
-	}
-	return fmt.Sprint(n)
 }
 
 // phrase says a type in a sentence.

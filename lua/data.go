@@ -205,6 +205,9 @@ func clock(env Environment) []Func {
 				if len(layout) > 200 {
 					return nil, errors.New("the layout is longer than 200 characters")
 				}
+				if err := checkLayout(layout); err != nil {
+					return nil, err
+				}
 				return []Value{time.UnixMilli(int64(n * 1000)).UTC().Format(layout)}, nil
 			},
 		},
@@ -231,6 +234,9 @@ func clock(env Environment) []Func {
 func parseTime(_ context.Context, args []Value) ([]Value, error) {
 	layouts := []string{time.RFC3339, "2006-01-02 15:04:05", time.DateOnly, "Jan _2 15:04:05 2006 MST"}
 	if layout := args[1].(string); layout != "" {
+		if err := checkLayout(layout); err != nil {
+			return nil, err
+		}
 		layouts = []string{layout}
 	}
 	text := strings.TrimSpace(args[0].(string))

@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"time"
@@ -13,6 +14,10 @@ import (
 type Environment struct {
 	// Hosts are all hosts that hosts() chooses from.
 	Hosts []Host
+	// Excluded are the hosts that the run's selection hides. After each call of hosts(), OnLookup receives the name of one that would have
+	// matched if the result is empty, and otherwise "". It may be nil.
+	Excluded []Host
+	OnLookup func(excluded string)
 	// Cluster is the cluster of the run; nil if none.
 	Cluster Cluster
 	// Secret finds a secret by its name.
@@ -23,6 +28,9 @@ type Environment struct {
 	Steps Steps
 	// HTTP makes requests; nil where scripts may not.
 	HTTP *http.Client
+	// InterceptPost, if set, is called instead of sending a POST request that may change something. If it returns nil, the script gets an
+	// empty response.
+	InterceptPost func(ctx context.Context, server string) error
 	// Now and Sleep are the clock; the real one if they are nil.
 	Now   func() time.Time
 	Sleep func(ctx context.Context, d time.Duration) error
@@ -56,12 +64,24 @@ type Command struct {
 	Timeout time.Duration
 	// Mutates says that it may change the host. A host of a plan refuses it.
 	Mutates bool
+	// KnownChange is the part of the command that set Mutates although the script declared it read-only.
+	KnownChange string
+	// Check says that a non-zero exit status is a failure.
+	Check bool
 }
 
 // Output is how a command ended.
 type Output struct {
 	Stdout, Stderr string
 	Exit           int
+}
+
+// Err describes a non-zero exit status; nil for 0.
+func (o Output) Err() error {
+	if o.Exit == 0 {
+		return nil
+	}
+	return fmt.Errorf("exit %d%s", o.Exit, lastLine(o))
 }
 
 // File is what host:write writes.

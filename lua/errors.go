@@ -20,6 +20,8 @@ type Error struct {
 	Message string
 	// Trace lists the calls that led there, the innermost first: "lib/x.lua:3 in function 'f'".
 	Trace []string
+	// Caller is the place in the script that led to an error in a required file, "x.lua:2"; otherwise "".
+	Caller string
 	// Cause is the error of a host, a limit or the caller's context that ended the script; nil if the script itself did.
 	Cause error
 }
@@ -27,6 +29,9 @@ type Error struct {
 func (e *Error) Error() string {
 	if e.Line == 0 {
 		return e.File + ": " + e.Message
+	}
+	if e.Caller != "" {
+		return fmt.Sprintf("%s:%d: %s (called from %s)", e.File, e.Line, e.Message, e.Caller)
 	}
 	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Message)
 }
@@ -54,6 +59,13 @@ func (s *session) failure(file string, err error) error {
 			e.File, e.Line, e.Message = m[1], line, e.Message[len(m[0]):]
 		}
 	}
+	for _, call := range e.Trace {
+		if rest, ok := strings.CutPrefix(call, file+":"); ok && e.File != file {
+			line, _, _ := strings.Cut(rest, " ")
+			e.Caller = file + ":" + line
+			break
+		}
+	}
 	e.Message = cmp.Or(plainer[e.Message], e.Message)
 	switch {
 	case s.meter.over != nil:
@@ -68,7 +80,7 @@ func (s *session) failure(file string, err error) error {
 func (s *session) describe(v lua.LValue) string {
 	switch v := v.(type) {
 	case lua.LString, lua.LNumber, lua.LBool:
-		return v.String()
+		return stringOf(v)
 	case *lua.LTable:
 		if message, ok := v.RawGetString("message").(lua.LString); ok {
 			return string(message)

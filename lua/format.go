@@ -10,7 +10,7 @@ import (
 
 // stringFormat is string.format. As in C Lua a width and a precision have two digits at most.
 func (s *session) stringFormat(l *lua.LState) int {
-	format := l.CheckString(1)
+	format := checkString(l, 1)
 	out := builder{s: s, l: l}
 	arg := 1
 	for {
@@ -81,8 +81,12 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 		return fmt.Sprintf("%"+flags+"s", string([]byte{byte(int64(s.integer(l, arg)))}))
 	case 'e', 'E', 'f', 'g', 'G':
 		n := float64(l.CheckNumber(arg))
+		width, _, precise := strings.Cut(flags, ".")
 		if math.IsInf(n, 0) || math.IsNaN(n) {
-			return fmt.Sprintf("%"+strings.ReplaceAll(flags, "0", "")+"s", strings.ToLower(fmt.Sprint(n)))
+			return fmt.Sprintf("%"+strings.TrimLeft(width, "+ #0")+"s", number(n))
+		}
+		if !precise {
+			flags += ".6" // C's default; Go's %g has none
 		}
 		return fmt.Sprintf("%"+flags+string(verb), n)
 	case 's':
@@ -96,7 +100,7 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 		s.alloc(l, int64(len(text))+stringCost)
 		return fmt.Sprintf("%"+flags+"s", text)
 	case 'q':
-		return s.quoted(l, l.CheckString(arg))
+		return s.quoted(l, checkString(l, arg))
 	}
 	l.RaiseError("string.format: %%%c is not a format", verb)
 	return ""

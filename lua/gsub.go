@@ -25,8 +25,8 @@ func (b *builder) write(text string) {
 }
 
 func (s *session) stringGsub(l *lua.LState) int {
-	text := l.CheckString(1)
-	p := s.pattern(l, l.CheckString(2), true)
+	text := checkString(l, 1)
+	p := s.pattern(l, checkString(l, 2), true)
 	replace := s.replacement(l)
 	limit := l.OptInt(4, math.MaxInt)
 	out := builder{s: s, l: l}
@@ -62,7 +62,7 @@ func (s *session) stringGsub(l *lua.LState) int {
 func (s *session) replacement(l *lua.LState) func(out *builder, text string, m pattern.Match) {
 	switch with := l.CheckAny(3).(type) {
 	case lua.LString, lua.LNumber:
-		template := with.String()
+		template := stringOf(with)
 		return func(out *builder, text string, m pattern.Match) { s.expand(out, template, text, m) }
 	case *lua.LTable:
 		return func(out *builder, text string, m pattern.Match) {
@@ -99,7 +99,7 @@ func (s *session) insert(out *builder, text string, m pattern.Match, value lua.L
 	case lua.LVIsFalse(value):
 		out.write(text[m.Start:m.End])
 	case lua.LVCanConvToString(value):
-		out.write(value.String())
+		out.write(stringOf(value))
 	default:
 		out.l.RaiseError("invalid replacement value (a %s)", value.Type())
 	}

@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/shellscan"
 )
 
 // hostObject is a host in a script.
@@ -30,7 +32,7 @@ func sites(env Environment) []Func {
 		{
 			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter those that everything in it fits.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "which", Fields: []Param{
-				{Name: "name", Type: typeText, Optional: true, Doc: "a name, or a pattern with * and ?"},
+				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
 				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host is a node of"},
 				{Name: "tag", Type: typeText, Optional: true, Doc: "a tag: one of the host's variable `tags`"},
@@ -40,6 +42,9 @@ func sites(env Environment) []Func {
 			Example: `for _, host in ipairs(hosts({group = "databases", var = {site = "a"}})) do print(host.name) end`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				filter := args[0].(map[string]Value)
+				if h, ok := HostOf(filter["name"]); ok {
+					filter["name"] = h.Name()
+				}
 				if pattern, ok := filter["name"].(string); ok {
 					if _, err := path.Match(pattern, ""); err != nil {
 						return nil, fmt.Errorf("name: %q is no pattern", pattern)
@@ -50,6 +55,13 @@ func sites(env Environment) []Func {
 					if fits(h, filter) {
 						chosen = append(chosen, hostObject{h})
 					}
+				}
+				if env.OnLookup != nil {
+					excluded := ""
+					if i := slices.IndexFunc(env.Excluded, func(h Host) bool { return fits(h, filter) }); i >= 0 && len(chosen) == 0 {
+						excluded = env.Excluded[i].Name()
+					}
+					env.OnLookup(excluded)
 				}
 				return []Value{chosen}, nil
 			},
@@ -113,7 +125,7 @@ func hostClass() Class {
 		return Field{Param{Name: name, Type: kind, Doc: doc}, func(o Object) Value { return get(o.(hostObject).Host) }}
 	}
 	return Class{
-		Name: "host", Doc: "A host of the site. tostring gives its name.",
+		Name: "host", Doc: "A host of the site. tostring and .. give its name; two values for the same host are equal.",
 		Fields: []Field{
 			field("name", typeText, "its name", func(h Host) Value { return h.Name() }),
 			field("address", typeText, "the IP address or DNS name that it is reached at", func(h Host) Value { return h.Address() }),
@@ -135,7 +147,8 @@ func hostRun() Func {
 				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "what it reads from standard input; nothing otherwise"},
 				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "variables of its environment, strings or secrets"},
 				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long it may run"},
-				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether it may change the host; gates refuse commands that may"},
+				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether it may change the host; gates refuse such commands. Well-known changes, such as `systemctl stop`, count as changes even with false"},
+				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
 				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether another exit status than 0 is an error"},
 			}},
 		},
@@ -148,7 +161,7 @@ func hostRun() Func {
 		Example: `local out = hosts()[1]:run("uptime", {changes = false}).stdout`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			o := args[2].(map[string]Value)
-			c := Command{Stdin: hidden(o["stdin"]), Timeout: o["timeout"].(time.Duration), Mutates: o["changes"].(bool)}
+			c := Command{Stdin: hidden(o["stdin"]), Timeout: o["timeout"].(time.Duration), Mutates: o["changes"].(bool), Check: o["check"].(bool)}
 			switch command := args[1].(type) {
 			case string:
 				c.Script = command
@@ -157,6 +170,10 @@ func hostRun() Func {
 			}
 			if c.Script == "" && (len(c.Argv) == 0 || c.Argv[0] == "") {
 				return nil, errors.New("argument 1 (command) is empty")
+			}
+			if !c.Mutates && !o["trust"].(bool) {
+				c.KnownChange = cmp.Or(shellscan.Script(c.Script), shellscan.Command(c.Argv))
+				c.Mutates = c.KnownChange != ""
 			}
 			c.Env = map[string]secret.String{}
 			for name, value := range o["env"].(map[string]Value) {
@@ -172,8 +189,8 @@ func hostRun() Func {
 			if err != nil {
 				return nil, err
 			}
-			if out.Exit != 0 && o["check"].(bool) {
-				return nil, fmt.Errorf("%s: exit %d%s", host.Name(), out.Exit, lastLine(out))
+			if err := out.Err(); err != nil && c.Check {
+				return nil, fmt.Errorf("%s: %w", host.Name(), err)
 			}
 			return []Value{map[string]Value{"stdout": strings.TrimSuffix(out.Stdout, "\n"), "stderr": strings.TrimSuffix(out.Stderr, "\n"), "exit": out.Exit}}, nil
 		},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,10 @@ func web(env Environment) []Func {
 		{Name: "headers", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "headers of the request, strings or secrets"},
 		{Name: "timeout", Type: typeDuration, Optional: true, Default: 10 * time.Second, Doc: "how long the whole exchange may take"},
 	}}
+	postOptions := options
+	postOptions.Fields = append(slices.Clone(options.Fields), Param{
+		Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the request may change something; if so, plans and `--check` do not send it",
+	})
 	address := Param{Name: "url", Type: typeText, Doc: "the address, http or https"}
 	answer := []Param{{Name: "answer", Type: typeTable, Doc: "what the server said, whatever the status", Fields: []Param{
 		{Name: "status", Type: typeNumber, Doc: "its status, such as 200"},
@@ -39,7 +44,7 @@ func web(env Environment) []Func {
 		},
 		{
 			Name: "http.post", Doc: "Sends a server a text.",
-			Params: []Param{address, {Name: "body", Type: typeText + "|" + typeSecret, Doc: "the text"}, options}, Returns: answer, Errors: fails,
+			Params: []Param{address, {Name: "body", Type: typeText + "|" + typeSecret, Doc: "the request body"}, postOptions}, Returns: answer, Errors: fails,
 			Example: `http.post("http://192.0.2.80/notes", json.encode({text = "done"}), {headers = {["Content-Type"] = "application/json"}})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				return env.request(ctx, http.MethodPost, args[0].(string), args[1], args[2].(map[string]Value))
@@ -72,6 +77,10 @@ func (e Environment) request(ctx context.Context, method, address string, body V
 			return nil, fmt.Errorf("headers: %s must be a string or a secret, and is %s", name, kindOf(value))
 		}
 		request.Header.Set(name, hidden(value).Reveal())
+	}
+	if changes, _ := options["changes"].(bool); changes && e.InterceptPost != nil {
+		// Only the server is passed on: the path of a webhook is a credential.
+		return []Value{map[string]Value{"status": http.StatusOK, "body": "", "headers": map[string]Value{}}}, e.InterceptPost(ctx, parsed.Host)
 	}
 	client := *e.HTTP
 	if hides {

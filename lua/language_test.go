@@ -90,7 +90,7 @@ func TestStrings(t *testing.T) {
 		`return ("%x %X %o %c %q %i"):format(255, 255, 8, 65, 'a"\n', -3)`:                                              list("ff FF 10 A \"a\\\"\\\n\" -3"),
 		`return ("%05d|%+d|%.3s|%g|%e"):format(42, 7, "abcdef", 0.1, 12345)`:                                            list("00042|+7|abc|0.1|1.234500e+04"),
 		`return tostring(nil), tostring(1), tostring(1.5), tostring("x"), tostring(true)`:                               list("nil", "1", "1.5", "x", "true"),
-		`return tonumber("0x10"), tonumber("10", 2), tonumber(" 5 "), tonumber("x"), tonumber("1e3") or "none"`:         list(16.0, 2.0, 5.0, nil, "none"),
+		`return tonumber("0x10"), tonumber("10", 2), tonumber(" 5 "), tonumber("x"), tonumber("1e3") or "none"`:         list(16.0, 2.0, 5.0, nil, 1000.0),
 		`return #("x"):rep(0), ("x"):rep(-1)`:                                                                           list(0.0, ""),
 	} {
 		got := values(t, src)

@@ -51,7 +51,7 @@ func (s *session) join(l *lua.LState) int {
 		v := l.Get(i + 1)
 		if o, ok := objectOf(v, typeSecret); ok {
 			parts[i] = o.(secretObject).text.Reveal()
-		} else if parts[i] = lua.LVAsString(v); !lua.LVCanConvToString(v) {
+		} else if parts[i] = stringOf(v); !lua.LVCanConvToString(v) {
 			l.RaiseError("attempt to concatenate a %s value", v.Type())
 		}
 	}

@@ -39,7 +39,7 @@ func span(length, from, to int) (int, int) {
 }
 
 func (s *session) stringByte(l *lua.LState) int {
-	text, from := l.CheckString(1), l.OptInt(2, 1)
+	text, from := checkString(l, 1), l.OptInt(2, 1)
 	from, to := span(len(text), from, l.OptInt(3, from))
 	if to-from > maxResults {
 		l.RaiseError("string.byte: more than %d values", maxResults)
@@ -64,14 +64,14 @@ func (s *session) stringChar(l *lua.LState) int {
 }
 
 func (s *session) stringLen(l *lua.LState) int {
-	l.Push(lua.LNumber(len(l.CheckString(1))))
+	l.Push(lua.LNumber(len(checkString(l, 1))))
 	return 1
 }
 
 // stringCase moves the letters from low to high by a distance. Other letters than ASCII's stay, as in the C locale.
 func (s *session) stringCase(low, high byte, by int) lua.LGFunction {
 	return func(l *lua.LState) int {
-		text := l.CheckString(1)
+		text := checkString(l, 1)
 		s.alloc(l, int64(2*len(text))+stringCost)
 		s.work(l, len(text)/64)
 		bytes := []byte(text)
@@ -86,7 +86,7 @@ func (s *session) stringCase(low, high byte, by int) lua.LGFunction {
 }
 
 func (s *session) stringRep(l *lua.LState) int {
-	text, n := l.CheckString(1), l.CheckInt(2)
+	text, n := checkString(l, 1), l.CheckInt(2)
 	if n <= 0 || text == "" {
 		s.text(l, "")
 		return 1
@@ -101,7 +101,7 @@ func (s *session) stringRep(l *lua.LState) int {
 }
 
 func (s *session) stringReverse(l *lua.LState) int {
-	text := l.CheckString(1)
+	text := checkString(l, 1)
 	s.alloc(l, int64(2*len(text))+stringCost)
 	s.work(l, len(text)/64)
 	bytes := []byte(text)
@@ -113,7 +113,7 @@ func (s *session) stringReverse(l *lua.LState) int {
 }
 
 func (s *session) stringSub(l *lua.LState) int {
-	text := l.CheckString(1)
+	text := checkString(l, 1)
 	from, to := span(len(text), l.CheckInt(2), l.OptInt(3, -1))
 	s.part(l, text, from, to)
 	return 1
@@ -163,7 +163,7 @@ func start(l *lua.LState, arg, length int) int {
 }
 
 func (s *session) stringFind(l *lua.LState) int {
-	text, wanted := l.CheckString(1), l.CheckString(2)
+	text, wanted := checkString(l, 1), checkString(l, 2)
 	from := start(l, 3, len(text))
 	if l.ToBool(4) || !strings.ContainsAny(wanted, "^$*+?.([%-") {
 		s.work(l, (len(text)-from+len(wanted))/16)
@@ -190,7 +190,7 @@ func (s *session) stringFind(l *lua.LState) int {
 }
 
 func (s *session) stringMatch(l *lua.LState) int {
-	text, wanted := l.CheckString(1), l.CheckString(2)
+	text, wanted := checkString(l, 1), checkString(l, 2)
 	m, ok := s.match(l, text, wanted, start(l, 3, len(text)))
 	if !ok {
 		l.Push(lua.LNil)
@@ -226,8 +226,8 @@ func (s *session) captures(l *lua.LState, text string, m pattern.Match) int {
 }
 
 func (s *session) stringGmatch(l *lua.LState) int {
-	text := l.CheckString(1)
-	p := s.pattern(l, l.CheckString(2), false)
+	text := checkString(l, 1)
+	p := s.pattern(l, checkString(l, 2), false)
 	s.alloc(l, 300)
 	at := 0
 	l.Push(l.NewFunction(func(l *lua.LState) int {

@@ -34,9 +34,9 @@ func (s *session) concat(l *lua.LState) int {
 		parts := make([]string, 0, i-from+2)
 		total := 0
 		for ; from <= i; from++ {
-			parts = append(parts, lua.LVAsString(l.Get(from)))
+			parts = append(parts, stringOf(l.Get(from)))
 		}
-		parts = append(parts, lua.LVAsString(rhs))
+		parts = append(parts, stringOf(rhs))
 		for _, p := range parts {
 			total += len(p)
 		}
@@ -121,7 +121,7 @@ func (s *session) set(l *lua.LState) int {
 }
 
 func shortKey(key lua.LValue) string {
-	text := "'" + key.String() + "'"
+	text := "'" + stringOf(key) + "'"
 	if len(text) > 60 {
 		text = text[:60] + "…'"
 	}
@@ -280,7 +280,7 @@ func (s *session) tableConcat(l *lua.LState) int {
 		if !lua.LVCanConvToString(v) {
 			l.RaiseError("table.concat: item %d is a %s", i, v.Type())
 		}
-		total += int64(len(lua.LVAsString(v)))
+		total += int64(len(stringOf(v)))
 		if i < to {
 			total += int64(len(sep))
 		}
@@ -293,7 +293,7 @@ func (s *session) tableConcat(l *lua.LState) int {
 	var b strings.Builder
 	b.Grow(int(total))
 	for i := from; i <= to; i++ {
-		b.WriteString(lua.LVAsString(t.RawGetInt(i)))
+		b.WriteString(stringOf(t.RawGetInt(i)))
 		if i < to {
 			b.WriteString(sep)
 		}

@@ -110,7 +110,7 @@ func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 		if err := errors.Join(s.meter.work(1), s.meter.alloc(100)); err != nil {
 			return nil, err
 		}
-		named[k.String()] = item
+		named[stringOf(k)] = item
 	}
 	return named, nil
 }
@@ -233,6 +233,9 @@ func (s *session) class(name string) *lua.LTable {
 	}))
 	if name == (secretObject{}).Class() {
 		s.forbid(meta)
+	}
+	if name == (hostObject{}).Class() {
+		s.hostOperators(meta)
 	}
 	if s.call.API != nil {
 		for i := range s.call.API.Classes {

@@ -61,6 +61,8 @@ type (
 	// ChangeStarted is the journal's "about to".
 	ChangeStarted struct {
 		Change module.Change `json:"change"`
+		// HookDue says that the task's after hook is due on the host from now on.
+		HookDue bool `json:"hook_due,omitempty"`
 	}
 	// ChangeDone is the journal's "done". An empty Error is success.
 	ChangeDone struct {

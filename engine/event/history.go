@@ -74,6 +74,7 @@ type History struct {
 	Undone   []Undone       // of other runs
 	Takings  []Taking       // what was to take temporary changes back, of this run or others
 	Owed     []Owed         // hosts that tasks have changed since what their hooks do afterwards was last done
+	Hooks    []HookState    // of the tasks that have an after hook
 	InTurn   []Turn         // begun and not ended
 	Looked   []string       // hosts that tasks looked at: no others can have a lease of the run
 	Stages   map[string]any // what the stages that are over returned
@@ -113,6 +114,7 @@ type Folding struct {
 	pending map[undoKey]Pending
 	takings map[changeKey]Taking
 	owed    map[Owed]bool
+	hooks   map[Owed]HookState
 	stages  map[string]any
 }
 
@@ -141,6 +143,9 @@ func (f *Folding) Add(e Event) {
 		h.Began = true
 		f.open[changeKey{e.Step, e.Host, b.Change.ID}] = Unfinished{Step: e.Step, Since: e.Time, Change: b.Change}
 		f.takes(e, b.Change)
+		if b.HookDue {
+			f.setHook(e, true)
+		}
 		if b.Change.Hook != module.After {
 			f.owed[Owed{e.Step, e.Host}] = true
 		}
@@ -148,6 +153,7 @@ func (f *Folding) Add(e Event) {
 		key := changeKey{e.Step, e.Host, b.ID}
 		if b.Error == "" && f.open[key].Change.Hook == module.After {
 			delete(f.owed, Owed{e.Step, e.Host})
+			f.setHook(e, false)
 		}
 		if b.GoesOn {
 			h.GoesOn = append(h.GoesOn, f.open[key])
@@ -202,6 +208,7 @@ func (f *Folding) undone(e Event, b UndoDone) {
 // History is what the events so far say.
 func (f *Folding) History() History {
 	h := f.h
+	h.Hooks = f.hookStates()
 	h.Undone, h.GoesOn, h.Stages = slices.Clone(h.Undone), slices.Clone(h.GoesOn), maps.Clone(f.stages)
 	for _, u := range f.open {
 		h.Unknown = append(h.Unknown, u)

@@ -26,6 +26,7 @@ type scriptRun struct {
 
 	mu    sync.Mutex
 	names map[string]int // how many tasks have begun of each name, steps included
+	notes scriptNotes
 
 	asking sync.Mutex // one question at a time
 	all    bool       // the answer to all further ones is yes
@@ -54,8 +55,13 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 	if err != nil && !errors.Is(err, engine.ErrInterrupted) {
 		_ = s.bus.Emit(ctx, "", "", event.Warning{Text: err.Error()})
 	}
+	for _, text := range s.notes.warnings(err) {
+		s.note(text)
+	}
 	if s.req.Script.Check && (err == nil || !s.series.Planned().Empty()) { // that there is nothing to do nobody knows after an error
-		if shown := s.showPlan(s.series.Planned()); shown != nil && err == nil {
+		plan := s.series.Planned()
+		plan.ErrorsCaught = err == nil
+		if shown := s.showPlan(plan); shown != nil && err == nil {
 			err = shown
 		}
 	}
@@ -106,6 +112,10 @@ func (s *scriptRun) environment() lua.Environment {
 		return value, err
 	}
 	env.Task, env.Steps = s.task, &scriptSteps{run: s, begun: map[string]time.Time{}}
+	env.OnLookup = func(excluded string) { s.remember(func(n *scriptNotes) { n.excluded = excluded }) }
+	if s.req.Script.Check {
+		env.InterceptPost = s.planPost
+	}
 	return env
 }
 

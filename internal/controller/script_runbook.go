@@ -37,7 +37,7 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 				return nil, fmt.Errorf("%s is for the cluster %s, and this run is not", name, book.Cluster.Name)
 			}
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
-			result, err := s.series.Do(ctx, book.Steps, s.look)
+			result, err := s.runSteps(ctx, name, book.Steps)
 			return map[string]lua.Value{"changed": result.Changed, "results": map[string]lua.Value{}}, err
 		}
 	}

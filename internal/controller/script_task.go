@@ -149,6 +149,12 @@ func resultOf(r engine.TaskResult, whole bool) map[string]lua.Value {
 func (s *scriptRun) Run(ctx context.Context, host string, c lua.Command) (lua.Output, error) {
 	var out lua.Output
 	err := s.act(ctx, host, scripts.NewCommand(c, &out), cty.EmptyObjectVal)
+	if s.req.Script.Check && c.KnownChange == "" {
+		s.remember(func(n *scriptNotes) { n.skipped = fmt.Sprintf("%q on %s", scripts.OneLine(c), host) })
+	}
+	if c.Check && out.Exit != 0 {
+		return out, nil // the task has failed; host:run raises the error in the same words as in any other script
+	}
 	return out, err
 }
 
@@ -181,7 +187,7 @@ func (s *scriptRun) act(ctx context.Context, host string, m module.Module, v cty
 // do has the engine perform a task.
 func (s *scriptRun) do(ctx context.Context, t *engine.Task) (engine.TaskResult, error) {
 	t.Path = s.path(ctx, t.Module.Spec().Name)
-	return s.series.Do(ctx, []engine.Step{t}, s.look)
+	return s.runSteps(ctx, t.Path, []engine.Step{t})
 }
 
 // path names a task in a way that is the same when the run is resumed: by its step, its module, and a number if there are several.

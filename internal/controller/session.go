@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -107,7 +108,7 @@ func (s *session) leftBefore(run *journal.Run) []event.Pending {
 	mine := run.Meta()
 	same := map[string]bool{}
 	for _, r := range runs {
-		same[r.ID] = r.ID != mine.ID && shareFiles(r.Files, mine.Files) && r.Cluster == mine.Cluster && r.Lab == mine.Lab
+		same[r.ID] = r.ID != mine.ID && sameMachines(r.Meta, mine)
 	}
 	return slices.DeleteFunc(pending, func(p event.Pending) bool { return !same[p.Run] })
 }
@@ -125,6 +126,7 @@ func shareFiles(a, b []string) bool {
 func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, s.source
+	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.BeginBy = s.req.BeginBy
 	cfg.FinishBegun = s.req.Schedule != ""
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism

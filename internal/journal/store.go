@@ -78,11 +78,12 @@ type Ended struct {
 	Status  event.Status `json:"status"`
 	Changes int          `json:"changes"`
 	// Began says that a task was begun: a run that was refused or given up before has done nothing.
-	Began    bool            `json:"began,omitempty"`
-	Hosts    int             `json:"hosts"`
-	Duration time.Duration   `json:"duration_ns"`
-	Pending  []event.Pending `json:"pending,omitempty"`
-	Undone   []event.Undone  `json:"undone,omitempty"`
+	Began    bool              `json:"began,omitempty"`
+	Hosts    int               `json:"hosts"`
+	Duration time.Duration     `json:"duration_ns"`
+	Pending  []event.Pending   `json:"pending,omitempty"`
+	Undone   []event.Undone    `json:"undone,omitempty"`
+	Hooks    []event.HookState `json:"hooks,omitempty"`
 }
 
 // State is what a run is in now.
@@ -360,7 +361,7 @@ func (s *Store) leftBy(id string) (event.History, error) {
 		return event.History{}, nil //nolint:nilerr // half made: it cannot have changed anything
 	}
 	if m.Ended != nil {
-		return event.History{Pending: m.Ended.Pending, Undone: m.Ended.Undone, Last: m.Ended.At}, nil
+		return event.History{Pending: m.Ended.Pending, Undone: m.Ended.Undone, Hooks: m.Ended.Hooks, Last: m.Ended.At}, nil
 	}
 	record, err := s.Load(id)
 	if err != nil {

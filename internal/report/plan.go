@@ -301,7 +301,9 @@ func (v *planView) total() {
 	if !strings.HasSuffix(v.String(), "\n\n") {
 		v.line("")
 	}
-	if v.plan.Blocked() != nil {
+	if v.plan.Blocked() != nil && v.plan.ErrorsCaught {
+		v.line("%s A run would continue, and end as failed.", v.paint(bad, "The script catches these errors."))
+	} else if v.plan.Blocked() != nil {
 		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 // runClock is the time that a script sees: the time of day, ahead by what the run's own clock has slept faster, as in a lab.
 type runClock struct {
+	now   func() time.Time
 	sleep func(ctx context.Context, d time.Duration) error
 
 	mu    sync.Mutex
@@ -18,7 +19,7 @@ type runClock struct {
 func (c *runClock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Now().Add(c.ahead)
+	return c.now().Add(c.ahead)
 }
 
 // Sleep waits on the run's clock. After it, so much time has passed, also for those who slept meanwhile.
@@ -29,6 +30,6 @@ func (c *runClock) Sleep(ctx context.Context, d time.Duration) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ahead += max(0, end.Sub(time.Now().Add(c.ahead)))
+	c.ahead += max(0, end.Sub(c.now().Add(c.ahead)))
 	return nil
 }

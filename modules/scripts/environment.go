@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -17,10 +18,11 @@ import (
 
 // access is what a task allows its script.
 type access struct {
-	secrets map[string]secret.String
-	http    bool // it may ask servers
-	changes bool // it may change hosts, where the run may
-	runbook bool // it changes hosts through Hands
+	secrets       map[string]secret.String
+	http          bool // it may ask servers
+	changes       bool // it may change hosts, where the run may
+	runbook       bool // it changes hosts through Hands
+	interceptPost func(ctx context.Context, server string) error
 }
 
 // environment is what a script of a task may reach: every host of the site, and the cluster.
@@ -29,9 +31,9 @@ func environment(t module.Target, a access) lua.Environment {
 	if a.changes {
 		connect = changing(t)
 	}
-	clock := &runClock{sleep: t.Sleep}
+	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
 	env := lua.Environment{
-		Now: clock.Now, Sleep: clock.Sleep,
+		Now: clock.Now, Sleep: clock.Sleep, InterceptPost: a.interceptPost,
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if value, ok := a.secrets[name]; ok {
 				return value, nil

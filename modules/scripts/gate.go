@@ -58,6 +58,8 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	}
 	v, err := g.ask(ctx, t)
 	switch {
+	case errors.Is(err, errPostsLater):
+		return g.later(err.Error()), nil
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
 		t.Warn(g.host, fmt.Sprintf("%s is closed for now: %s; the run will wait for it up to %s", g.name(), v.Reading, a.Within))
@@ -73,7 +75,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 func (g *question) later(why string) []module.Change {
 	return []module.Change{{
 		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "ask the gate " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
-		Apply: g.wait,
+		Apply: func(ctx context.Context, t module.Target) error { return newQuestion(t, g.args, g.script).wait(ctx, t) },
 	}}
 }
 
@@ -84,10 +86,13 @@ type question struct {
 	host   string
 	task   string
 	call   lua.Call
+	posts  postGuard
 }
 
 func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
-	return &question{args: a, script: script, host: t.Host().Name, task: t.Task(), call: newCall(t, access{secrets: a.Secrets, http: a.HTTP}, a.Args, a.Limit)}
+	g := &question{args: a, script: script, host: t.Host().Name, task: t.Task()}
+	g.call = newCall(t, access{secrets: a.Secrets, http: a.HTTP, interceptPost: g.posts.interceptor(t)}, a.Args, a.Limit)
+	return g
 }
 
 // errNoVerdict closes a gate whose script forgot to say something.
@@ -107,6 +112,9 @@ func (g *question) ask(ctx context.Context, t module.Target) (*lua.Verdict, erro
 	v, err := g.unconcerned(ctx, t), error(nil)
 	if v == nil {
 		v, err = g.answer(ctx)
+	}
+	if g.posts.refused.Load() {
+		return nil, errPostsLater
 	}
 	r := module.Reading{Gate: nameOf(g.args.Script), Want: "pass", Took: max(time.Since(began), 1)}
 	if err != nil {

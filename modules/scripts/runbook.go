@@ -2,7 +2,6 @@ package scripts
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -21,9 +20,14 @@ type Hands interface {
 // of the run leaves out are none of its hosts.
 func Runbook(t module.Target, h Hands, http bool) lua.Environment {
 	env := environment(t, access{http: http, runbook: true})
-	env.Hosts = slices.DeleteFunc(env.Hosts, func(host lua.Host) bool { return !t.Selected(host.Name()) })
-	for i, looked := range env.Hosts {
-		env.Hosts[i] = handled{looked, h}
+	all := env.Hosts
+	env.Hosts = nil
+	for _, host := range all {
+		if t.Selected(host.Name()) {
+			env.Hosts = append(env.Hosts, handled{host, h})
+		} else {
+			env.Excluded = append(env.Excluded, host)
+		}
 	}
 	return env
 }
@@ -43,17 +47,20 @@ func (h handled) Run(ctx context.Context, c lua.Command) (lua.Output, error) {
 
 func (h handled) Write(ctx context.Context, f lua.File) error { return h.hands.Write(ctx, h.Name(), f) }
 
-// NewCommand makes a module of one command of a script: a change that no read can prove. It says nothing of the exit status:
-// that is for the script to judge. out receives how it ended.
+// NewCommand makes a module of one command of a script: a change that no read can prove. A non-zero exit status fails it,
+// unless the script judges that itself. out receives how it ended.
 func NewCommand(c lua.Command, out *lua.Output) module.Module {
 	return module.Define(module.Spec{Name: "run", Summary: "Run a command of a script"}, module.Funcs[struct{}, struct{}]{
 		Plan: func(_ context.Context, t module.Target, _ struct{}) ([]module.Change, error) {
 			host := t.Host().Name
 			return []module.Change{{
-				ID: host + "/run", Host: host, Summary: "run " + oneLine(c), Action: module.Run, Imperative: true,
+				ID: host + "/run", Host: host, Summary: "run " + OneLine(c), Action: module.Run, Imperative: true,
 				Apply: func(ctx context.Context, t module.Target) (err error) {
 					remote := lua.Remote{Info: lua.HostInfo{Name: host}, Connect: func(ctx context.Context) (transport.Conn, error) { return t.Conn(ctx, host) }}
 					*out, err = remote.Run(ctx, c)
+					if err == nil && c.Check {
+						return out.Err()
+					}
 					return err
 				},
 			}}, nil
@@ -61,8 +68,8 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 	})
 }
 
-// oneLine is a command for people: its first line, and not all of a long one.
-func oneLine(c lua.Command) string {
+// OneLine is a command for people: its first line, and not all of a long one.
+func OneLine(c lua.Command) string {
 	text := strings.TrimSpace(c.Script)
 	if text == "" {
 		text = strings.Join(c.Argv, " ")

@@ -81,6 +81,9 @@ func (m *scripted) Plan(ctx context.Context, t module.Target, args any) ([]modul
 
 // waits is why an error of a plan is none yet: an earlier task is still going to change the host that it looks at.
 func waits(t module.Target, err error) string {
+	if errors.Is(err, errPostsLater) {
+		return errPostsLater.Error()
+	}
 	_, careless := errors.AsType[*transport.ReadOnlyError](err)
 	_, away := errors.AsType[*transport.UnreachableError](err)
 	_, runaway := errors.AsType[*lua.LimitError](err)
@@ -130,7 +133,12 @@ func (m *scripted) failed(function, message string) error {
 // call calls a function of the file with the task's host or hosts, its arguments and, if there is one, a change. Only apply
 // gets hosts that can be changed.
 func (m *scripted) call(ctx context.Context, t module.Target, function string, args any, change map[string]lua.Value) ([]lua.Value, error) {
-	env := environment(own{t}, access{http: m.declared.HTTP, changes: function == "apply"})
+	var posts postGuard
+	may := access{http: m.declared.HTTP, changes: function == "apply"}
+	if change == nil {
+		may.interceptPost = posts.interceptor(t)
+	}
+	env := environment(own{t}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
 		return secret.String{}, errors.New("a module gets its secrets as arguments: declare one of the type secret")
 	}
@@ -162,6 +170,8 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 		Limits: lua.Limits{Time: m.declared.Limit}, Seed: seed(t), API: lua.Declare(env), Print: func(line string) { t.Log(t.Host().Name, line) },
 	}, function, given...)
 	switch {
+	case posts.refused.Load():
+		return nil, fmt.Errorf("%s: %s: %w", m.file.Path, function, errPostsLater)
 	case err != nil:
 		return nil, err
 	case result.Verdict == nil:
@@ -197,3 +207,6 @@ func (o own) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	}
 	return transport.ReadOnly(conn), nil
 }
+
+// WallTime implements module.WallClock.
+func (o own) WallTime() time.Time { return module.WallTime(o.Target) }

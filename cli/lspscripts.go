@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/editor"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+func isLua(pathOrURI string) bool { return strings.HasSuffix(pathOrURI, ".lua") }
+
+// checkLua publishes the syntax errors of an open Lua file, and clears those of a closed one.
+func (s *languageServer) checkLua(ctx context.Context, path string) error {
+	text := runbooks.Normalize(s.open[path])
+	_, problems := lua.New(nil).Compile(path, text)
+	found := []lspProblem{}
+	for _, d := range problems {
+		_, problem := problemOf(d, map[string]*hcl.File{path: {Bytes: text}}, path)
+		found = append(found, problem)
+	}
+	return s.notify(ctx, "textDocument/publishDiagnostics", lspProblems{uriOf(path), found})
+}
+
+// candidates are the completions at an offset of a file.
+func (s *languageServer) candidates(path string, text []byte, offset int) []editor.Item {
+	if isLua(path) {
+		return nil
+	}
+	if items := editor.ScriptArguments(text, offset); len(items) > 0 {
+		return items
+	}
+	place := editor.At(text, offset)
+	return append(editor.Complete(s.language, s.names, place), editor.ScriptFiles(place, func(dir string) []fs.DirEntry {
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(filepath.Dir(path), dir)
+		}
+		entries, _ := os.ReadDir(dir) // a folder that cannot be read offers nothing
+		return entries
+	})...)
+}

@@ -1,0 +1,71 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// scriptNotes collects what explains a script's outcome and is not reported when it happens.
+type scriptNotes struct {
+	unstarted []unstartedTask
+	skipped   string // the last command or request that --check did not perform
+	excluded  string // the host that --limit hid from the last call of hosts()
+}
+
+// unstartedTask is a task that was refused or not approved.
+type unstartedTask struct {
+	name string
+	err  error
+}
+
+// warnings are the notes that apply to a script that ended with the error failed, which may be nil.
+func (n scriptNotes) warnings(failed error) []string {
+	var all []string
+	for _, t := range n.unstarted {
+		if failed == nil || !strings.Contains(failed.Error(), t.err.Error()) {
+			all = append(all, fmt.Sprintf("task %s did not start: %s", t.name, t.err))
+		}
+	}
+	if n.excluded != "" && failed != nil {
+		all = append(all, fmt.Sprintf("hosts() did not return %s because --limit excludes it; add it to --limit, or skip hosts that are not found", n.excluded))
+	}
+	if n.skipped != "" {
+		all = append(all, fmt.Sprintf("calls that may change something were skipped and returned empty output (last: %s); pass {changes = false} to those that only read", n.skipped))
+	}
+	return all
+}
+
+func (s *scriptRun) remember(update func(*scriptNotes)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	update(&s.notes)
+}
+
+// runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
+func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
+	approved := false
+	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
+		err := s.look(ctx, p)
+		approved = err == nil
+		return err
+	})
+	if err != nil && (!approved || result.Status == "") && !s.req.Script.Check && !errors.Is(err, engine.ErrInterrupted) {
+		s.remember(func(n *scriptNotes) {
+			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
+		})
+	}
+	return result, err
+}
+
+// planPost lists a request in the plan instead of sending it.
+func (s *scriptRun) planPost(ctx context.Context, server string) error {
+	s.remember(func(n *scriptNotes) { n.skipped = "http.post to " + server })
+	change := module.Change{ID: server + "/post", Host: server, Action: module.Run, Summary: "send a POST request", Imperative: true}
+	s.series.AddPlanned(engine.TaskPlan{Step: s.path(ctx, "post"), Module: "http", Hosts: []engine.HostPlan{{Host: server, Changes: []module.Change{change}}}})
+	return nil
+}

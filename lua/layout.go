@@ -1,0 +1,27 @@
+package lua
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// foreignLayout matches the time layouts of strftime and of HCL's formatdate, which Go would copy into the result unchanged.
+var foreignLayout = regexp.MustCompile(`%-?[A-Za-z]|YY|yyyy|(HH|hh):?(mm|MM)`)
+
+var toGoLayout = strings.NewReplacer(
+	"%Y", "2006", "%y", "06", "%m", "01", "%d", "02", "%e", "_2", "%j", "002", "%H", "15", "%I", "03", "%M", "04", "%S", "05", "%p", "PM",
+	"%b", "Jan", "%B", "January", "%a", "Mon", "%A", "Monday", "%z", "-0700", "%Z", "MST", "%F", time.DateOnly, "%T", time.TimeOnly, "%R", "15:04",
+)
+
+func checkLayout(layout string) error {
+	if !foreignLayout.MatchString(layout) {
+		return nil
+	}
+	suggestion := toGoLayout.Replace(layout)
+	if foreignLayout.MatchString(suggestion) {
+		suggestion = time.DateTime
+	}
+	return fmt.Errorf("invalid layout %.60q: write Go's reference time in the format that you want, such as %.100q", layout, suggestion)
+}
