@@ -69,7 +69,7 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 	}
 	job.nonce = began.nonce
 	if began.found && j.Command.Output != nil {
-		j.Command.Output(transport.Stderr, fmt.Sprintf("pxrun: job %q of run %s is there already, following it", j.Name, began.run))
+		j.Command.Output(transport.Stderr, fmt.Sprintf("pxrun: job %q of run %s already exists, attaching to it", j.Name, began.run))
 	}
 	result, err := job.follow(ctx, c)
 	if err != nil {
@@ -192,7 +192,7 @@ t=$(mktemp -d "$1.XXXXXX") || exit 1
 cat >"$t/stdin" && printf '%s' "$6" >"$t/start" && : >"$t/out" && : >"$t/err" && printf '%s' "$8" >"$t/name" && echo "$3 $4 $5" >"$t/job" || { rm -rf "$t"; exit 1; }
 if [ "$(wc -c <"$t/stdin")" -ne "$7" ]; then
 	rm -rf "$t"
-	echo "the standard input of the job did not arrive whole" >&2
+	echo "the standard input of the job arrived incomplete" >&2
 	exit 1
 fi
 mv -T "$t" "$1" || { rm -rf "$t"; exit 1; }
@@ -238,7 +238,7 @@ func (j *job) start(ctx context.Context, c transport.Conn) (begun, error) {
 	}
 	words := strings.Fields(res.Out())
 	if len(words) != 3 {
-		return begun{}, fmt.Errorf("the node answered %q", res.Out())
+		return begun{}, fmt.Errorf("unexpected response from the node: %q", res.Out())
 	}
 	b := begun{run: words[1], nonce: words[2]}
 	switch words[0] {
@@ -247,11 +247,11 @@ func (j *job) start(ctx context.Context, c transport.Conn) (begun, error) {
 		b.found = b.nonce != j.nonce
 	case "other":
 		if !j.ByName {
-			return begun{}, fmt.Errorf("another command of run %s is still running under this name: look with `systemctl status %s`", b.run, j.unit)
+			return begun{}, fmt.Errorf("another command of run %s is still running under this name: check with `systemctl status %s`", b.run, j.unit)
 		}
 		b.found = true
 	default:
-		return begun{}, fmt.Errorf("the node answered %q", res.Out())
+		return begun{}, fmt.Errorf("unexpected response from the node: %q", res.Out())
 	}
 	return b, nil
 }

@@ -111,7 +111,7 @@ func (n *node) left(run, status string) {
 	j.Command.Output = func(s transport.Stream, line string) { tell(s, line); cancel() }
 	_, err := n.run(ctx, run, j)
 	require.ErrorIs(n.t, err, context.Canceled)
-	require.ErrorContains(n.t, err, "it was left running: look with `systemctl status pxrun-")
+	require.ErrorContains(n.t, err, "it was left running: check with `systemctl status pxrun-")
 }
 
 func (n *node) leftJob() module.Job {
@@ -175,7 +175,7 @@ func TestAJobWhoseInputWasCutOffIsNotStarted(t *testing.T) {
 	j := n.job("sh")
 	j.Command.Stdin = []byte("cd /some/where && rm -rf old\n")
 	_, err := n.run(t.Context(), "01A", j)
-	require.ErrorContains(t, err, "the standard input of the job did not arrive whole")
+	require.ErrorContains(t, err, "the standard input of the job arrived incomplete")
 	require.Zero(t, n.started())
 	entries, err := os.ReadDir(n.file("run"))
 	require.NoError(t, err)

@@ -118,12 +118,12 @@ func pauseAfter(waited, silent time.Duration) time.Duration {
 
 // left is the error of a job that is followed no longer and goes on.
 func (j *job) left(ctx context.Context, last error) error {
-	why := fmt.Errorf("it has not ended within %s", j.Timeout)
+	why := fmt.Errorf("it did not finish within %s", j.Timeout)
 	if ctx.Err() != nil {
 		why = context.Cause(ctx)
 	}
 	if last != nil {
-		why = fmt.Errorf("%w (the last look failed: %w)", why, last)
+		why = fmt.Errorf("%w (the last poll failed: %w)", why, last)
 	}
 	return &LeftError{Unit: j.unit, Folder: j.dir, Cause: why}
 }
@@ -135,7 +135,7 @@ type LeftError struct {
 }
 
 func (e *LeftError) Error() string {
-	return fmt.Sprintf("%v; it was left running: look with `systemctl status %s; tail %s/out %s/err` on the node", e.Cause, e.Unit, e.Folder, e.Folder)
+	return fmt.Sprintf("%v; it was left running: check with `systemctl status %s; tail %s/out %s/err` on the node", e.Cause, e.Unit, e.Folder, e.Folder)
 }
 
 // Unwrap gives the reason.

@@ -126,7 +126,7 @@ func (r *Runner) Clear(ctx context.Context, c transport.Conn, units ...string) (
 		err = res.Err(cmd)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("clear the files of jobs away: %w", err)
+		return nil, fmt.Errorf("remove job files: %w", err)
 	}
 	return strings.Fields(res.Out()), nil
 }

@@ -58,7 +58,7 @@ func (l *login) challenge(_, instruction string, questions []string, echos []boo
 			continue
 		}
 		if l.ask == nil {
-			return nil, fmt.Errorf("the server asks %q and nobody is there to answer", strings.TrimSpace(q))
+			return nil, fmt.Errorf("the server asks %q, but there is no terminal to prompt on", strings.TrimSpace(q))
 		}
 		prompt := fmt.Sprintf("%s@%s: %s", l.ep.user, l.ep.name, q)
 		if instruction != "" {

@@ -37,7 +37,7 @@ func (d *Dialer) through(ctx context.Context, ep endpoint) (net.Conn, error) {
 			return c, nil
 		}
 		if _, refused := errors.AsType[*ssh.OpenChannelError](err); refused || ctx.Err() != nil || repeated {
-			return nil, fmt.Errorf("by way of %s: %w", l.name, err)
+			return nil, fmt.Errorf("via %s: %w", l.name, err)
 		}
 		l.giveUp() // the connection to the jump host is dead
 	}
@@ -89,7 +89,7 @@ func (d *Dialer) route(ctx context.Context, hops []jumpHost) ([]jumpHost, error)
 		for _, before := range first.jump {
 			for _, after := range hops {
 				if before.Name == after.Name {
-					return nil, fmt.Errorf("the jump hosts lead in a circle: %s is reached by way of itself", before.Name)
+					return nil, fmt.Errorf("the jump hosts form a loop: %s is reached via itself", before.Name)
 				}
 			}
 		}

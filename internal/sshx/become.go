@@ -87,5 +87,5 @@ func explainSudo(said string) string {
 			return known.hint
 		}
 	}
-	return "run sudo by hand as this user to see what it wants"
+	return "run sudo on the host as this user to see why it fails"
 }

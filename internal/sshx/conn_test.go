@@ -156,7 +156,7 @@ func TestNologinShellIsExplained(t *testing.T) {
 	c := connect(t, s.serve())
 	for _, own := range []bool{false, true} {
 		_, err := c.Run(t.Context(), transport.Command{Argv: []string{"true"}, Own: own, Mutates: true})
-		require.ErrorContains(t, err, "pve1: shell: the login shell ended at once: This account is currently not available.")
+		require.ErrorContains(t, err, "pve1: shell: the login shell exited immediately: This account is currently not available.")
 	}
 }
 

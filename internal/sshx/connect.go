@@ -243,7 +243,7 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	}
 	if ctx.Err() != nil {
 		if errors.Is(context.Cause(ctx), errSlow) {
-			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, h.ep.timeout), "the host accepts connections but its SSH server does not answer: look at its load and its sshd")
+			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, h.ep.timeout), "the host accepts connections but its SSH server does not answer: check its load and its sshd")
 		}
 		return ctx.Err()
 	}
@@ -261,19 +261,19 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
-			fmt.Sprintf("see whether `ssh -p %d %s@%s` works, and that the key stands in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address))
+			fmt.Sprintf("check whether `ssh -p %d %s@%s` works, and that the key is in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address))
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused: too many authentication failures (MaxAuthTries) with %d keys to offer", h.ep.user, len(try.offers)),
 			"name the right key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, name its .pub file")
 	case phase == phaseAuthenticate:
-		return h.unreachable(phase, errors.New(text), "look at the log of sshd on the host")
+		return h.unreachable(phase, errors.New(text), "check the sshd log on the host")
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):
 		return h.unreachable(phase, fmt.Errorf("%w (%s)", errTurnedAway, text),
 			"sshd does so after refused logins (PerSourcePenalties) and when too many log in at once (MaxStartups): wait a minute")
 	case strings.Contains(text, "no common algorithm"):
 		return h.unreachable(phase, errors.New(text), "the host's SSH server offers only algorithms that are no longer safe: update it")
 	default:
-		return h.unreachable(phase, errors.New(text), "see whether an SSH server listens there: nc "+h.ep.address+" "+fmt.Sprint(h.ep.port))
+		return h.unreachable(phase, errors.New(text), "check whether an SSH server listens there: nc "+h.ep.address+" "+fmt.Sprint(h.ep.port))
 	}
 }
 
@@ -281,17 +281,17 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 func connectAdvice(ep endpoint, err error) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "the host is up and nothing listens there: see whether sshd runs and on which port"
+		return "the host is up and nothing listens there: check whether sshd runs and on which port"
 	case errors.Is(err, syscall.EHOSTUNREACH):
-		return "nobody answers at that address: see whether the host has power (its console or management controller) and is on its network"
+		return "no response from that address: check whether the host has power (its console or management controller) and is on its network"
 	case errors.Is(err, syscall.ENETUNREACH):
-		return "this machine has no way into that network: ip route get " + ep.address
+		return "this machine has no route to that network: ip route get " + ep.address
 	case errors.Is(err, syscall.ETIMEDOUT):
-		return fmt.Sprintf("see whether the host is up and no firewall drops port %d", ep.port)
+		return fmt.Sprintf("check whether the host is up and no firewall drops port %d", ep.port)
 	case errors.Is(err, syscall.ECONNRESET):
-		return fmt.Sprintf("something on the way ends connections to port %d: look for a firewall or a proxy", ep.port)
+		return fmt.Sprintf("connections to port %d are reset: look for a firewall or a proxy", ep.port)
 	}
-	return "see whether the host is up and the network path works"
+	return "check whether the host is up and the network path works"
 }
 
 // explainConnect tells why there is no network connection.
@@ -300,16 +300,16 @@ func (d *Dialer) explainConnect(ctx context.Context, ep endpoint, err error) err
 		return &transport.UnreachableError{Host: ep.name, Phase: phase, Cause: cause, Hint: hint}
 	}
 	if _, nested := errors.AsType[*transport.UnreachableError](err); nested {
-		return make(phaseConnect, err, "reach the jump host first")
+		return make(phaseConnect, err, "fix the connection to the jump host first")
 	}
 	if errors.Is(context.Cause(ctx), errSlow) {
-		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.target(), errSlow, ep.timeout), "see whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
+		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.target(), errSlow, ep.timeout), "check whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if _, dns := errors.AsType[*net.DNSError](err); dns {
-		return make(phaseResolve, err, "use an address that exists, or an IP address")
+		return make(phaseResolve, err, "check the host name and DNS, or use an IP address")
 	}
 	return make(phaseConnect, err, connectAdvice(ep, err))
 }

@@ -382,12 +382,12 @@ func TestAdviceFitsWhatTheNetworkSaid(t *testing.T) {
 		said error
 		want string
 	}{
-		"no power":      {syscall.EHOSTUNREACH, "nobody answers at that address: see whether the host has power"},
+		"no power":      {syscall.EHOSTUNREACH, "no response from that address: check whether the host has power"},
 		"no way there":  {syscall.ENETUNREACH, "ip route get 192.0.2.11"},
 		"refused":       {syscall.ECONNREFUSED, "the host is up and nothing listens there"},
 		"nothing comes": {syscall.ETIMEDOUT, "no firewall drops port 22"},
 		"reset":         {syscall.ECONNRESET, "something on the way ends connections to port 22"},
-		"anything else": {syscall.EPIPE, "see whether the host is up and the network path works"},
+		"anything else": {syscall.EPIPE, "check whether the host is up and the network path works"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := New(Config{DialContext: func(context.Context, string, string) (net.Conn, error) {

@@ -71,7 +71,7 @@ func (d *Dialer) hostKeys(ep endpoint) (*hostKeyCheck, error) {
 	if ep.pinned != "" {
 		key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(ep.pinned))
 		if err != nil {
-			return nil, fmt.Errorf("host_key %q is no public key: %w", ep.pinned, err)
+			return nil, fmt.Errorf("host_key %q is not a valid public key: %w", ep.pinned, err)
 		}
 		c.pinned = key
 	}
@@ -221,11 +221,11 @@ func (c *hostKeyCheck) hint(e *HostKeyError) string {
 		if file == commandSource {
 			return "either the host was reinstalled or the connection is intercepted. If it is the host, update its key where KnownHostsCommand looks it up"
 		}
-		return fmt.Sprintf("either the host was set up anew or someone stands between; find out which. If it is the host, remove the old key: ssh-keygen -f %s -R %s", quote(file), quote(name))
+		return fmt.Sprintf("either the host was reinstalled or the connection is intercepted; find out which. If it is the host, remove the old key: ssh-keygen -f %s -R %s", quote(file), quote(name))
 	case "revoked":
-		return "the key must not be used any more: make new host keys on the host (ssh-keygen -A after removing the old ones)"
+		return "the key must not be used any more: generate new host keys on the host (ssh-keygen -A after removing the old ones)"
 	default:
-		return "correct host_key in the inventory if the host was set up anew"
+		return "correct host_key in the inventory if the host was reinstalled"
 	}
 }
 
@@ -250,18 +250,18 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	d.accepting.Lock()
 	defer d.accepting.Unlock()
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return fmt.Errorf("write down the host key: %w", err)
+		return fmt.Errorf("save the host key: %w", err)
 	}
 	lock := flock.New(file, flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
 	within, done := context.WithTimeout(d.ctx, lockPatience)
 	defer done()
 	if _, err := lock.TryLockContext(within, 10*time.Millisecond); err != nil {
-		return fmt.Errorf("write down the host key: lock %s: %w", file, err)
+		return fmt.Errorf("save the host key: lock %s: %w", file, err)
 	}
 	defer func() { _ = lock.Unlock() }()
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return fmt.Errorf("write down the host key: %w", err)
+		return fmt.Errorf("save the host key: %w", err)
 	}
 	now := find(parseKnownHosts(file, input.Normalize(data)), name)
 	if has(now.keys, key) {
@@ -276,14 +276,14 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	}
 	out, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("write down the host key: %w", err)
+		return fmt.Errorf("save the host key: %w", err)
 	}
 	_, err = out.WriteString(line) // one write: a reader sees the whole line or none
 	if closing := out.Close(); err == nil {
 		err = closing
 	}
 	if err != nil {
-		return fmt.Errorf("write down the host key: %w", err)
+		return fmt.Errorf("save the host key: %w", err)
 	}
 	d.known.forget(file)
 	d.note(fmt.Sprintf("%s: new host key %s %s written to %s", name, key.Type(), ssh.FingerprintSHA256(key), file))

@@ -118,7 +118,7 @@ func (l *link) askForLife(within time.Duration) {
 	case <-answered:
 	case <-l.dead:
 	case <-silence.C:
-		l.blame(fmt.Errorf("no sign of life for %s", within))
+		l.blame(fmt.Errorf("no keepalive response for %s", within))
 		_ = l.wire.Close()
 	}
 }
@@ -280,7 +280,7 @@ func (l *link) noShell(said string, lost *lostShellError) error {
 	if strings.Contains(said, "not available") {
 		hint = "the user's login shell is nologin; log in as another user"
 	}
-	return l.unreachable("shell", fmt.Errorf("the login shell ended at once%s", said), hint)
+	return l.unreachable("shell", fmt.Errorf("the login shell exited immediately%s", said), hint)
 }
 
 // The steps of ending a session, each waited for this long.
@@ -359,9 +359,9 @@ func (l *link) prove(ctx context.Context) error {
 		return ctx.Err()
 	case <-limit.C:
 	}
-	l.blame(fmt.Errorf("no sign of life for %s", 4*endStep+silencePatience))
+	l.blame(fmt.Errorf("no keepalive response for %s", 4*endStep+silencePatience))
 	l.giveUp()
-	return l.unreachable("session", l.whyDead("the connection ended"), "the host or its SSH server hangs: look at it from its console")
+	return l.unreachable("session", l.whyDead("the connection ended"), "the host or its SSH server hangs: check its console")
 }
 
 // kill kills the process group of a remote process from a session of its own.

@@ -120,7 +120,7 @@ func TestSilentConnectionIsCutByKeepalive(t *testing.T) {
 	c := connectTo(t, d, s.host())
 	l := c.link
 	<-l.dead
-	require.ErrorContains(t, l.whyDead(""), "no sign of life for 60ms")
+	require.ErrorContains(t, l.whyDead(""), "no keepalive response for 60ms")
 }
 
 func TestLostPutIsNotRepeatedAndLeavesNoHalfFile(t *testing.T) {

@@ -85,7 +85,7 @@ func (l *link) startSolo(ctx context.Context, c transport.Command, near streams)
 	marker := newMarker()
 	text := sessionText(c, marker, near.in != nil)
 	if len(text) > maxExec {
-		return nil, fmt.Errorf("the command %q is too long for a session of its own: %d bytes", c.String(), len(text))
+		return nil, fmt.Errorf("the command %q is too long for a separate SSH session: %d bytes", c.String(), len(text))
 	}
 	if len(c.Env) > 0 {
 		input := []io.Reader{strings.NewReader(environmentLine(c.Env))}

@@ -40,7 +40,7 @@ func check(c transport.Command) error {
 	}
 	for _, word := range append([]string{c.Script}, c.Argv...) {
 		if strings.ContainsRune(word, 0) {
-			return fmt.Errorf("the command %q holds a NUL byte", c.String())
+			return fmt.Errorf("the command %q contains a NUL byte", c.String())
 		}
 	}
 	for name, value := range c.Env {

@@ -177,7 +177,7 @@ type TimeoutError struct {
 }
 
 func (e *TimeoutError) Error() string {
-	return fmt.Sprintf("%s: %s: killed after %s without an end", e.Host, e.Command, e.After)
+	return fmt.Sprintf("%s: %s: killed after %s (timeout)", e.Host, e.Command, e.After)
 }
 
 // Unwrap lets errors.Is see a deadline.
