@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -68,6 +69,11 @@ unclustered Proxmox VE nodes, and other hosts as plain Debian. --speed sets how 
 			o.site.paths = args
 			if o.detach {
 				return runLabDetached(cmd.Context(), a, o)
+			}
+			if o.ready > 0 {
+				if err := json.NewDecoder(a.In).Decode(&o.site.vars); err != nil {
+					return fmt.Errorf("read the variables from the parent process: %w", err)
+				}
 			}
 			return runLabUp(cmd.Context(), a, o)
 		},
@@ -188,8 +194,9 @@ func (a *app) spawnLab(o labUpOptions, logFile string) error {
 	for _, u := range o.updates {
 		args = append(args, "--updates", u)
 	}
-	for _, v := range o.site.vars {
-		args = append(args, "--var", v)
+	vars, err := json.Marshal(o.site.vars) // by pipe: every user can read the arguments of a process
+	if err != nil {
+		return err
 	}
 	for _, v := range o.site.varFiles {
 		args = append(args, "--var-file", v)
@@ -200,7 +207,7 @@ func (a *app) spawnLab(o labUpOptions, logFile string) error {
 		env = append(slices.Clone(env), "GOGC=200") // a lab of many nodes lives long: it may take memory rather than time
 	}
 	//nolint:noctx // it must outlive this process
-	child := &exec.Cmd{Path: self, Args: args, Env: env, Stdout: out, Stderr: out, ExtraFiles: []*os.File{done}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	child := &exec.Cmd{Path: self, Args: args, Env: env, Stdin: bytes.NewReader(vars), Stdout: out, Stderr: out, ExtraFiles: []*os.File{done}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	err = child.Start()
 	_ = done.Close()
 	if err != nil {

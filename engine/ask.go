@@ -19,7 +19,7 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 		return n.advise(err)
 	})
 	if err != nil {
-		return nil, err
+		return nil, n.conceal(err)
 	}
 	seen := make(map[string]bool, len(changes))
 	for i := range changes {
@@ -46,7 +46,10 @@ func (n *node) read(ctx context.Context, t *target, args any) (any, error) {
 		outputs, err = n.task.Module.Read(ctx, t, args)
 		return err
 	})
-	return outputs, err
+	if err == nil && n.task.Sensitive {
+		t.Secrets().AddMarked(n.encode(outputs))
+	}
+	return outputs, n.conceal(err)
 }
 
 // shown is what may be told of changes: without their contents if the task is sensitive.

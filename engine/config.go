@@ -55,6 +55,8 @@ type Config struct {
 	Interrupts <-chan struct{}
 	// Grace bounds how long waits, which change nothing, go on after the first interrupt. Default 10 s.
 	Grace time.Duration
+	// Secrets learns the outputs of sensitive tasks, and what modules make of secrets. It may be nil.
+	Secrets *secret.Redactor
 	// Keep stores a value that is shown only once. nil refuses.
 	Keep func(name string, v secret.String) error
 	// Detach runs a command that outlives the connection: see internal/detach. nil refuses such commands.

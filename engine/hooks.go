@@ -89,7 +89,7 @@ func (n *node) planHook(ctx context.Context, t *target, h *Hook, asked *call) (c
 	defer cancel()
 	err = guard(h.Module.Spec().Name, func() error {
 		changes, err = h.Module.Plan(ctx, t, asked.hooks[h])
-		return err
+		return n.conceal(err)
 	})
 	return changes, cause(ctx, err)
 }

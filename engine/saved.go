@@ -61,24 +61,32 @@ func (p *Plan) redacted(redact func(string) string) (*Plan, error) {
 	if err := json.Unmarshal(data, &tree); err != nil {
 		return nil, err
 	}
-	if data, err = json.Marshal(redactTree(tree, redact)); err != nil {
+	if data, err = json.Marshal(redactTree(tree, planNames, redact)); err != nil {
 		return nil, err
 	}
 	clean := &Plan{}
 	return clean, json.Unmarshal(data, clean)
 }
 
-func redactTree(v any, redact func(string) string) any {
+// planNames are the fields by which a plan is read and applied. A secret can match them only by chance.
+var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk"}
+
+func redactTree(v any, keep []string, redact func(string) string) any {
 	switch v := v.(type) {
 	case string:
 		return redact(v)
 	case []any:
 		for i := range v {
-			v[i] = redactTree(v[i], redact)
+			v[i] = redactTree(v[i], keep, redact)
 		}
 	case map[string]any:
 		for k := range v {
-			v[k] = redactTree(v[k], redact)
+			switch {
+			case k == "before" || k == "after" || k == "data": // modules choose the keys in these
+				v[k] = redactTree(v[k], nil, redact)
+			case !slices.Contains(keep, k):
+				v[k] = redactTree(v[k], keep, redact)
+			}
 		}
 	}
 	return v

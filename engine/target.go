@@ -145,6 +145,9 @@ func (t *target) Record(host string, r module.Record) {
 
 // Keep stores a value. That it could not be stored fails the task: nobody can ever read it again.
 func (t *target) Keep(name string, v secret.String) {
+	if known := t.Secrets(); known != nil {
+		known.Add(v)
+	}
 	err := errors.New("this run has no place to keep it")
 	if t.e.cfg.Keep != nil {
 		err = t.e.cfg.Keep(name, v)

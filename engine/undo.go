@@ -301,6 +301,9 @@ func (e *Engine) standIns(site *inventory.Site, p event.Pending) []string {
 }
 
 func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pending, host string) (stdout string, err error) {
+	if masked(p.Undo.Command) {
+		return "", errMaskedUndo
+	}
 	k, err := e.links.get(ctx, site, host)
 	if err != nil {
 		return "", err

@@ -59,6 +59,7 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 	if !v.IsWhollyKnown() {
 		return nil, a.env.unknown(m, a.uses), diags
 	}
+	a.env.secrets.AddComposed(v)
 	args := a.module.NewArgs()
 	more := a.decodeInto(v, args)
 	return args, nil, append(diags, more...)

@@ -74,7 +74,7 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 	if l.opts.Runbook != runbook {
 		return values
 	}
-	for _, a := range l.opts.Arguments {
+	for _, a := range append(l.argumentsFromEnvironment(declared), l.opts.Arguments...) {
 		i := slices.IndexFunc(declared, func(v *Variable) bool { return v.Name == a.Name })
 		if i < 0 {
 			l.report(diag.Error("Unknown argument", fmt.Sprintf("The runbook %q has no argument %q.%s", runbook, a.Name, suggestion(a.Name, namesOf(declared))), at))
@@ -88,6 +88,20 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 		}
 	}
 	return values
+}
+
+// ArgumentPrefix starts the name of an environment variable that sets a sensitive argument. Unlike --arg, it does not show in ps.
+const ArgumentPrefix = "PXRUN_ARG_"
+
+func (l *loader) argumentsFromEnvironment(declared []*Variable) []Assignment {
+	var all []Assignment
+	for _, v := range declared {
+		onCommandLine := slices.ContainsFunc(l.opts.Arguments, func(a Assignment) bool { return a.Name == v.Name })
+		if text, ok := l.around.env[ArgumentPrefix+v.Name]; ok && v.Sensitive && !onCommandLine {
+			all = append(all, Assignment{Name: v.Name, Value: text})
+		}
+	}
+	return all
 }
 
 func namesOf(declared []*Variable) []string {

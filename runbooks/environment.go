@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -15,6 +16,8 @@ import (
 // environment is what the expressions of one runbook are evaluated in. It does not change once made: the engine
 // evaluates on many hosts at once.
 type environment struct {
+	secrets *secret.Redactor // may be nil
+
 	// base holds all that is the same everywhere and always.
 	base *hcl.EvalContext
 	site *inventory.Site
@@ -44,6 +47,7 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 		values["cluster"] = cty.ObjectVal(clusters)
 	}
 	e := &environment{
+		secrets: l.opts.Redactor,
 		base:    &hcl.EvalContext{Variables: values, Functions: l.functions(filename)},
 		site:    l.site,
 		objects: &l.selves,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2/ext/tryfunc"
 	"github.com/pxrun/pxrun/internal/budget"
+	"github.com/pxrun/pxrun/internal/secret"
 	ctyyaml "github.com/zclconf/go-cty-yaml"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -66,6 +67,8 @@ type surroundings struct {
 	inputs *filesSeen
 	// hidden receives the values that sensitive() marks.
 	hidden func(cty.Value)
+	// secrets learns what expressions make of secrets; it may be nil.
+	secrets *secret.Redactor
 }
 
 // in returns all functions for the expressions of a file in a folder, to which relative paths refer.
@@ -84,7 +87,7 @@ func (s surroundings) in(dir string) map[string]function.Function {
 	all["env"] = envFunc(s.env, s.inputs)
 	all["sensitive"] = sensitiveFunc(s.hidden)
 	all["timestamp"] = timestampFunc(s.now)
-	return all
+	return s.secrets.Watch(all)
 }
 
 // FunctionNames lists the functions that expressions can call.

@@ -147,7 +147,8 @@ func (r fileReader) existsFunc() function.Function {
 func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]function.Function) function.Function {
 	functions = sync.OnceValue(functions)
 	render := func(args []cty.Value) (cty.Value, error) {
-		path, vars := args[0].AsString(), args[1]
+		path := args[0].AsString()
+		vars, marks := args[1].Unmark()
 		text, err := r.read(path)
 		if err != nil {
 			return cty.NilVal, function.NewArgError(0, err)
@@ -160,14 +161,20 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 			if !hclsyntax.ValidIdentifier(name) {
 				return cty.NilVal, function.NewArgErrorf(1, "%q is no name that a template could use", name)
 			}
-			ctx.Variables[name] = v
+			ctx.Variables[name] = v.WithMarks(marks)
 		}
 		return renderTemplate(b, []byte(text), filepath.Base(path), ctx)
 	}
 	return function.New(&function.Spec{
-		Params: []function.Parameter{stringParam("path"), {Name: "vars", Type: cty.DynamicPseudoType, AllowDynamicType: true}},
+		Params: []function.Parameter{stringParam("path"), {Name: "vars", Type: cty.DynamicPseudoType, AllowDynamicType: true, AllowMarked: true}},
 		Type:   function.StaticReturnType(cty.String),
-		Impl:   func(args []cty.Value, _ cty.Type) (cty.Value, error) { return render(args) },
+		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+			v, err := render(args)
+			if err == nil && secret.Is(args[1]) {
+				v = v.Mark(secret.Mark)
+			}
+			return v, err
+		},
 	})
 }
 

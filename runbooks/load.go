@@ -98,7 +98,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 	hidden := &hiddenTexts{redactor: o.Redactor}
 	l := &loader{
 		ctx: ctx, opts: o, src: src, hidden: hidden,
-		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add},
+		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
 		secretBy:    map[string]*secretDecl{},
 		secretText:  map[string]secret.String{},

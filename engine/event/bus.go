@@ -22,7 +22,9 @@ type BusConfig struct {
 	Now func() time.Time
 	// Redact takes the secrets out of a text. nil means that there are none.
 	Redact func(string) string
-	Sinks  []Sink
+	// RedactCommand does that for the command of an UndoRegistered, which another run may have to execute. nil means Redact.
+	RedactCommand func(string) string
+	Sinks         []Sink
 }
 
 // Bus numbers, redacts and hands out events. It is safe for concurrent use; every sink sees the same order.
@@ -47,7 +49,7 @@ func NewBus(cfg BusConfig) *Bus {
 // error is that of a Syncer: who gets one must not act. A broken sink for people, such as a closed pipe, stops nothing.
 func (b *Bus) Emit(ctx context.Context, step, host string, body Body) error {
 	if b.cfg.Redact != nil {
-		body = redactBody(body, b.cfg.Redact)
+		body = b.cfg.redacted(body)
 	}
 	flush, err := b.hand(ctx, Event{Run: b.cfg.Run, Step: step, Host: host, Body: body})
 	if err != nil || !flush {

@@ -7,6 +7,17 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+func (c BusConfig) redacted(body Body) Body {
+	b, ok := body.(UndoRegistered)
+	if !ok || c.RedactCommand == nil {
+		return redactBody(body, c.Redact)
+	}
+	command := redactUndo(b.Undo, c.RedactCommand).Command
+	b.Undo = redactUndo(b.Undo, c.Redact)
+	b.Undo.Command = command
+	return b
+}
+
 // redactBody returns a copy of the body without secrets. Bodies that hold no free text are returned as they are.
 func redactBody(body Body, redact func(string) string) Body {
 	switch b := body.(type) {
@@ -48,7 +59,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Undo = redactUndo(b.Undo, redact)
 		return b
 	case UndoDone:
-		b.Error = redact(b.Error)
+		b.Summary, b.Error, b.Guest = redact(b.Summary), redact(b.Error), redactMove(b.Guest, redact)
 		return b
 	case BlockPlanned:
 		b.Showing = redactShowing(b.Showing, redact)
@@ -57,7 +68,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Reason = redact(b.Reason)
 		return b
 	case Paused:
-		b.Reason = redact(b.Reason)
+		b.Reason, b.Answer = redact(b.Reason), redact(b.Answer)
 		return b
 	case StageDone:
 		b.Result = redactValue(b.Result, redact)
@@ -67,6 +78,10 @@ func redactBody(body Body, redact func(string) string) Body {
 		return b
 	case module.Reading:
 		b.Saw, b.Want = redact(b.Saw), redact(b.Want)
+		b.Gate, b.Override = redact(b.Gate), redact(b.Override)
+		return b
+	case module.KeptFile:
+		b.Path, b.New = redact(b.Path), redact(b.New)
 		return b
 	case module.RebootCheck:
 		b.Reasons = redactAll(b.Reasons, redact)
@@ -100,8 +115,13 @@ func (s Summary) redacted(redact func(string) string) Summary {
 
 func redactShowing(s module.Showing, redact func(string) string) module.Showing {
 	s.Lead, s.Notes = redactAll(s.Lead, redact), redactAll(s.Notes, redact)
-	s.Tables = slices.Clone(s.Tables)
+	s.Title, s.Tables = redact(s.Title), slices.Clone(s.Tables)
 	for i := range s.Tables {
+		columns := slices.Clone(s.Tables[i].Columns)
+		for j := range columns {
+			columns[j].Name = redact(columns[j].Name)
+		}
+		s.Tables[i].Title, s.Tables[i].Columns = redact(s.Tables[i].Title), columns
 		rows := slices.Clone(s.Tables[i].Rows)
 		for j := range rows {
 			rows[j] = redactAll(rows[j], redact)
@@ -140,10 +160,20 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 
 func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	u.Summary, u.State = redact(u.Summary), redact(u.State)
+	u.ByHand, u.Guest = redact(u.ByHand), redactMove(u.Guest, redact)
 	u.Command.Argv = redactAll(u.Command.Argv, redact)
 	u.Command.Script = redact(u.Command.Script)
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))
 	return u
+}
+
+func redactMove(m *module.Moved, redact func(string) string) *module.Moved {
+	if m == nil {
+		return nil
+	}
+	clean := *m
+	clean.Error = redact(m.Error)
+	return &clean
 }
 
 // redactValue redacts the strings of a JSON-able value, keys included. Types of modules are turned into plain maps and

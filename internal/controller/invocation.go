@@ -153,7 +153,7 @@ func (r Request) gives(entry string) bool {
 
 // complete asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
 func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (Request, error) {
-	for _, arg := range r.SpareArguments {
+	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
 		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.gives) {
 			r.Arguments = append([]string{arg}, r.Arguments...)
 		}
@@ -209,7 +209,7 @@ func (s *session) withheld() []string {
 			entries = append(entries, flagVar+assignedName(v))
 		}
 	}
-	for _, arg := range s.req.Arguments {
+	for _, arg := range slices.Concat(s.req.Arguments, s.c.environmentArguments()) {
 		if s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) {
 			entries = append(entries, flagArg+assignedName(arg))
 		}

@@ -62,6 +62,9 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 	if ctx.Err() != nil && problems.HasErrors() { // they may only follow from the interrupt
 		return nil, nil, context.Cause(ctx)
 	}
+	if c.Secrets != nil && secrets {
+		c.Secrets.Public(publicNames(doc)...)
+	}
 	return doc, problems, nil
 }
 

@@ -98,7 +98,8 @@ func (r Request) resuming(m journal.Meta) Request {
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
 	}
-	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: m.Arguments, Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments), Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	r.Arguments = nil // they were withheld words
 	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
 		r.Script.Timeout = d
 	}

@@ -46,7 +46,7 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
 	case run.Command == replName:
 		return Invalid("run %s was typed at a prompt and cannot be resumed. To list what is still in place: pxrun release", run.ID)
-	case run.Command == "run" && len(r.Arguments) > 0:
+	case run.Command == "run" && !onlyWithheld(r.Arguments, run.Withheld):
 		return Invalid("run %s is a script, which takes no --arg", run.ID)
 	case run.Command != "run" && r.Script.File != "":
 		return Invalid("run %s is not a script: leave --script out", run.ID)

@@ -53,6 +53,9 @@ func (s *scriptRun) open(ctx context.Context, describe func() (journal.Meta, err
 
 // prepareScript compiles the script and loads the site.
 func (c *Controller) prepareScript(ctx context.Context, r Request) (*scriptRun, error) {
+	for _, word := range r.Script.Words {
+		c.Secrets.Add(secretOfWord(word))
+	}
 	src, err := os.ReadFile(r.Script.File)
 	if err != nil {
 		return nil, Invalid("%w", err)
@@ -104,7 +107,8 @@ func (s *scriptRun) scriptMeta() (journal.Meta, error) {
 	if err != nil {
 		return m, err
 	}
-	m.Arguments = s.req.Script.Words
+	words, withheld := recordedWords(s.req.Script.Words, s.c.Secrets.RedactCommand)
+	m.Arguments, m.Withheld = words, append(m.Withheld, withheld...)
 	m.Extra = map[string]string{extraScript: file, extraHTTP: strconv.FormatBool(s.req.Script.HTTP), extraTime: s.req.Script.Timeout.String(), extraDigest: s.digest}
 	return m, nil
 }

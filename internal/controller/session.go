@@ -78,7 +78,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	if told := s.notifier(run, past); told != nil {
 		sinks = append(sinks, told)
 	}
-	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, Sinks: sinks})
+	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks})
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
 	cfg.Consent = s.consent(run)
 	cfg.Pending = s.leftBefore(run)
@@ -127,6 +127,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
+	cfg.Secrets = s.c.Secrets
 	cfg.BeginBy = s.req.BeginBy
 	cfg.FinishBegun = s.req.Schedule != ""
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism

@@ -48,15 +48,15 @@ func (r *Redactor) AddComposed(v cty.Value) {
 		return
 	}
 	eachText(v, false, func(text string) {
-		if text = strings.TrimSpace(text); !strings.Contains(text, "\n") && !r.holdsSecret(text) {
+		if text = strings.TrimSpace(text); !strings.Contains(text, "\n") && r.longestIn(text) < minDistinctive {
 			r.addDerived(text)
 		}
 	})
 }
 
-// AddResult learns what a function made of secrets. Lines that it only passed through are known already, or public.
-func (r *Redactor) AddResult(args []cty.Value, result cty.Value) {
-	if r == nil || r.Empty() || !result.IsMarked() && !r.secretArgument(args, result) {
+// addResult learns what a function made of secrets. Lines that it only passed through are known already, or public.
+func (r *Redactor) addResult(args []cty.Value, result cty.Value) {
+	if !result.IsMarked() && !slices.ContainsFunc(args, r.secretArgument) {
 		return
 	}
 	given := map[string]bool{}
@@ -77,24 +77,21 @@ func (r *Redactor) AddResult(args []cty.Value, result cty.Value) {
 	})
 }
 
-// secretArgument recognizes secrets by their text, since HCL removes the mark from the items in the body of a for expression.
-// Collections are not searched: that would make a lookup as slow as its map is large.
-func (r *Redactor) secretArgument(args []cty.Value, result cty.Value) bool {
-	return result.Type() != cty.Bool && slices.ContainsFunc(args, func(arg cty.Value) bool {
-		return arg.IsMarked() || arg.Type() == cty.String && arg.IsKnown() && !arg.IsNull() && r.holdsSecret(arg.AsString())
-	})
+// secretArgument also recognizes a secret by its text, since HCL removes the mark from the items in the body of a for expression.
+// A document that merely has a secret word in it is none.
+func (r *Redactor) secretArgument(arg cty.Value) bool {
+	return arg.IsMarked() || arg.Type() == cty.String && arg.IsKnown() && !arg.IsNull() &&
+		r.longestIn(arg.AsString()) >= max(minDistinctive, len(arg.AsString())/2)
 }
 
-// holdsSecret reports whether a text has a match that is too long to be chance.
-func (r *Redactor) holdsSecret(text string) bool {
+// longestIn is the length of the longest secret in a text.
+func (r *Redactor) longestIn(text string) (longest int) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	for i := 0; r.all != nil && i < len(text); i++ {
-		if r.all.match(text, i, r.public) >= minDistinctive {
-			return true
-		}
+	for i := 0; r.all != nil && i+longest < len(text); i++ {
+		longest = max(longest, r.all.match(text, i, r.public))
 	}
-	return false
+	return longest
 }
 
 // eachText visits the marked texts and integers in a value, or all of them.

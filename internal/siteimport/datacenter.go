@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -45,6 +46,12 @@ func (w *writer) datacenter() {
 			set(b, attribute, text)
 		case name == "console" && value == "applet":
 			w.note("console of the datacenter is applet, which Proxmox VE reads as html5; it is left alone")
+		case name == "http_proxy" && secret.MaskURL(value) != value:
+			const variable = "PVE_HTTP_PROXY"
+			w.root.AppendNewline()
+			set(w.root.AppendNewBlock("secret", []string{name}).Body(), "env", variable)
+			b.SetAttributeTraversal(attribute, traversal("secret", name))
+			w.note("http_proxy of the datacenter contains a password, so the site reads it from $%s; set that to the URL in /etc/pve/datacenter.cfg: %s", variable, secret.MaskURL(value))
 		case name == "registered-tags":
 			setList(b, attribute, config.SplitList(value))
 		case name == "max_workers":

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -25,30 +26,30 @@ var datacenterDoc string
 type parts = map[string]config.Scalar
 
 type datacenterArgs struct {
-	HA             parts    `hcl:"ha,optional" doc:"What becomes of HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
-	Migration      parts    `hcl:"migration,optional" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
-	Replication    parts    `hcl:"replication,optional" doc:"How copies of guests are sent, as for migration (pve-cluster 9.0.1)."`
-	CRS            parts    `hcl:"crs,optional" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
-	Fencing        string   `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
-	MaxWorkers     int      `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates at once."`
-	BWLimit        parts    `hcl:"bwlimit,optional" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
-	NextID         parts    `hcl:"next_id,optional" doc:"The range that new guests' ids are taken from: lower, upper."`
-	MACPrefix      string   `hcl:"mac_prefix,optional" doc:"What the hardware addresses of guests begin with." example:"\"BC:24:11\""`
-	Keyboard       string   `hcl:"keyboard,optional" doc:"The keyboard of consoles." example:"\"en-us\""`
-	Language       string   `hcl:"language,optional" doc:"The language of the web interface."`
-	Console        string   `hcl:"console,optional" oneof:"vv html5 xtermjs" doc:"The viewer of consoles."`
-	HTTPProxy      string   `hcl:"http_proxy,optional" doc:"The proxy for downloads. It is seen by everybody who may look at processes or at the file."`
-	EmailFrom      string   `hcl:"email_from,optional" doc:"The sender of mails."`
-	Notify         parts    `hcl:"notify,optional" doc:"When notifications are sent: package-updates, fencing, replication, and target-… of each."`
-	TagStyle       parts    `hcl:"tag_style,optional" doc:"How tags are shown: shape, color-map, ordering, case-sensitive."`
-	UserTagAccess  parts    `hcl:"user_tag_access,optional" doc:"Which tags users may set: user-allow, user-allow-list."`
-	RegisteredTags []string `hcl:"registered_tags,optional" doc:"Tags that only administrators may set."`
-	WebAuthn       parts    `hcl:"webauthn,optional" doc:"The relying party of WebAuthn: rp, origin, id, allow-subdomains."`
-	U2F            parts    `hcl:"u2f,optional" doc:"The application of U2F: appid, origin."`
-	Location       parts    `hcl:"location,optional" doc:"Where the cluster is: latitude, longitude, name (pve-cluster 9.1.4)."`
-	Description    string   `hcl:"description,optional" doc:"The notes of the datacenter."`
-	ConsentText    string   `hcl:"consent_text,optional" doc:"What users agree to before they log in, as Markdown (pve-cluster 8.1.0)."`
-	Remove         []string `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE, and parts of them." example:"[\"http_proxy\", \"migration.network\"]"`
+	HA             parts       `hcl:"ha,optional" doc:"What becomes of HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
+	Migration      parts       `hcl:"migration,optional" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
+	Replication    parts       `hcl:"replication,optional" doc:"How copies of guests are sent, as for migration (pve-cluster 9.0.1)."`
+	CRS            parts       `hcl:"crs,optional" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
+	Fencing        string      `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
+	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates at once."`
+	BWLimit        parts       `hcl:"bwlimit,optional" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
+	NextID         parts       `hcl:"next_id,optional" doc:"The range that new guests' ids are taken from: lower, upper."`
+	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"What the hardware addresses of guests begin with." example:"\"BC:24:11\""`
+	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard of consoles." example:"\"en-us\""`
+	Language       string      `hcl:"language,optional" doc:"The language of the web interface."`
+	Console        string      `hcl:"console,optional" oneof:"vv html5 xtermjs" doc:"The viewer of consoles."`
+	HTTPProxy      secret.Text `hcl:"http_proxy,optional" doc:"The proxy for downloads; may be secret. Proxmox VE stores it in clear text, and it shows in the process list of one node while it is set."`
+	EmailFrom      string      `hcl:"email_from,optional" doc:"The sender of mails."`
+	Notify         parts       `hcl:"notify,optional" doc:"When notifications are sent: package-updates, fencing, replication, and target-… of each."`
+	TagStyle       parts       `hcl:"tag_style,optional" doc:"How tags are shown: shape, color-map, ordering, case-sensitive."`
+	UserTagAccess  parts       `hcl:"user_tag_access,optional" doc:"Which tags users may set: user-allow, user-allow-list."`
+	RegisteredTags []string    `hcl:"registered_tags,optional" doc:"Tags that only administrators may set."`
+	WebAuthn       parts       `hcl:"webauthn,optional" doc:"The relying party of WebAuthn: rp, origin, id, allow-subdomains."`
+	U2F            parts       `hcl:"u2f,optional" doc:"The application of U2F: appid, origin."`
+	Location       parts       `hcl:"location,optional" doc:"Where the cluster is: latitude, longitude, name (pve-cluster 9.1.4)."`
+	Description    string      `hcl:"description,optional" doc:"The notes of the datacenter."`
+	ConsentText    string      `hcl:"consent_text,optional" doc:"What users agree to before they log in, as Markdown (pve-cluster 8.1.0)."`
+	Remove         []string    `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE, and parts of them." example:"[\"http_proxy\", \"migration.network\"]"`
 }
 
 // partsByName are the options that have parts, by Proxmox's names.
@@ -71,7 +72,7 @@ func (a *datacenterArgs) partsByName() map[string]map[string]string {
 // plain are the other options, by Proxmox's names.
 func (a *datacenterArgs) plain() map[string]string {
 	out := map[string]string{
-		"fencing": a.Fencing, "mac_prefix": a.MACPrefix, "keyboard": a.Keyboard, "language": a.Language, "console": a.Console, "http_proxy": a.HTTPProxy,
+		"fencing": a.Fencing, "mac_prefix": a.MACPrefix, "keyboard": a.Keyboard, "language": a.Language, "console": a.Console, "http_proxy": a.HTTPProxy.Reveal(),
 		"email_from": a.EmailFrom, "registered-tags": strings.Join(a.RegisteredTags, ";"), "description": a.Description, "consent-text": pve.EncodeConsent(a.ConsentText),
 	}
 	if a.MaxWorkers > 0 {
@@ -188,6 +189,9 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 
 // displayOption is a stored value as the plan shows it.
 func displayOption(name, value string) string {
+	if name == "http_proxy" {
+		return secret.MaskURL(value)
+	}
 	if name != "consent-text" {
 		return value
 	}
@@ -249,5 +253,5 @@ func setDatacenter(ctx context.Context, t module.Target, host string, a datacent
 	if diffs, err = differ(); err != nil || len(diffs) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: pvesh succeeded, and %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, diffs[0].Have, diffs[0].Want)
+	return fmt.Errorf("%s: pvesh succeeded, and %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
 }

@@ -1,0 +1,62 @@
+package event
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// identifiers are the fields that resume and reports match on. They hold names and fixed words, and are not masked.
+var identifiers = strings.Fields(`ID Host Hosts Node Order About Of Block Step Stage Module Runbook Cluster Address Status Stream Action Risk Hook
+	Group Undoes By Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After`)
+
+// eachString visits every text of a value, and creates what is empty on the way.
+func eachString(v reflect.Value, field string, visit func(field string, v reflect.Value)) {
+	switch v.Kind() { //nolint:exhaustive // the others hold no text that is written
+	case reflect.String, reflect.Interface:
+		visit(field, v)
+	case reflect.Pointer:
+		if v.IsNil() {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		eachString(v.Elem(), field, visit)
+	case reflect.Slice:
+		if v.Len() == 0 {
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		}
+		eachString(v.Index(0), field, visit)
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if f := v.Type().Field(i); f.IsExported() {
+				eachString(v.Field(i), v.Type().Name()+"."+f.Name, visit)
+			}
+		}
+	}
+}
+
+func TestEveryTextOfEveryEventIsRedacted(t *testing.T) {
+	for _, kind := range kinds {
+		body := reflect.New(reflect.TypeOf(kind)).Elem()
+		eachString(body, "", func(_ string, v reflect.Value) { v.Set(reflect.ValueOf("s3cret").Convert(v.Type())) })
+		filled, ok := reflect.TypeAssert[Body](body)
+		require.True(t, ok)
+		body.Set(reflect.ValueOf(redactBody(filled, func(string) string { return "masked" })))
+		eachString(body, "", func(field string, v reflect.Value) {
+			if _, name, _ := strings.Cut(field, "."); !slices.Contains(identifiers, name) && !slices.Contains(identifiers, field) {
+				assert.EqualValues(t, "masked", v.Interface(), "%s of %s", field, kind.Kind())
+			}
+		})
+	}
+}
+
+func TestTheCommandOfARegisteredUndoHasItsOwnRedaction(t *testing.T) {
+	cfg := BusConfig{Redact: strings.ToUpper, RedactCommand: strings.ToLower}
+	got, _ := cfg.redacted(UndoRegistered{Undo: module.Undo{Summary: "Start", Command: transport.Command{Script: "Start"}}}).(UndoRegistered)
+	require.Equal(t, []string{"START", "start"}, []string{got.Undo.Summary, got.Undo.Command.Script})
+}
