@@ -245,7 +245,7 @@ func TestATimeoutLeavesTheJobRunning(t *testing.T) {
 	_, err := n.run(t.Context(), "01A", j)
 	var left *detach.LeftError
 	require.ErrorAs(t, err, &left)
-	require.ErrorContains(t, err, "has not ended within 300ms")
+	require.ErrorContains(t, err, "did not finish within 300ms")
 	n.ended()
 	require.True(t, n.exists("count"), "it went on")
 }

@@ -136,7 +136,7 @@ func TestLoginWithEachKindOfProof(t *testing.T) {
 		"wrong password":         {func(s *server) { s.password = "sesame" }, inventory.SSH{Password: secret.New("no")}, Config{}, "a password"},
 		"keyboard-interactive":   {func(s *server) { s.questions = []string{"Password: "} }, inventory.SSH{Password: secret.New("sesame")}, Config{}, ""},
 		"second factor":          {func(s *server) { s.questions = []string{"Password: ", "Code: "} }, inventory.SSH{Password: secret.New("sesame")}, Config{Prompt: prompt("sesame")}, ""},
-		"second factor, nobody":  {func(s *server) { s.questions = []string{"Password: ", "Code: "} }, inventory.SSH{Password: secret.New("sesame")}, Config{}, "nobody is there to answer"},
+		"second factor, nobody":  {func(s *server) { s.questions = []string{"Password: ", "Code: "} }, inventory.SSH{Password: secret.New("sesame")}, Config{}, "no terminal to prompt on"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newServer(t)
@@ -386,7 +386,7 @@ func TestAdviceFitsWhatTheNetworkSaid(t *testing.T) {
 		"no way there":  {syscall.ENETUNREACH, "ip route get 192.0.2.11"},
 		"refused":       {syscall.ECONNREFUSED, "the host is up and nothing listens there"},
 		"nothing comes": {syscall.ETIMEDOUT, "no firewall drops port 22"},
-		"reset":         {syscall.ECONNRESET, "something on the way ends connections to port 22"},
+		"reset":         {syscall.ECONNRESET, "connections to port 22 are reset"},
 		"anything else": {syscall.EPIPE, "check whether the host is up and the network path works"},
 	} {
 		t.Run(name, func(t *testing.T) {

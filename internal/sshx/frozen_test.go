@@ -81,7 +81,7 @@ func TestFrozenServerIsGivenUpByTheNextCommand(t *testing.T) {
 	require.ErrorAs(t, err, new(*transport.TimeoutError))
 	_, err = c.Run(t.Context(), transport.Command{Script: "echo back", Mutates: true})
 	require.ErrorAs(t, err, new(*transport.UnreachableError))
-	require.ErrorContains(t, err, "no sign of life")
+	require.ErrorContains(t, err, "no keepalive response")
 
 	f.thaw()
 	r, err := c.Run(t.Context(), transport.Command{Script: "echo back"})

@@ -122,7 +122,7 @@ func TestIncludedFilesBelongToTheirBlock(t *testing.T) {
 func TestIncludeOfItselfEnds(t *testing.T) {
 	_, notes, err := configured(t, map[string]string{"config": "Include config\n"}, inventory.Host{Name: "a", Address: "192.0.2.1"}, nil)
 	require.NoError(t, err)
-	require.Contains(t, notes[0], "nests too deep")
+	require.Contains(t, notes[0], "nested too deeply")
 }
 
 func TestBadClientConfigIsAnErrorOfTheHost(t *testing.T) {
