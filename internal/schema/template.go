@@ -17,8 +17,8 @@ import (
 
 // RenderTemplate fills in an HCL template: ${…} for values, %{ for … } and %{ if … } for control. vars is an object
 // whose attributes are the names in scope. Only functions that depend on nothing but their arguments are there. The
-// result is sensitive when anything secret went into it.
-func RenderTemplate(ctx context.Context, name, src string, vars cty.Value) (secret.Text, error) {
+// result is sensitive when anything secret went into it; secrets, which may be nil, learns what functions make of that.
+func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, secrets *secret.Redactor) (secret.Text, error) {
 	if diags := budget.CheckTemplate([]byte(src), name); diags != nil {
 		return secret.Text{}, templateError(diags)
 	}
@@ -30,7 +30,7 @@ func RenderTemplate(ctx context.Context, name, src string, vars cty.Value) (secr
 	if err != nil {
 		return secret.Text{}, fmt.Errorf("%s: %w", name, err)
 	}
-	v, diags := budget.New(ctx, budget.Default()).Evaluate(expr, &hcl.EvalContext{Variables: scope, Functions: templateFunctions()})
+	v, diags := budget.New(ctx, budget.Default()).Evaluate(expr, &hcl.EvalContext{Variables: scope, Functions: secrets.Watch(templateFunctions())})
 	if diags.HasErrors() {
 		return secret.Text{}, templateError(diags)
 	}

@@ -26,7 +26,7 @@ func TestRenderTemplate(t *testing.T) {
 		{"a list alone", "${nodes}", "", "motd: the template gives a list, not a text"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := schema.RenderTemplate(t.Context(), "motd", tt.src, vars)
+			got, err := schema.RenderTemplate(t.Context(), "motd", tt.src, vars, nil)
 			if tt.problem != "" {
 				require.ErrorContains(t, err, tt.problem)
 				return
@@ -36,7 +36,7 @@ func TestRenderTemplate(t *testing.T) {
 			require.False(t, got.Sensitive())
 		})
 	}
-	got, err := schema.RenderTemplate(t.Context(), "motd", "pw=${pw}", vars)
+	got, err := schema.RenderTemplate(t.Context(), "motd", "pw=${pw}", vars, nil)
 	require.NoError(t, err)
 	require.True(t, got.Sensitive())
 	require.Equal(t, "pw=hunter2!", got.Reveal())

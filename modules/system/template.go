@@ -53,7 +53,7 @@ func planTemplate(ctx context.Context, t module.Target, a templateArgs) ([]modul
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	f := a.file()
-	if f.Content, err = schema.RenderTemplate(ctx, string(a.Source), string(text), a.Vars); err != nil {
+	if f.Content, err = schema.RenderTemplate(ctx, string(a.Source), string(text), a.Vars, module.SecretsOf(t)); err != nil {
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	return planFile(ctx, t, f)
