@@ -196,7 +196,7 @@ func TestAJobThatIsRunningIsFollowed(t *testing.T) {
 	n.left("01A", "0")
 	j := n.leftJob()
 	j.Command.Output = func(_ transport.Stream, line string) {
-		if strings.Contains(line, `job "join" of run 01A is there already`) {
+		if strings.Contains(line, `job "join" of run 01A already exists`) {
 			n.touch("go")
 		}
 	}
@@ -266,7 +266,7 @@ func TestALostConnectionWhileStartingStartsOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 5, res.Exit)
 	require.Equal(t, 1, n.started())
-	require.NotContains(t, strings.Join(n.lines, "\n"), "following", "it is our own")
+	require.NotContains(t, strings.Join(n.lines, "\n"), "attaching", "it is our own")
 }
 
 func TestLooksThatFailAreMadeAgain(t *testing.T) {
