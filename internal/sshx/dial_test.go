@@ -80,7 +80,7 @@ func TestUnreachableHostsAreExplained(t *testing.T) {
 		"says nothing": {host("127.0.0.1", at(mute)), "handshake", "no answer in time (300ms)"},
 		"no address":   {host("", 22), "configure", "no address"},
 		"bad become":   {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Become: inventory.Become{Method: "doas"}}}, "configure", `"doas"`},
-		"bad jump":     {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Jump: []string{"a@b:99999"}}}, "configure", "no port"},
+		"bad jump":     {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Jump: []string{"a@b:99999"}}}, "configure", "invalid port"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := New(Config{})
@@ -256,7 +256,7 @@ func TestJumpHosts(t *testing.T) {
 		site := &inventory.Site{Hosts: []inventory.Host{named(outer, "a", "b"), named(inner, "b", "a")}}
 		d := dialer(t, Config{Site: site}, target)
 		e := refusedDial(t, d, named(target, "pve1", "a"))
-		require.ErrorContains(t, e, "circle")
+		require.ErrorContains(t, e, "form a loop")
 	})
 }
 
