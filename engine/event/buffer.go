@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 )
 
 // Buffered puts a queue and a goroutine before a sink for people, so that a slow terminal does not slow the run. When
-// size events wait, further output lines and remote commands are counted and dropped; every other event is queued,
+// size events have waited for a second, further output lines and remote commands are counted and dropped; every other event is queued,
 // which takes no more memory than the journal takes space.
 // Close returns when all is told.
 func Buffered(to Sink, size int) Flusher {
@@ -33,6 +34,7 @@ type buffered struct {
 	queue          []Event
 	dropped        map[string]int // output lines by host, since the last one told
 	queued, passed int            // events, since the start
+	stalled        bool           // the reader has not taken the full queue in time
 	closed         bool
 	err            error
 }
@@ -40,6 +42,7 @@ type buffered struct {
 func (b *buffered) Handle(_ context.Context, e Event) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.awaitSpace()
 	if len(b.queue) >= b.size && !b.closed {
 		switch e.Body.(type) {
 		case Output:
@@ -63,6 +66,25 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 	b.dropped = nil
 	b.some.Broadcast()
 	return b.err
+}
+
+// awaitSpace gives the reader one second for each full queue, so that a burst of output costs a healthy one no lines. mu is held.
+func (b *buffered) awaitSpace() {
+	if len(b.queue) < b.size || b.stalled {
+		return
+	}
+	late := false
+	timer := time.AfterFunc(time.Second, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		late = true
+		b.some.Broadcast()
+	})
+	defer timer.Stop()
+	for len(b.queue) >= b.size && !late {
+		b.some.Wait()
+	}
+	b.stalled = len(b.queue) >= b.size
 }
 
 func (b *buffered) Flush() {
@@ -100,7 +122,7 @@ func (b *buffered) take() ([]Event, map[string]int, bool) {
 		b.some.Wait()
 	}
 	events, dropped := b.queue, b.dropped
-	b.queue, b.dropped = nil, nil
+	b.queue, b.dropped, b.stalled = nil, nil, false
 	b.some.Broadcast()
 	return events, dropped, !b.closed
 }

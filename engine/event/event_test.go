@@ -277,6 +277,18 @@ func TestEverySinkSeesTheSameOrder(t *testing.T) {
 	require.Len(t, a.all, 400)
 }
 
+func TestAHealthyReaderGetsAWholeBurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &collector{}
+		s := event.Buffered(c, 2)
+		for range 1000 {
+			require.NoError(t, s.Handle(t.Context(), event.Event{Body: event.Output{}}))
+		}
+		require.NoError(t, s.Close())
+		require.Len(t, c.all, 1000)
+	})
+}
+
 func TestASlowReaderLosesOutputAndNothingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{hold: make(chan struct{})}
