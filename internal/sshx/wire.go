@@ -6,11 +6,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -26,11 +24,10 @@ var reserved = []string{"if", "then", "else", "elif", "fi", "do", "done", "case"
 
 // quote makes one word of any text for a POSIX shell. Nothing else in pxrun quotes for a remote shell.
 func quote(s string) string {
-	q := shellescape.Quote(s)
-	if q == s && (strings.Contains(s, "=") || slices.Contains(reserved, s)) {
-		return "'" + s + "'"
+	if s != "" && plain(s) && !strings.ContainsAny(s, "= ") && !slices.Contains(reserved, s) {
+		return s
 	}
-	return q
+	return "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'"
 }
 
 // check refuses what no shell can be told.
@@ -138,8 +135,14 @@ func shellAfterSudo(ready string) string {
 	return prologue + mark(ready, `"$$"`) + ";exec /bin/sh"
 }
 
-// plain is a script of one line without anything that a shell would expand or obey.
-var plain = regexp.MustCompile(`^[A-Za-z0-9_./:=+,@% -]+$`)
+// plain reports whether a text has nothing that a shell would expand or obey, except spaces. Every remote word passes here, and a regular
+// expression costs a run of small tasks a tenth of its processor time.
+func plain(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool {
+		alphanumeric := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
+		return !alphanumeric && !strings.ContainsRune("_./:=+,@% -", r)
+	})
+}
 
 // builtin gives the text of a command that is a test or nothing at all: it runs inside the shell and cannot change it,
 // so it needs no subshell. Guards are of this kind, and a fork costs a small host more than all the rest of them.
@@ -149,7 +152,7 @@ func builtin(c transport.Command) (text string, ok bool) {
 	case len(c.Env) > 0 || len(c.Stdin) > 0:
 		return "", false
 	case c.Script != "":
-		if len(c.Argv) > 0 || !plain.MatchString(c.Script) {
+		if len(c.Argv) > 0 || !plain(c.Script) {
 			return "", false
 		}
 		words = strings.Fields(c.Script)
