@@ -46,7 +46,7 @@ for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */rollingtest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip TestMixes ;;
+    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip TestMixes ;;
     */cli)
       run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package"
       run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'
@@ -58,7 +58,7 @@ echo "== $begun of $(wc -w <<<"$packages") packages had their turn"
 
 fuzzed=0
 while read -r folder target; do
-  left 100 || break
+  ((fuzzed < 3)) || left 100 || break # a long package may have used their time
   fuzzed=$((fuzzed + 1))
   run $plain "$go" test -run '^$' -fuzz "^$target\$" -fuzztime "$([[ -n $total ]] && echo 20s || echo 60s)" "./$folder"
 done < <(git grep -o '^func Fuzz[A-Za-z0-9]*' -- '*_test.go' | sed -E 's#/[^/]+_test\.go:func # #' | shuf)
