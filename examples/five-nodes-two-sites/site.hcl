@@ -1,16 +1,16 @@
-# Five nodes on two sites, three and two, that go on when either site is lost: the guests of the lost site start on the other one, on disks that are there
+# Five nodes on two sites, three and two, that keep running when either site is lost: the guests of the lost site start on the other one, on disks that are there
 # already. Try it without hardware:
 #
 #   pxrun apply examples/five-nodes-two-sites --lab
 #
-# Why there is a sixth, small node. Whoever goes on must have a majority, of votes in the cluster and of monitors in Ceph, and of five the site with three has it
-# alone: without that site the two others stand still. A third site must tip the scales, and a QDevice there is not enough:
+# Why there is a sixth, small node. The surviving part needs a majority, of votes in the cluster and of monitors in Ceph, and of five the site with three has it
+# alone: without that site the other two lose quorum. A third site must break the tie, and a QDevice there is not enough:
 #
-#   - Proxmox VE sets no QDevice up for an odd number of nodes. Forced to, it would give the arbiter four votes of nine, so that when the arbiter is away no node
+#   - Proxmox VE sets no QDevice up for an odd number of nodes. Forced to, it would give the arbiter four votes of nine, so that when the arbiter is down no node
 #     may fail any more. The module qdevice refuses that.
-#   - Ceph counts monitors, not votes, and a QDevice is none. The one that decides must run on a node of the cluster on the third site.
+#   - Ceph counts monitors, not votes, and a QDevice is not a monitor. The tie-breaking one must run on a node of the cluster on the third site.
 #
-# So the third site has a small node, which carries that monitor and neither guests nor disks. Six is an even number: the arbiter may join in. Seven votes, four
+# So the third site has a small node, which carries that monitor and neither guests nor disks. Six is an even number: a QDevice is allowed. Seven votes, four
 # needed:
 #
 #   lost            left                              votes
@@ -19,10 +19,10 @@
 #   the third site  3 of a, 2 of b                    5
 #   the arbiter     all six nodes                     6
 #
-# Without the arbiter the loss of site a would leave three of six votes, and all would stand still.
+# Without the arbiter the loss of site a would leave three of six votes, and the cluster would lose quorum.
 #
 # The witness speaks corosync with the others: that takes a round trip below 10 ms to the third site, better below 5. Where it is farther away, build 2 + 2 nodes
-# and a QDevice, which bears far more, and replicate guests' disks in place of Ceph.
+# and a QDevice, which tolerates far more latency, and replicate guests' disks in place of Ceph.
 
 variable "ceph_network" {
   default     = "10.0.3.0/24"
@@ -40,7 +40,7 @@ cluster "stretched" {
     host_keys = "strict"
   }
 
-  # site is what the placement of guests goes by. Each site's links are on switches of their own.
+  # site determines where guests are placed. Each site's links are on switches of their own.
   node "a1" {
     address = "192.0.2.61"
     links   = ["10.0.1.61", "10.0.2.61"]
@@ -59,7 +59,7 @@ cluster "stretched" {
       { device = "/dev/disk/by-id/ata-ACME_SSD_A2B" },
     ]
   }
-  # The third node of site a computes and has no OSDs.
+  # The third node of site a runs guests and has no OSDs.
   node "a3" {
     address = "192.0.2.63"
     links   = ["10.0.1.63", "10.0.2.63"]
@@ -122,7 +122,7 @@ runbook "site" {
 
   # Two monitors on each site and the fifth on the witness: three are left whichever site is lost.
   #
-  # Four copies, two on each site, on hosts of their own, and two are enough to write: whichever site is lost, the other one has all data and goes on. Ceph knows
+  # Four copies, two on each site, on hosts of their own, and two are enough to write: whichever site is lost, the other one has all data and keeps running. Ceph knows
   # of sites by the crush block, and the pool's rule takes two hosts of each. A third host with OSDs on either site changes nothing about that.
   #
   # size and min_size of the task are for pools that Ceph makes by itself, such as the managers'. These spread over hosts, not over sites: on four hosts with OSDs
@@ -152,7 +152,7 @@ runbook "site" {
     }
   }
 
-  # A guest for each site. It may have moved since it was made, so the whole cluster is asked whether it exists.
+  # A guest for each site. It may have migrated since it was created, so the check covers the whole cluster.
   task "command" "guest_a" {
     hosts  = cluster.stretched.a1
     run    = "qm create 100 --name app-a --memory 2048 --scsihw virtio-scsi-single --scsi0 vm:32 --ostype l26"

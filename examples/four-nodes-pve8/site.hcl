@@ -1,4 +1,4 @@
-# Four nodes with Proxmox VE 8 and an arbiter, since four votes are even: two halves that do not see each other would both stand still. The same files work on
+# Four nodes with Proxmox VE 8 and an arbiter, since four votes are even: two halves that do not see each other would both lose quorum. The same files work on
 # Proxmox VE 9: what is an HA group here is a rule there. Try it without hardware:
 #
 #   pxrun apply examples/four-nodes-pve8 --lab --lab-pve 8.4.14
@@ -9,7 +9,7 @@ cluster "quad" {
     host_keys = "strict"
   }
 
-  # The rack is what the placement of guests goes by, and migration an address in the network over which guests move. links are corosync's networks.
+  # rack determines where guests are placed, and migration is an address in the migration network. links are corosync's networks.
   node "pve1" {
     address = "192.0.2.31"
     links   = ["10.0.1.31", "10.0.2.31"]
@@ -32,7 +32,7 @@ cluster "quad" {
   }
 }
 
-# Any small Debian host that fails apart from the nodes.
+# Any small Debian host that fails independently of the nodes.
 host "arbiter" {
   address = "192.0.2.40"
 }
@@ -58,18 +58,18 @@ runbook "site" {
     nodes = cluster.quad.nodes
   }
 
-  # Five votes, three needed: two nodes may be away, or one and the arbiter.
+  # Five votes, three needed: two nodes may be down, or one and the arbiter.
   task "qdevice" "arbiter" {
     arbiter = host.arbiter
   }
 
-  # A node that is shut down or rebooted sends its guests away first, over a network of their own.
+  # A node that is shut down or rebooted migrates its guests first, over a dedicated network.
   task "datacenter" "options" {
     ha        = { shutdown_policy = "migrate" }
     migration = { type = "secure", network = "10.0.5.0/24" }
   }
 
-  # What guests that any node may take over lie on.
+  # Shared storage, so that any node can take over a guest.
   task "storage" "shared" {
     type    = "nfs"
     server  = host.nas.address
@@ -77,7 +77,7 @@ runbook "site" {
     content = ["images", "rootdir"]
   }
 
-  # It may have moved since it was made, so the whole cluster is asked whether it exists.
+  # It may have migrated since it was created, so the check covers the whole cluster.
   task "command" "guest" {
     hosts  = cluster.quad.pve1
     run    = "qm create 100 --name app --memory 1024 --scsihw virtio-scsi-single --scsi0 shared:16 --ostype l26"
@@ -90,7 +90,7 @@ runbook "site" {
     max_restart = 2
   }
 
-  # It runs in the left rack, and in the right one when that is away.
+  # It runs in the left rack, and in the right one when that is down.
   task "ha_group" "app" {
     nodes     = local.left_first
     resources = ["vm:100"]

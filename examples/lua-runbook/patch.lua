@@ -1,5 +1,5 @@
 -- Upgrades the nodes one after the other: the canaries first, then the one with the fewest guests, and none that is
--- too busy. Told with -- max_load=4; otherwise a node may have a load of 8.
+-- too busy. Set the limit with -- max_load=4; the default is 8.
 
 local max_load = tonumber(args.max_load or 8)
 
@@ -7,7 +7,7 @@ local function load(node)
   return tonumber(regex.match(node:read("/proc/loadavg"), [[^(\S+)]])[1])
 end
 
--- The order is kept, since guests move while the nodes are worked on: a resumed run goes on with the same one.
+-- The order is kept, since guests move while the nodes are worked on: a resumed run uses the same order.
 local order = step("order", function()
   local guests = {}
   for _, guest in ipairs(cluster():guests()) do

@@ -1,4 +1,4 @@
-# Three nodes, and a runbook of one's own for them in patch.lua. Try it without hardware:
+# Three nodes, and a custom runbook for them in patch.lua. Try it without hardware:
 #
 #   pxrun lab up -i examples/lua-runbook --detach
 #   pxrun apply -i examples/lua-runbook --lab

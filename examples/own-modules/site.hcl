@@ -1,4 +1,4 @@
-# A module of one's own, written in Lua: modules/sysctl.lua. See docs/lua-modules.md.
+# A custom module, written in Lua: modules/sysctl.lua. See docs/lua-modules.md.
 
 host "web1" { address = "198.51.100.21" }
 host "web2" { address = "198.51.100.22" }

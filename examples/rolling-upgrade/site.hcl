@@ -1,4 +1,4 @@
-# Three nodes that are upgraded every week, one after the other, while their guests run on. Try it without hardware:
+# Three nodes that are upgraded every week, one after the other, while their guests keep running. Try it without hardware:
 #
 #   pxrun lab up -i examples/rolling-upgrade --detach
 #   pxrun apply form -i examples/rolling-upgrade --lab
@@ -37,7 +37,7 @@ runbook "weekly" {
   description = "Upgrade the nodes while the guests run on"
   cluster     = cluster.prod
 
-  # The built-in runbook, told what it may do with guests that cannot move live. `pxrun runbooks show rolling_upgrade` shows all that it can be told.
+  # The built-in runbook, with a policy for guests that cannot migrate live. `pxrun runbooks show rolling_upgrade` shows all its arguments.
   task "rolling_upgrade" "nodes" {
     containers = "restart_container"
     tagged     = { worker = "shutdown" }
@@ -47,7 +47,7 @@ runbook "weekly" {
   }
 }
 
-# What is done at points of the built-in runbook. A hook that fails stops the run there.
+# Hooks add tasks to the built-in runbook. A hook that fails stops the run there.
 hook "rolling_upgrade" "before_drain" {
   # The database has a replica on another node; the node is not touched before it has caught up.
   task "command" "replica" {
@@ -93,7 +93,7 @@ runbook "form" {
     content = ["images", "rootdir"]
   }
 
-  # A machine under HA. It may have moved since it was made, so the whole cluster is asked whether it exists.
+  # A VM under HA. It may have migrated since it was created, so the check covers the whole cluster.
   task "command" "database" {
     hosts  = cluster.prod.pve1
     run    = "qm create 100 --name database --tags database --memory 2048 --scsihw virtio-scsi-single --scsi0 shared:32 --ostype l26"

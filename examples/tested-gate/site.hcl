@@ -1,4 +1,4 @@
-# A database with a replica on another node. A gate of the admin's own keeps a node from being upgraded while the replica lags
+# A database with a replica on another node. A custom gate keeps a node from being upgraded while the replica lags
 # behind; gates/replicas_test.lua proves that it does, on simulated nodes:
 #
 #   pxrun test examples/tested-gate

@@ -1,5 +1,5 @@
 # Three fresh Proxmox VE nodes become a hyper-converged cluster: two corosync links on networks of their own, Ceph with three monitors and OSDs whose
-# databases lie on NVMe, a pool for guests, a CephFS, and a guest under HA that any node can take over. Try it without hardware:
+# databases are on NVMe, a pool for guests, a CephFS, and a guest under HA that any node can take over. Try it without hardware:
 #
 #   pxrun apply examples/three-nodes-ceph --lab
 
@@ -19,7 +19,7 @@ cluster "lab" {
     host_keys = "strict"
   }
 
-  # Disks are named by their paths in /dev/disk/by-id, which stay with them. vars are the addresses in Ceph's networks: pxrun finds them on the nodes by
+  # Disks are named by their paths in /dev/disk/by-id, which are stable. vars are the addresses in Ceph's networks: pxrun finds them on the nodes by
   # itself; written down, they exist in the lab too.
   node "pve1" {
     address = "192.0.2.11"
@@ -80,7 +80,7 @@ runbook "site" {
     }
   }
 
-  # A guest on the pool. It may have moved since it was made, so the whole cluster is asked whether it exists.
+  # A guest on the pool. It may have migrated since it was created, so the check covers the whole cluster.
   task "command" "database" {
     hosts  = cluster.lab.pve1
     run    = "qm create 100 --name database --memory 2048 --scsihw virtio-scsi-single --scsi0 vm:32 --ostype l26"
@@ -92,7 +92,7 @@ runbook "site" {
     state     = "started"
   }
 
-  # It runs on pve1, and on pve2 or pve3 when that one is away.
+  # It runs on pve1, and on pve2 or pve3 when that one is down.
   task "ha_group" "databases" {
     nodes     = { pve1 = 2, pve2 = 1, pve3 = 1 }
     resources = ["vm:100"]

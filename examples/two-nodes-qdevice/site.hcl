@@ -1,4 +1,4 @@
-# Two nodes that share their guests' disks over NFS, and an arbiter that decides who goes on when they lose each other.
+# Two nodes that share their guests' disks over NFS, and an arbiter that decides which one keeps quorum when they lose contact.
 #
 #   pxrun plan check -i examples/two-nodes-qdevice --lab
 #   pxrun apply form -i examples/two-nodes-qdevice --lab
@@ -38,7 +38,7 @@ runbook "form" {
 
   task "preflight" "ready" {}
 
-  # A fresh installation reads the enterprise repositories, which want a subscription.
+  # A fresh installation reads the enterprise repositories, which need a subscription.
   task "repository" "packages" {
     hosts        = cluster.pair.nodes
     pve          = "no-subscription"

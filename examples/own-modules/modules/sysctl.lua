@@ -1,4 +1,4 @@
--- Sets a setting of the kernel twice: as it is now, and in a file for the next boot.
+-- Sets a kernel parameter at run time, and in a file for the next boot.
 
 local function file(args)
   return "/etc/sysctl.d/80-" .. args.key .. ".conf", args.key .. " = " .. args.value .. "\n"

@@ -1,4 +1,4 @@
--- The site's nodes and databases. The lab has no PostgreSQL: a program of two lines stands for it.
+-- The site's nodes and databases. The lab has no PostgreSQL: a two-line program replaces it.
 local function site(lag)
   local c = lab {site = "..", guests = {{id = 100, node = "pve1", ha = true, disk = "shared:8"}}}
   for _, host in ipairs(hosts({tag = "postgres"})) do
@@ -37,7 +37,7 @@ end)
 
 test("the upgrade goes on when the replica has caught up", function()
   local c = site(40)
-  -- The replica is close again when the gate has asked it four times.
+  -- The replica has caught up when the gate has asked it four times.
   c:host("db1"):write("/usr/local/bin/psql", [[#!/bin/sh
 echo >>/tmp/asked
 [ $(wc -l </tmp/asked) -gt 4 ] && echo 0 || echo 40
