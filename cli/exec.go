@@ -158,6 +158,7 @@ func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host st
 	if err != nil {
 		return execResult{host: host, err: err}
 	}
+	command.OutputBlocks = a.global.verbose == 0
 	command.Output = func(stream transport.Stream, line string) {
 		name := "stdout"
 		if stream == transport.Stderr {

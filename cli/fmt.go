@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
 
@@ -158,6 +159,9 @@ func (o fmtOptions) difference(name string, before, after []byte) string {
 }
 
 func format(name string, src []byte) ([]byte, diag.List) {
+	if bytes.Count(src, []byte("\r")) > bytes.Count(src, []byte("\r\n")) { // HCL does not take CR alone for a line end
+		src = runbooks.Normalize(src)
+	}
 	if problems := budget.CheckSource(src, name); problems != nil {
 		return nil, problems
 	}

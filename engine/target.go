@@ -295,6 +295,7 @@ type acting struct {
 func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
 	if c.Mutates {
 		a.k.mutating()
+		c.OutputBlocks = c.Output == nil // a module reads line by line
 		c.Output = a.t.listen(a.k.host.Name, c.Output)
 	}
 	return a.conn.Run(ctx, c)
@@ -306,6 +307,7 @@ func (a *acting) Batch(ctx context.Context, cs []command) ([]transport.Result, e
 		cs = slices.Clone(cs)
 		for i := range cs {
 			if cs[i].Mutates {
+				cs[i].OutputBlocks = cs[i].Output == nil
 				cs[i].Output = a.t.listen(a.k.host.Name, cs[i].Output)
 			}
 		}

@@ -32,6 +32,7 @@ type buffered struct {
 	mu             sync.Mutex
 	some           *sync.Cond // something changed: the queue, or closed
 	queue          []Event
+	waiting        int            // events in the queue; a block of output counts as its lines
 	dropped        map[string]int // output lines by host, since the last one told
 	queued, passed int            // events, since the start
 	stalled        bool           // the reader has not taken the full queue in time
@@ -43,13 +44,13 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.awaitSpace()
-	if len(b.queue) >= b.size && !b.closed {
+	if b.waiting >= b.size && !b.closed {
 		switch e.Body.(type) {
 		case Output:
 			if b.dropped == nil {
 				b.dropped = map[string]int{}
 			}
-			b.dropped[e.Host]++
+			b.dropped[e.Host] += e.count()
 			return b.err
 		case CommandRan, Waiting, Waited:
 			return b.err
@@ -59,9 +60,10 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 		return errors.New("sink is closed")
 	}
 	for host, n := range b.dropped { // in their place, never after the end of the run
-		b.queue = append(b.queue, Event{Time: e.Time, Seq: b.queue[len(b.queue)-1].Seq, Run: e.Run, Host: host, Body: Dropped{Lines: n}})
+		b.queue = append(b.queue, Event{Time: e.Time, Seq: b.queue[len(b.queue)-1].lastSeq(), Run: e.Run, Host: host, Body: Dropped{Lines: n}})
 	}
 	b.queue = append(b.queue, e)
+	b.waiting += e.count()
 	b.queued += len(b.dropped) + 1
 	b.dropped = nil
 	b.some.Broadcast()
@@ -70,7 +72,7 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 
 // awaitSpace gives the reader one second for each full queue, so that a burst of output costs a healthy one no lines. mu is held.
 func (b *buffered) awaitSpace() {
-	if len(b.queue) < b.size || b.stalled {
+	if b.waiting < b.size || b.stalled {
 		return
 	}
 	late := false
@@ -81,10 +83,10 @@ func (b *buffered) awaitSpace() {
 		b.some.Broadcast()
 	})
 	defer timer.Stop()
-	for len(b.queue) >= b.size && !late {
+	for b.waiting >= b.size && !late {
 		b.some.Wait()
 	}
-	b.stalled = len(b.queue) >= b.size
+	b.stalled = b.waiting >= b.size
 }
 
 func (b *buffered) Flush() {
@@ -103,7 +105,7 @@ func (b *buffered) drain() {
 			b.tell(e)
 		}
 		for host, n := range dropped {
-			b.tell(Event{Time: events[len(events)-1].Time, Seq: events[len(events)-1].Seq, Run: events[0].Run, Host: host, Body: Dropped{Lines: n}})
+			b.tell(Event{Time: events[len(events)-1].Time, Seq: events[len(events)-1].lastSeq(), Run: events[0].Run, Host: host, Body: Dropped{Lines: n}})
 		}
 		b.mu.Lock()
 		b.passed += len(events)
@@ -122,7 +124,7 @@ func (b *buffered) take() ([]Event, map[string]int, bool) {
 		b.some.Wait()
 	}
 	events, dropped := b.queue, b.dropped
-	b.queue, b.dropped, b.stalled = nil, nil, false
+	b.queue, b.dropped, b.waiting, b.stalled = nil, nil, 0, false
 	b.some.Broadcast()
 	return events, dropped, !b.closed
 }

@@ -71,6 +71,7 @@ func (b *Bus) hand(ctx context.Context, e Event) (flush bool, err error) {
 	}
 	b.seq++
 	e.Seq, e.Time = b.seq, b.cfg.Now()
+	b.seq = e.lastSeq()
 	// Sinks write even while the run is being cancelled: what happened must be told.
 	ctx = context.WithoutCancel(ctx)
 	for _, s := range b.cfg.Sinks {

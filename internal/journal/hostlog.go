@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -43,6 +44,10 @@ func (l *hostLogs) write(e event.Event) {
 	if e.Host == "" || l.stopped != nil {
 		return
 	}
+	_, output := e.Body.(event.Output)
+	if h := l.byHost[e.Host]; output && h != nil && h.size > hostLogLimit {
+		return
+	}
 	text, flush := logLine(e)
 	if text == "" {
 		return
@@ -53,7 +58,11 @@ func (l *hostLogs) write(e event.Event) {
 		h.flushed = e.Time
 		l.byHost[e.Host] = h
 	}
-	h.line(e.Time.Format("15:04:05.000 ") + text)
+	stamp := e.Time.Format("15:04:05.000 ")
+	if output {
+		text = strings.ReplaceAll(text, "\n", "\n"+stamp)
+	}
+	h.line(stamp + text)
 	if h.w != nil && (flush || e.Time.Sub(h.flushed) >= flushEvery) {
 		h.flushed = e.Time
 		h.err = cmp.Or(h.err, h.w.Flush())
@@ -90,7 +99,7 @@ func logLine(e event.Event) (text string, flush bool) {
 		if b.Stream == "stderr" {
 			mark = "! "
 		}
-		return mark + b.Line, false
+		return mark + strings.ReplaceAll(b.Line, "\n", "\n"+mark), false
 	case event.Dropped:
 		return fmt.Sprintf("| … %d lines were left out", b.Lines), false
 	case event.CommandRan:

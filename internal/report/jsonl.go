@@ -17,7 +17,14 @@ type jsonSink struct{ w io.Writer }
 func NewJSON(w io.Writer) event.Sink { return jsonSink{w} }
 
 // Handle writes the event at once.
-func (s jsonSink) Handle(_ context.Context, e event.Event) error { return WriteObject(s.w, e) }
+func (s jsonSink) Handle(_ context.Context, e event.Event) error {
+	for one := range e.Split() {
+		if err := WriteObject(s.w, one); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // Close does nothing.
 func (jsonSink) Close() error { return nil }

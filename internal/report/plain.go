@@ -71,7 +71,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		return []string{fmt.Sprintf("%s: %s (%s)", at, statusWord(b.Status), Duration(b.Duration))}
 	case event.Output:
 		if p.t.Level >= Verbose {
-			return []string{at + " | " + Clean(b.Line)}
+			return outputLines(b, func(line string) string { return at + " | " + line })
 		}
 		return nil
 	default:

@@ -39,7 +39,8 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 	case event.Output:
 		if t.Level >= Verbose {
-			return []string{t.paint(dim, pad(e.Host, 8)+" "+t.pick("│", "|")) + " " + t.fit(Clean(b.Line), t.Width-12)}
+			host := t.paint(dim, pad(e.Host, 8)+" "+t.pick("│", "|"))
+			return outputLines(b, func(line string) string { return host + " " + t.fit(line, t.Width-12) })
 		}
 	case event.Dropped:
 		if t.Level >= Verbose {
@@ -205,4 +206,13 @@ func (t transcript) outcome(s *stepState, b event.StepDone) string {
 func since(began, now time.Time) string {
 	d := max(now.Sub(began), 0)
 	return fmt.Sprintf("%d:%02d", int(d.Minutes()), int(d.Seconds())%60)
+}
+
+// outputLines cleans and formats each line of a command's output.
+func outputLines(o event.Output, format func(string) string) []string {
+	var lines []string
+	for line := range o.Lines() {
+		lines = append(lines, format(Clean(line)))
+	}
+	return lines
 }

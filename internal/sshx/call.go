@@ -16,14 +16,14 @@ type sink struct {
 }
 
 // newSinks hands lines to output, one at a time although the two streams are read at once. output may be nil.
-func newSinks(output func(transport.Stream, string)) sinks {
+func newSinks(output func(transport.Stream, string), blocks bool) sinks {
 	var s sinks
 	if output == nil {
 		return s
 	}
 	var one sync.Mutex
 	for i := range s {
-		s[i].split = &lineSplitter{emit: func(line string) {
+		s[i].split = &lineSplitter{blocks: blocks, emit: func(line string) {
 			one.Lock()
 			defer one.Unlock()
 			output(transport.Stream(i), line)
@@ -61,8 +61,8 @@ type call struct {
 	done    chan struct{}
 }
 
-func newCall(marker string, output func(transport.Stream, string)) *call {
-	c := &call{cut: [2]cutter{newCutter(marker), newCutter(marker)}, sinks: newSinks(output), done: make(chan struct{})}
+func newCall(marker string, output func(transport.Stream, string), blocks bool) *call {
+	c := &call{cut: [2]cutter{newCutter(marker), newCutter(marker)}, sinks: newSinks(output, blocks), done: make(chan struct{})}
 	c.open.Store(2)
 	return c
 }

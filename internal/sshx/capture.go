@@ -59,9 +59,17 @@ const maxLine = 64 << 10
 type lineSplitter struct {
 	partial []byte
 	emit    func(line string)
+	blocks  bool // see transport.Command.OutputBlocks
 }
 
+// minBlock is how much must arrive at once to be handed on as a block.
+const minBlock = 2 << 10
+
 func (s *lineSplitter) write(p []byte) {
+	if last := bytes.LastIndexByte(p, '\n'); s.blocks && last >= minBlock {
+		s.line(p[:last])
+		p = p[last+1:]
+	}
 	for {
 		i := bytes.IndexByte(p, '\n')
 		if i < 0 {

@@ -39,7 +39,7 @@ type shell struct {
 func newShell(l *link) *shell {
 	s := &shell{link: l, opened: make(chan struct{}), ended: make(chan struct{}), dead: make(chan struct{}), text: make(chan string)}
 	marker := newMarker()
-	s.ready = newCall(marker, nil)
+	s.ready = newCall(marker, nil, false)
 	s.push(s.ready)
 	if !l.spawn(func() { s.serve(marker) }) {
 		s.err = &lostShellError{cause: errClosed}
@@ -229,7 +229,7 @@ func (s *shell) run(ctx context.Context, commands []transport.Command) ([]transp
 	calls := make([]*call, len(commands))
 	for i, c := range commands {
 		marker := newMarker()
-		calls[i] = newCall(marker, c.Output)
+		calls[i] = newCall(marker, c.Output, c.OutputBlocks)
 		text.WriteString(shellLine(c, marker))
 		s.push(calls[i])
 	}

@@ -40,6 +40,8 @@ type Command struct {
 	Timeout time.Duration
 	// Output receives complete lines while the command runs. It must not block for long. May be nil.
 	Output func(stream Stream, line string)
+	// OutputBlocks allows one call of Output for many lines, separated by newlines, when they arrive together.
+	OutputBlocks bool
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
 }
