@@ -95,6 +95,7 @@ func TestFunctionsThatWouldFillTheMemoryAreNotCalled(t *testing.T) {
 		`format("%2000000000s", "x")`: false, `format(["%.2000000000f", 1]...)`: false, `format("%[1]s%[1]s%[1]s", text)`: false,
 		`format("%%2000000000s %20s", text)`: true,
 		`formatlist("%s%d", text, range(9))`: false, `formatlist("%9d", range(500))`: true,
+		`format("%d", "1e600000000")`: false, `format("%s", "1e600000000")`: true,
 		`indent(2000000000, "x")`: false, `indent("100", lines)`: false, `indent(2, lines)`: true,
 		`join(text, range(9))`: false, `join(",", range(500))`: true,
 		`split("", text)`: false, `split(",", text)`: true,

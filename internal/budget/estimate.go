@@ -2,6 +2,7 @@ package budget
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -116,13 +117,22 @@ func formatSize(a arguments, lists bool, limit int64) float64 {
 			next = i
 		}
 		value := a.bytes(next, limit)
-		if lists && a.list(next) == nil {
-			value *= rows
+		items := a.list(next)
+		if v, ok := a.known(next); ok && items == nil {
+			value, items = value*rows, []cty.Value{v}
+		}
+		if !strings.Contains("sqvt", verb[4]) && slices.ContainsFunc(items, convertsToHugeNumber) {
+			return float64(limit + 1)
 		}
 		bytes += value + rows*(number(verb[1])+number(verb[2]))
 		next++
 	}
 	return bytes
+}
+
+func convertsToHugeNumber(v cty.Value) bool {
+	n, err := convert.Convert(v, cty.Number)
+	return err == nil && sizeOf(n, elementSize).hugeNumber
 }
 
 func replaceSize(text, search, replacement string, limit int64) float64 {
