@@ -51,7 +51,7 @@ var guestFaults = []single{
 	{
 		name: "the HA manager takes the request, and nothing happens", shape: three(),
 		what: strikes(lab.Fault{Kind: "ha-ignore", Value: "node-maintenance"}),
-		code: partly, says: []string{"put pve1 into maintenance", "the HA master took the command and does nothing", "journalctl -u pve-ha-crm", "pxrun resume"},
+		code: partly, says: []string{"put pve1 into maintenance", "the HA master accepted the command but has not acted", "journalctl -u pve-ha-crm", "pxrun resume"},
 		stands: asBefore,
 	},
 	{
@@ -138,7 +138,7 @@ var guestFaults = []single{
 	{
 		name: "a migration never converges, and the policy is to shut down", shape: three(with("move_within=3m", "on_stall=shutdown"), mayStop(100)),
 		what:   strikes(lab.Fault{Kind: "guest-dirty", Value: "100"}),
-		says:   []string{"vm 100 (guest100) writes memory faster than the network carries: it is shut down instead"},
+		says:   []string{"vm 100 (guest100) dirties memory faster than the network transfers it: shutting it down instead"},
 		stands: upgraded,
 	},
 	{
@@ -181,6 +181,6 @@ var guestFaults = []single{
 	{
 		name: "a guest does not shut down", shape: three(with(`guests={"100"="shutdown"}`), mayStop(100)),
 		what: strikes(lab.Fault{Kind: "guest-deaf", Value: "100"}),
-		code: partly, says: []string{"vm 100 (guest100)", "it still runs, and is never stopped hard", "another policy", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 100 (guest100)", "it still runs, and pxrun never forces a stop", "another policy", "pxrun resume"}, stands: asBefore,
 	},
 }

@@ -62,7 +62,7 @@ var nodeFaults = []single{
 		// Its HA agent cannot write any more, and the watchdog restarts the node into the same.
 		name: "pmxcfs hangs on the node that is to be emptied, and it is fenced", shape: three(),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1"}) }), restarts("pve1")),
-		code: partly, says: []string{"the HA manager has pve1 as unknown", "pve1 failed", "pxrun resume"}, stands: "100 stopped, 101 on pve2, 102 stopped, pve1 out", knows: "pve1/ledger",
+		code: partly, says: []string{"the HA manager reports pve1 as unknown", "pve1 failed", "pxrun resume"}, stands: "100 stopped, 101 on pve2, 102 stopped, pve1 out", knows: "pve1/ledger",
 	},
 	{
 		name: "pmxcfs hangs on a node before guests move to it", shape: three(),
@@ -157,6 +157,6 @@ var cephFaults = []single{
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-flag", Value: "noout"}) }),
-		code: partly, says: []string{"noout is set on the whole cluster by somebody else, and stays", "saw: Ceph complains: OSDMAP_FLAGS: noout flag(s) set", "pxrun resume"}, stands: "noout, pve1 new",
+		code: partly, says: []string{"noout is set on the whole cluster by somebody else, and stays", "saw: Ceph reports: OSDMAP_FLAGS: noout flag(s) set", "pxrun resume"}, stands: "noout, pve1 new",
 	},
 }

@@ -170,7 +170,7 @@ func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Data
 	a := answers["datacenter"]
 	switch {
 	case a.Hung():
-		return nil, fmt.Errorf("%s: /etc/pve gives no answer (look: timeout 5 cat /etc/pve/datacenter.cfg)", node)
+		return nil, fmt.Errorf("%s: /etc/pve does not respond (look: timeout 5 cat /etc/pve/datacenter.cfg)", node)
 	case a.RC != 0 && !strings.Contains(string(a.Text), "No such file or directory"):
 		return nil, fmt.Errorf("%s: /etc/pve/datacenter.cfg could not be read: %s", node, strings.TrimSpace(string(a.Text)))
 	case a.RC != 0:

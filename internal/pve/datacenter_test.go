@@ -71,7 +71,7 @@ func TestReadDatacenter(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, d)
 	_, err = read("\n@@n rc 124\n")
-	require.ErrorContains(t, err, "/etc/pve gives no answer")
+	require.ErrorContains(t, err, "/etc/pve does not respond")
 	_, err = read("cat: Permission denied\n@@n rc 1\n")
 	require.ErrorContains(t, err, "could not be read")
 }

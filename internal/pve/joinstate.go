@@ -93,7 +93,7 @@ func ClassifyJoin(cluster string, node NodeState, members []NodeState) JoinState
 		if c != nil && c.ClusterName != cluster {
 			return JoinState{
 				Phase: PhaseOther, Saw: fmt.Sprintf("%s belongs to cluster %q", node.Host, c.ClusterName), Look: "cat /etc/pve/corosync.conf /etc/corosync/corosync.conf",
-				Remedy: "a node is never moved from one cluster to another by this program: take it out of the other cluster and install it anew",
+				Remedy: "pxrun never moves a node between clusters: remove it from the other cluster and reinstall it",
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func unreadJoin(node NodeState) (JoinState, bool) {
 }
 
 func classifyUnlisted(cluster string, node NodeState) JoinState {
-	rollback := "if the node holds no guests, take its half of the cluster away: systemctl stop pve-cluster corosync; pmxcfs -l; rm -f /etc/pve/corosync.conf; rm -rf /etc/corosync/*; " +
+	rollback := "if the node holds no guests, remove its cluster configuration: systemctl stop pve-cluster corosync; pmxcfs -l; rm -f /etc/pve/corosync.conf; rm -rf /etc/corosync/*; " +
 		"kill $(pidof pmxcfs); rm -f /var/lib/corosync/*; systemctl start pve-cluster"
 	switch {
 	case node.Conf != nil || node.LocalConf != nil:
@@ -303,7 +303,7 @@ func JoinFailure(stdout, stderr string) string {
 		if last := lines[len(lines)-1]; last != "" {
 			return "it ended after: " + last
 		}
-		return "it ended without a word"
+		return "it ended without output"
 	}
 	return strings.Join(said, "; ")
 }

@@ -64,7 +64,7 @@ func ParseLeftovers(node string, addrs []string, out []byte) ([]Leftover, error)
 	}
 	for name, f := range frames {
 		if f.Hung() || f.RC == 126 {
-			return nil, fmt.Errorf("look for what %s left behind: the read of %q failed: %s", node, name, firstLine(f.Text))
+			return nil, fmt.Errorf("look for what %s left behind: reading %q failed: %s", node, name, firstLine(f.Text))
 		}
 	}
 	text := func(name string) []byte {
@@ -122,7 +122,7 @@ func namedInLists(node, kind string, text []byte) []Leftover {
 			l.ID = s.Type + "/" + s.ID
 		}
 		if len(rest) == 0 {
-			l.Keep = "it names no other node: say where it shall go, or remove it"
+			l.Keep = "it names no other node: assign another node, or remove it"
 		}
 		left = append(left, l)
 	}
@@ -147,7 +147,7 @@ func namedInJobs(node string, replication, jobs []byte) []Leftover {
 	sections, _ = config.ParseSections(jobs)
 	for _, s := range sections {
 		if s.Values["node"] == node {
-			left = append(left, Leftover{Kind: LeftBackup, ID: s.ID, Saw: fmt.Sprintf("backup job %s runs on %s only", s.ID, node), Keep: "say where it shall run, or remove it"})
+			left = append(left, Leftover{Kind: LeftBackup, ID: s.ID, Saw: fmt.Sprintf("backup job %s runs on %s only", s.ID, node), Keep: "assign another node, or remove it"})
 		}
 	}
 	return left
@@ -161,7 +161,7 @@ func namedInCeph(node string, addrs []string, text []byte) []Leftover {
 		short, _, _ := strings.Cut(host, ".")
 		named := IsLinkName(host) && short == node
 		if named || slices.Contains(addrs, host) || host == conf["mon."+node]["public_addr"] {
-			left = append(left, Leftover{Kind: LeftCeph, ID: "mon_host", Saw: fmt.Sprintf("ceph.conf lists %s as a monitor", host), Keep: "pveceph mon destroy " + node + " on a living node with Ceph"})
+			left = append(left, Leftover{Kind: LeftCeph, ID: "mon_host", Saw: fmt.Sprintf("ceph.conf lists %s as a monitor", host), Keep: "pveceph mon destroy " + node + " on a running node with Ceph"})
 		}
 	}
 	for _, section := range slices.Sorted(maps.Keys(conf)) {

@@ -129,7 +129,7 @@ func (l Lost) finding() Finding {
 	case l.Answers:
 		f.Saw = fmt.Sprintf("%s %s cut off from the cluster: %s, and the quorate nodes do not see %s", who, is, sees, it)
 		f.Look = "corosync-cfgtool -n; pvecm status"
-		f.Remedy = "mend corosync's network between " + it + " and the others; until then nothing can be changed there, and HA recovers its guests elsewhere"
+		f.Remedy = "fix corosync's network between " + it + " and the others; until then nothing can be changed there, and HA recovers its guests elsewhere"
 	case !l.asked:
 		f.Saw = fmt.Sprintf("%s %s offline in the view of the others", who, is)
 	default:

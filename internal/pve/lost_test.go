@@ -46,7 +46,7 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	require.Greater(t, len(r.Findings), 4, "before folding each stands alone")
 	require.Equal(t, []string{
 		"critical pve3 is down: it does not answer (connect: no route to host), and the others do not see it" +
-			" → 2 of 3 votes are there and 2 are needed: the next node that fails stops the cluster" +
+			" → 2 of 3 votes are present and 2 are needed: the next node that fails stops the cluster" +
 			" → corosync's links between pve3 and the others are down",
 	}, told(Fold(r.Findings)))
 

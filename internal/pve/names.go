@@ -11,9 +11,9 @@ var nodeName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 func CheckNodeName(name string) error {
 	switch {
 	case !nodeName.MatchString(name):
-		return fmt.Errorf("%q is no valid node name: only letters, digits and inner hyphens are allowed", name)
+		return fmt.Errorf("%q is not a valid node name: only letters, digits and inner hyphens are allowed", name)
 	case len(name) > 63:
-		return fmt.Errorf("%q is no valid node name: it is longer than 63 characters", name)
+		return fmt.Errorf("%q is not a valid node name: it is longer than 63 characters", name)
 	}
 	return nil
 }
@@ -22,9 +22,9 @@ func CheckNodeName(name string) error {
 func CheckClusterName(name string) error {
 	switch {
 	case !nodeName.MatchString(name):
-		return fmt.Errorf("%q is no valid cluster name: only letters, digits and inner hyphens are allowed", name)
+		return fmt.Errorf("%q is not a valid cluster name: only letters, digits and inner hyphens are allowed", name)
 	case len(name) > 15:
-		return fmt.Errorf("%q is no valid cluster name: it has %d characters, Proxmox VE allows 15", name, len(name))
+		return fmt.Errorf("%q is not a valid cluster name: it has %d characters, Proxmox VE allows 15", name, len(name))
 	}
 	return nil
 }

@@ -306,5 +306,5 @@ func TestJoinOutput(t *testing.T) {
 		"* corosync is already running, is this node already in a cluster?!; Check if node may join a cluster failed!",
 		JoinFailure(string(data(t, "add-refused.txt")), "Check if node may join a cluster failed!\n"))
 	require.Equal(t, "it ended after: waiting for quorum...", JoinFailure("stopping pve-cluster service\nwaiting for quorum...", ""))
-	require.Equal(t, "it ended without a word", JoinFailure("", ""))
+	require.Equal(t, "it ended without output", JoinFailure("", ""))
 }

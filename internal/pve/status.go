@@ -204,7 +204,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	case !r.Quorate:
 		r.add(Finding{
 			Severity: Critical, Check: "quorum", Cause: CauseQuorum, Saw: "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved",
-			Look: "pvecm status", Remedy: "bring absent nodes or their network back; never lower the expected votes while another part of the cluster may live",
+			Look: "pvecm status", Remedy: "bring offline nodes or their network back; never lower the expected votes while another part of the cluster may be running",
 		})
 	case r.Votes.Bearable < 1:
 		follows := ""
@@ -212,8 +212,8 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 			follows = r.Lost[0].cause()
 		}
 		r.add(Finding{
-			Severity: Warning, Check: "quorum", Follows: follows, Saw: fmt.Sprintf("%d of %d votes are there and %d are needed: the next node that fails stops the cluster", b.Total(), b.Expected(), b.Quorum()),
-			Look: "pvecm status", Remedy: "bring absent nodes back, or add a third node or a QDevice",
+			Severity: Warning, Check: "quorum", Follows: follows, Saw: fmt.Sprintf("%d of %d votes are present and %d are needed: the next node that fails stops the cluster", b.Total(), b.Expected(), b.Quorum()),
+			Look: "pvecm status", Remedy: "bring offline nodes back, or add a third node or a QDevice",
 		})
 	}
 	if conf.Device != nil && !casting {
@@ -225,7 +225,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	if conf.Device == nil && len(conf.Nodes)%2 == 0 {
 		r.add(Finding{
 			Severity: Info, Check: "qdevice", Saw: fmt.Sprintf("%d nodes and no QDevice: a split in two halves stops both", len(conf.Nodes)),
-			Look: "pvecm status", Remedy: "add a QDevice or an odd node",
+			Look: "pvecm status", Remedy: "add a QDevice or another node",
 		})
 	}
 }
@@ -256,7 +256,7 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 	for _, name := range r.Drift.Foreign {
 		r.add(Finding{
 			Severity: Warning, Node: name, Check: "inventory", Saw: name + " is a member and not in the inventory",
-			Look: "pvecm nodes", Remedy: "add it to the files, or remove it from the cluster",
+			Look: "pvecm nodes", Remedy: "add it to the inventory, or remove it from the cluster",
 		})
 	}
 	for _, d := range r.Drift.Differences {
@@ -270,7 +270,7 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 	for _, m := range members {
 		if len(m.QDeviceNote) > 0 {
 			r.add(Finding{
-				Severity: Warning, Check: "leftover", Saw: "the QDevice was taken off for joins and not put back", Look: "cat " + QDeviceNote,
+				Severity: Warning, Check: "leftover", Saw: "the QDevice was removed for joins and not restored", Look: "cat " + QDeviceNote,
 				Remedy: "apply the runbook with node_join again",
 			})
 			break
@@ -416,8 +416,8 @@ func (r *Report) links(s NodeState, conf *CorosyncConf) {
 			r.add(f)
 		case l.RTT >= WarnRTT:
 			f := Finding{
-				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s takes %s there and back", l.Link, peer, l.RTT),
-				Look: "corosync-cmapctl -m stats", Remedy: "give corosync a network of its own",
+				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s has a round-trip time of %s", l.Link, peer, l.RTT),
+				Look: "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network",
 			}
 			if l.RTT >= FailRTT {
 				f.Severity = Critical

@@ -43,7 +43,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	case s.Err != nil:
 		return nil, nil, s.Err
 	case !s.IsPVE():
-		return nil, nil, fmt.Errorf("%s is no Proxmox VE node (look: pveversion)", host)
+		return nil, nil, fmt.Errorf("%s is not a Proxmox VE node (look: pveversion)", host)
 	case !s.Mounted:
 		return nil, nil, fmt.Errorf("%s has no /etc/pve now (look: systemctl status pve-cluster)", host)
 	}
@@ -73,7 +73,7 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	// A file without what could not be read would look whole.
 	for _, name := range []string{"resources", "groups", "rules"} {
 		if why, bad := f.HA.Unread[name]; bad {
-			return fmt.Errorf("%s: the read of HA's %s failed: %s (look: ls -l /etc/pve/ha; systemctl status pve-cluster)", node, name, why)
+			return fmt.Errorf("%s: reading HA's %s failed: %s (look: ls -l /etc/pve/ha; systemctl status pve-cluster)", node, name, why)
 		}
 	}
 	if why := f.Storage.Missing("storages", "replication", "jobs"); why != "" {
@@ -96,7 +96,7 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	}
 	if cluster.Conf.Inited() {
 		if !cluster.Answers {
-			return errors.New("Ceph is set up and does not answer, so that its pools cannot be written down: " + cluster.Silence) //nolint:staticcheck // a name
+			return errors.New("Ceph is set up but does not answer, so its pools cannot be imported: " + cluster.Silence) //nolint:staticcheck // a name
 		}
 		f.Ceph = cluster
 	}
@@ -124,7 +124,7 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 	p.Wait()
 	for _, s := range states {
 		if s.Err != nil {
-			notes = append(notes, fmt.Sprintf("%s could not be read, so nothing but its place in the cluster is known of it: %v", s.Host, s.Err))
+			notes = append(notes, fmt.Sprintf("%s could not be read, so only its cluster membership is known: %v", s.Host, s.Err))
 		}
 	}
 	f.Nodes = states

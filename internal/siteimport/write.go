@@ -162,7 +162,7 @@ func (w *writer) links(node *hclwrite.Body, links map[int]string) {
 		list = append(list, cty.StringVal(address))
 	}
 	if len(numbers) > 0 && numbers[len(numbers)-1] != len(numbers)-1 {
-		w.note("the cluster's links are not numbered from 0 on: the inventory counts them so")
+		w.note("the cluster's links are not numbered consecutively from 0, as they are in the inventory")
 	}
 	node.SetAttributeValue("links", cty.TupleVal(list))
 }

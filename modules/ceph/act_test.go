@@ -96,10 +96,10 @@ func TestAnInstallationNeverAsks(t *testing.T) {
 
 func TestInstallationsThatFail(t *testing.T) {
 	for said, want := range map[string]string{
-		"Err:5 https://enterprise.proxmox.com/debian/ceph-squid trixie InRelease\n  401  Unauthorized [IP: 192.0.2.1 443]\nE: Unable to locate package ceph\napt failed during ceph installation (25600)\n": `wants a subscription; set repository = "no-subscription"`,
+		"Err:5 https://enterprise.proxmox.com/debian/ceph-squid trixie InRelease\n  401  Unauthorized [IP: 192.0.2.1 443]\nE: Unable to locate package ceph\napt failed during ceph installation (25600)\n": `needs a subscription; set repository = "no-subscription"`,
 		"Do you want to continue? [Y/n] Abort.\napt failed during ceph installation (256)\n":                                                                                                                "apt asked whether to continue and got no answer",
 		"E: Unable to locate package ceph\napt failed during ceph installation (25600)\n":                                                                                                                   "Unable to locate package ceph; apt failed during ceph installation (25600)",
-		"": "it said nothing, and Ceph is not installed",
+		"": "no output, and Ceph is not installed",
 	} {
 		s := newSite(t, "pve1")
 		s.on("pveceph install", func() (string, string, int) { return said, "", 255 })

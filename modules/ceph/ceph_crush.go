@@ -20,7 +20,7 @@ var crushDoc string
 
 // crushSettings say where hosts stand, in ceph_crush and in the crush block of ceph_init.
 type crushSettings struct {
-	Kind  string                   `hcl:"kind,optional" default:"datacenter" oneof:"chassis rack row pdu pod room datacenter zone region" doc:"What the hosts stand in: the kind of the buckets."`
+	Kind  string                   `hcl:"kind,optional" default:"datacenter" oneof:"chassis rack row pdu pod room datacenter zone region" doc:"The type of the buckets that contain the hosts."`
 	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"The name of the bucket by host. Hosts that are left out stay where they are." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
 }
 
@@ -36,7 +36,7 @@ func (a *crushSettings) validate(at string) error {
 		case checkCrushName(bucket) != nil:
 			errs = append(errs, schema.At(where, checkCrushName(bucket)))
 		case node || bucket == "default":
-			errs = append(errs, schema.At(where, fmt.Errorf("%q is the name of a host or of the root: names in the CRUSH map are given once", bucket)))
+			errs = append(errs, schema.At(where, fmt.Errorf("%q is the name of a host or of the root: names in the CRUSH map must be unique", bucket)))
 		}
 	}
 	return errors.Join(errs...)
@@ -149,7 +149,7 @@ func (w *world) bucketFor(p *placement, name, gate string) bool {
 	case b.Parent == "":
 		p.hang = append(p.hang, name)
 	case w.Map.Under(name, "root") != "default":
-		w.refuse("", gate, fmt.Sprintf("%s %s hangs below %s", b.Kind, name, w.placeOf(b)), "one below the root default, where rules look", "ceph osd tree", "ceph osd crush move "+name+" root=default, if it is meant")
+		w.refuse("", gate, fmt.Sprintf("%s %s is below %s", b.Kind, name, w.placeOf(b)), "one below the root default, where rules look", "ceph osd tree", "ceph osd crush move "+name+" root=default, if that is intended")
 		return false
 	}
 	return true
@@ -179,10 +179,10 @@ func (w *world) mayMove(c *module.Change, p placement, gate string) bool {
 		return true
 	}
 	c.Risk = module.RiskDisruptive
-	w.warn("", "hosts that move in the CRUSH map take data with them: most copies get other places and are copied over Ceph's network, %s are used. Guests go on, slower; ceph -s shows how far it is",
+	w.warn("", "hosts that move in the CRUSH map take data with them: most copies get other places and are copied over Ceph's network, %s are used. Guests keep running, more slowly; ceph -s shows the progress",
 		ceph.Bytes(w.Status.PGs.Used))
 	if why := w.Status.Clean(); why != "" {
-		w.warn("", "Ceph is not clean: %s. Better let it get so before hosts are moved", why)
+		w.warn("", "Ceph is not clean: %s. Let it recover before moving hosts", why)
 	}
 	return true
 }

@@ -24,8 +24,8 @@ var hostFlags = []string{"noout", "noin", "noup", "nodown"}
 type flagArgs struct {
 	Flag      string         `hcl:"flag,optional" default:"noout" oneof:"noout noin noup nodown norebalance norecover nobackfill noscrub nodeep-scrub notieragent pause" doc:"The flag."`
 	Node      inventory.Refs `hcl:"node,optional" doc:"The one node whose OSDs it is for (default: the whole cluster). Possible for noout, noin, noup and nodown." example:"cluster.lab.pve1"`
-	Ensure    string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the flag shall be set or not."`
-	Temporary bool           `hcl:"temporary,optional" doc:"Whether the flag is for the time of this run: it is taken back when the run is aborted, and by pxrun release. A flag that was set before is left alone."`
+	Ensure    string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the flag should be set or not."`
+	Temporary bool           `hcl:"temporary,optional" doc:"Whether the flag is temporary: it is unset when the run is aborted, and by pxrun release. A flag that was set before is left alone."`
 }
 
 // Validate checks what belongs together.
@@ -34,7 +34,7 @@ func (a *flagArgs) Validate() error {
 	case len(a.Node) > 1:
 		return schema.At("node", fmt.Errorf("one node, or none for the whole cluster; %d are given", len(a.Node)))
 	case len(a.Node) == 1 && !slices.Contains(hostFlags, a.Flag):
-		return schema.At("node", fmt.Errorf("%s is for the whole cluster; of one node there are %s", a.Flag, strings.Join(hostFlags, ", ")))
+		return schema.At("node", fmt.Errorf("%s is for the whole cluster; per-node flags are %s", a.Flag, strings.Join(hostFlags, ", ")))
 	case a.Temporary && a.Ensure == "absent":
 		return schema.At("temporary", errors.New("only a flag that is set can be temporary"))
 	}
@@ -43,7 +43,7 @@ func (a *flagArgs) Validate() error {
 
 func cephFlag() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_flag", Summary: "Set or take back a flag such as noout, for the cluster or one node", Doc: flagDoc, Scope: module.PerCluster,
+		Name: "ceph_flag", Summary: "Set or unset a flag such as noout, for the cluster or one node", Doc: flagDoc, Scope: module.PerCluster,
 	}, module.Funcs[flagArgs, cephOut]{
 		Probes: func(t module.Target, _ flagArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args flagArgs) ([]module.Change, error) {

@@ -20,7 +20,7 @@ var fsDoc string
 type fsSettings struct {
 	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"Placement groups of the data pool to begin with (default: 32, and 128 without autoscale)."`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups of both pools (new file systems: on)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE shall have a storage of the same name on it, for backups, ISO images and templates."`
+	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the same name on it, for backups, ISO images and templates."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long the file system may take until a metadata server serves it."`
 }
 
@@ -39,7 +39,7 @@ func (a *fsArgs) Validate() error {
 
 func cephFS() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_fs", Summary: "Make a CephFS", Doc: fsDoc, Scope: module.PerCluster,
+		Name: "ceph_fs", Summary: "Create a CephFS", Doc: fsDoc, Scope: module.PerCluster,
 	}, module.Funcs[fsArgs, cephOut]{
 		Probes: func(t module.Target, _ fsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {
@@ -95,14 +95,14 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 		standby += w.Status.FS.Standby
 	}
 	if needed := len(w.will.filesystems) + 1; standby < needed {
-		w.refuse("", gate, fmt.Sprintf("%d metadata servers stand by", standby), "one that can take the file system, and better one more that stands by then", "ceph fs status", "put ceph_mds before this task, on two nodes")
+		w.refuse("", gate, fmt.Sprintf("%d metadata servers stand by", standby), "one for the file system, and preferably a standby", "ceph fs status", "put ceph_mds before this task, on two nodes")
 		return module.Change{}, false
 	} else if standby == needed {
 		w.warn("", "CephFS %s has one metadata server: while it restarts, the file system stops; make one on a second node", name)
 	}
 	for _, pool := range []string{name + "_data", name + "_metadata"} {
 		if _, there := w.Map.Pool(pool); there {
-			w.refuse("", gate, "there is a pool "+pool+" and no file system: a creation was cut off, or the pool is something else's", "neither", "ceph osd pool ls detail; ceph fs ls",
+			w.refuse("", gate, "there is a pool "+pool+" and no file system: a creation was interrupted, or the pool is something else's", "neither", "ceph osd pool ls detail; ceph fs ls",
 				fmt.Sprintf("if nothing is in them: destroy the pools %s_data and %s_metadata, or finish by ceph fs new %s %s_metadata %s_data; then apply again", name, name, name, name, name))
 			return module.Change{}, false
 		}

@@ -34,11 +34,11 @@ type initArgs struct {
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"The monitor's address by node, where a node has several in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes with a manager (default: those with a monitor)."`
 	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server (default: with an fs block, as many of the monitors' nodes as there are file systems, and one more)."`
-	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk that shall be an OSD (default: those that the inventory names)."`
-	Crush     *crushSettings        `hcl:"crush,block" doc:"Where the hosts stand, for pools that keep copies on several sites or in several racks."`
+	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk that should be an OSD (default: those that the inventory names)."`
+	Crush     *crushSettings        `hcl:"crush,block" doc:"The location of the hosts, for pools that keep copies on several sites or in several racks."`
 	Pools     []poolBlock           `hcl:"pool,block" doc:"A pool."`
 	FS        []fsBlock             `hcl:"fs,block" doc:"A CephFS."`
-	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether an OSD that somebody has stopped is started. Without it that is told, and the OSD is left alone."`
+	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
 	UpWait    time.Duration         `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
 }
 
@@ -66,7 +66,7 @@ func (a *initArgs) Validate() error {
 
 func cephInit() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_init", Summary: "Make a whole Ceph cluster: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
+		Name: "ceph_init", Summary: "Create a whole Ceph cluster: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
 	}, module.Funcs[initArgs, cephOut]{
 		Probes: func(t module.Target, _ initArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args initArgs) ([]module.Change, error) {

@@ -30,7 +30,7 @@ type software struct {
 func (s software) validate() error {
 	if known := append(ceph.Offered(8), ceph.Offered(9)...); s.Version != "" && !slices.Contains(known, s.Version) {
 		slices.Sort(known)
-		return schema.At("version", fmt.Errorf("%q is no release of Ceph that Proxmox VE ships: %s", s.Version, strings.Join(slices.Compact(known), ", ")))
+		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that Proxmox VE ships: %s", s.Version, strings.Join(slices.Compact(known), ", ")))
 	}
 	return nil
 }
@@ -154,17 +154,17 @@ func (w *world) installable(host, gate string, s software) bool {
 	have := n.Release()
 	if n.Installed() && have != s.Version {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s (%s) is installed", have, n.Packages["ceph-mon"]), "Ceph "+s.Version, "ceph-mon --version",
-			"none: a change of the major release is done by Proxmox's upgrade guide, with all daemons in their order; or set version to what is there")
+			"follow Proxmox's upgrade guide to change the major release, with all daemons in order; or set version to the installed one")
 		return false
 	}
 	for _, other := range w.nodes {
 		if o := w.local[other]; other != host && o.Err == nil && o.Installed() && o.Release() != s.Version {
-			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, o.Release()), "one release on all nodes", "ceph-mon --version", "set version to what is there")
+			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, o.Release()), "one release on all nodes", "ceph-mon --version", "set version to the installed one")
 			return false
 		}
 	}
 	if n.Flag && !n.Installing && n.Audit != "" {
-		w.refuse(host, gate, "an installation was cut off, and packages are half configured: "+oneLine(n.Audit), "a package database at rest", "dpkg --audit",
+		w.refuse(host, gate, "an installation was interrupted, and packages are half configured: "+oneLine(n.Audit), "a consistent package database", "dpkg --audit",
 			"dpkg --configure -a, once you know what was interrupted; then apply again")
 		return false
 	}
@@ -224,7 +224,7 @@ func (s software) install(ctx context.Context, t module.Target, host string) err
 	}
 	if n.Flag {
 		if n.Audit != "" {
-			return &module.Refusal{Host: host, Gate: "finish the installation of Ceph", Saw: oneLine(n.Audit), Want: "a package database at rest", Look: "dpkg --audit", Override: "dpkg --configure -a"}
+			return &module.Refusal{Host: host, Gate: "finish the installation of Ceph", Saw: oneLine(n.Audit), Want: "a consistent package database", Look: "dpkg --audit", Fix: "dpkg --configure -a"}
 		}
 		if err := run(ctx, t, host, "rm", "-f", ceph.InstallFlag); err != nil {
 			return fmt.Errorf("%s: remove %s: %w", host, ceph.InstallFlag, err)
@@ -285,7 +285,7 @@ func whyNot(out, repository string) string {
 		case line == "":
 			continue
 		case strings.Contains(line, "401"):
-			return line + ": the " + repository + ` repository wants a subscription; set repository = "no-subscription", or give the node one`
+			return line + ": the " + repository + ` repository needs a subscription; set repository = "no-subscription", or give the node one`
 		case strings.HasPrefix(line, "E: ") && told == "":
 			told = strings.TrimPrefix(line, "E: ")
 		case strings.HasPrefix(line, "W: Failed to fetch") && told == "":
@@ -299,7 +299,7 @@ func whyNot(out, repository string) string {
 	case told != "" && told != last:
 		return told + "; " + last
 	case last == "":
-		return "it said nothing, and Ceph is not installed"
+		return "no output, and Ceph is not installed"
 	}
 	return last
 }

@@ -15,8 +15,8 @@ import (
 var mdsDoc string
 
 type mdsArgs struct {
-	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that shall have a metadata server (default: the hosts of the task). A CephFS needs one, and one that stands by." example:"cluster.lab.nodes"`
-	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the metadata servers shall be there or not. What a file system needs is never taken away."`
+	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a metadata server (default: the hosts of the task). A CephFS needs one, and one that stands by." example:"cluster.lab.nodes"`
+	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the metadata servers should exist. One that a file system needs is never removed."`
 }
 
 // Validate checks the names: Ceph takes no id that begins with a digit.
@@ -33,7 +33,7 @@ func checkMDS(argument string, nodes inventory.Refs) error {
 
 func cephMDS() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_mds", Summary: "Make metadata servers for CephFS", Doc: mdsDoc, Scope: module.PerCluster,
+		Name: "ceph_mds", Summary: "Create metadata servers for CephFS", Doc: mdsDoc, Scope: module.PerCluster,
 	}, module.Funcs[mdsArgs, cephOut]{
 		Probes: func(t module.Target, _ mdsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args mdsArgs) ([]module.Change, error) {
@@ -59,7 +59,7 @@ func (w *world) metadataServers(hosts []string) []module.Change {
 func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove metadata servers"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose metadata servers shall go", "", "say nodes = [...]")
+		w.refuse("", gate, "no nodes are named", "the nodes whose metadata servers should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -76,7 +76,7 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 			running--
 		}
 		if running < len(w.Filesystems) {
-			w.refuse(host, gate, fmt.Sprintf("%d metadata servers would be left for %d file systems", running, len(w.Filesystems)), "one for each", "ceph fs status", "make another one elsewhere first")
+			w.refuse(host, gate, fmt.Sprintf("%d metadata servers would be left for %d file systems", running, len(w.Filesystems)), "one for each", "ceph fs status", "create another one elsewhere first")
 			continue
 		}
 		if running == len(w.Filesystems) && running > 0 {
@@ -92,7 +92,7 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 
 func removeMDS(ctx context.Context, t module.Target, host, id string) error {
 	if err := ask(ctx, t, host, "mds", "ok-to-stop", id); err != nil {
-		return &module.Refusal{Host: host, Gate: "remove metadata server " + id, Saw: said(err), Want: "file systems that go on without it", Look: "ceph mds ok-to-stop " + id}
+		return &module.Refusal{Host: host, Gate: "remove metadata server " + id, Saw: said(err), Want: "file systems that keep working without it", Look: "ceph mds ok-to-stop " + id}
 	}
 	return removeDaemon(ctx, t, host, "mds", id)
 }

@@ -12,13 +12,13 @@ import (
 var mgrDoc string
 
 type mgrArgs struct {
-	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that shall have a manager (default: the hosts of the task; in ceph_init those with a monitor). One is active, the others stand by." example:"cluster.lab.nodes"`
-	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers shall be there or not. The last one is never taken away."`
+	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a manager (default: the hosts of the task; in ceph_init those with a monitor). One is active, the others stand by." example:"cluster.lab.nodes"`
+	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
 }
 
 func cephMgr() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_mgr", Summary: "Make Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
+		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
 	}, module.Funcs[mgrArgs, cephOut]{
 		Probes: func(t module.Target, _ mgrArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args mgrArgs) ([]module.Change, error) {
@@ -48,7 +48,7 @@ func (w *world) managers(hosts []string) []module.Change {
 func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove managers"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose managers shall go", "", "say nodes = [...]")
+		w.refuse("", gate, "no nodes are named", "the nodes whose managers should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -72,7 +72,7 @@ func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.C
 			left--
 		}
 		if left < 1 {
-			w.refuse(host, gate, "no manager would run any more", "at least one", "ceph -s", "make another one elsewhere first")
+			w.refuse(host, gate, "no manager would run any more", "at least one", "ceph -s", "create another one elsewhere first")
 			continue
 		}
 		changes = append(changes, module.Change{

@@ -20,14 +20,14 @@ var monDoc string
 const fewestMons = 3
 
 type monArgs struct {
-	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that shall have a monitor (default: the hosts of the task; in ceph_init the first three)." example:"cluster.lab.nodes"`
+	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task; in ceph_init the first three)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"The monitor's address by node, where a node has several in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
-	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors shall be there or not. Fewer than three are never left."`
+	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. Removal never leaves fewer than three."`
 }
 
 func cephMon() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_mon", Summary: "Make Ceph monitors, one after the other", Doc: monDoc, Scope: module.PerCluster,
+		Name: "ceph_mon", Summary: "Create Ceph monitors, one after the other", Doc: monDoc, Scope: module.PerCluster,
 	}, module.Funcs[monArgs, cephOut]{
 		Probes: func(t module.Target, _ monArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args monArgs) ([]module.Change, error) {
@@ -136,7 +136,7 @@ func (w *world) lacksMonitor(host string) bool {
 		w.refuse(host, gate, fmt.Sprintf("monitor %s is in the quorum, and /etc/pve/ceph.conf does not list it", id), "a monitor that is listed", "ceph mon dump; cat /etc/pve/ceph.conf",
 			fmt.Sprintf("write [mon.%s] with its public_addr into /etc/pve/ceph.conf", id))
 	case folder:
-		w.refuse(host, gate, dir+" is there, and /etc/pve/ceph.conf does not list a monitor "+id+": its creation, or its removal, was cut off", "neither", "ls "+dir+"; ceph mon dump",
+		w.refuse(host, gate, dir+" is there, and /etc/pve/ceph.conf does not list a monitor "+id+": its creation, or its removal, was interrupted", "neither", "ls "+dir+"; ceph mon dump",
 			fmt.Sprintf("if ceph mon dump does not list it: systemctl disable --now ceph-mon@%s; mv %s /root/; then apply again", id, dir))
 	default:
 		return true
@@ -154,13 +154,13 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 	after := map[string]any{"monitor": host}
 	if address.IsValid() {
 		if !w.states[host].HasAddress(address) {
-			w.refuse(host, gate, fmt.Sprintf("no interface has %s", address), "the monitor's address on the node", "ip addr", "mend addresses")
+			w.refuse(host, gate, fmt.Sprintf("no interface has %s", address), "the monitor's address on the node", "ip addr", "correct addresses")
 			return module.Change{}, false
 		}
 		argv = append(argv, "--mon-address", address.String())
 		after["address"] = address.String()
 	} else if many := w.choices(host, public); len(many) > 1 {
-		w.refuse(host, gate, "several addresses in the public network: "+strings.Join(many, ", "), "one that is the monitor's", "ip addr", fmt.Sprintf(`say addresses = { %s = "%s" }`, host, many[0]))
+		w.refuse(host, gate, "several addresses in the public network: "+strings.Join(many, ", "), "one that is the monitor's", "ip addr", fmt.Sprintf(`set addresses = { %s = "%s" }`, host, many[0]))
 		return module.Change{}, false
 	}
 	return module.Change{
@@ -219,7 +219,7 @@ func (w *world) countMons() int {
 func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove monitors"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose monitors shall go", "", "say nodes = [...]")
+		w.refuse("", gate, "no nodes are named", "the nodes whose monitors should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -239,7 +239,7 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		up := slices.DeleteFunc(slices.Clone(rest), func(m string) bool { return !w.Status.InQuorum(m) })
 		switch {
 		case len(rest) < fewestMons:
-			w.refuse(host, gate, fmt.Sprintf("%d monitors would be left", len(rest)), fmt.Sprintf("at least %d", fewestMons), "ceph quorum_status", "make another one elsewhere first")
+			w.refuse(host, gate, fmt.Sprintf("%d monitors would be left", len(rest)), fmt.Sprintf("at least %d", fewestMons), "ceph quorum_status", "create another one elsewhere first")
 			continue
 		case len(up) <= len(rest)/2:
 			w.refuse(host, gate, fmt.Sprintf("of the %d monitors that would be left %d are in the quorum", len(rest), len(up)), "more than half", "ceph quorum_status", "bring the others back first")
@@ -274,7 +274,7 @@ func removeMonitor(ctx context.Context, t module.Target, host, actor, id string)
 	}
 	if s.InQuorum(id) {
 		if err := ask(ctx, t, actor, "mon", "ok-to-stop", id); err != nil {
-			return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: said(err), Want: "a quorum without it", Look: "ceph mon ok-to-stop " + id, Override: "bring the other monitors back first"}
+			return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: said(err), Want: "a quorum without it", Look: "ceph mon ok-to-stop " + id, Fix: "bring the other monitors back first"}
 		}
 	}
 	failed := work(ctx, t, host, tool("ceph-mon-destroy", daemonTimeout, "pveceph", "mon", "destroy", id))

@@ -28,17 +28,17 @@ type diskBlock struct {
 	DBSize    float64        `hcl:"db_size,optional" min:"1" doc:"Size of the database in GiB (default: a tenth of the disk)."`
 	WALDevice string         `hcl:"wal_device,optional" doc:"A disk for the write-ahead log, by its path in /dev/disk/by-id."`
 	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the log in GiB (default: a hundredth of the disk)."`
-	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: what Ceph takes the disk for)."`
+	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: detected by Ceph)."`
 	Encrypted bool           `hcl:"encrypted,optional" doc:"Whether the OSD is encrypted with a key that the monitors keep."`
-	Wipe      string         `hcl:"wipe,optional" doc:"The permission to wipe what lies on this disk: the word that the plan prints for it. When anything else lies there, it permits nothing." example:"\"ext4-3f9a1c2e\""`
+	Wipe      string         `hcl:"wipe,optional" doc:"Permission to wipe this disk: the token that the plan prints for its content. It permits nothing if the content differs." example:"\"ext4-3f9a1c2e\""`
 }
 
 type osdArgs struct {
-	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk that shall be an OSD (default: those that the inventory names for the task's hosts)."`
-	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether OSDs shall be there, or those of ids taken away."`
-	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that shall go. Their data moves to the others first." example:"[3]"`
+	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk that should be an OSD (default: those that the inventory names for the task's hosts)."`
+	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove those in ids."`
+	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the others first." example:"[3]"`
 	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the disk is wiped, so that it can be used again."`
-	Start   bool          `hcl:"start_stopped,optional" doc:"Whether an OSD that somebody has stopped is started. Without it that is told, and the OSD is left alone."`
+	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
 	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
 	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"With ensure = \"absent\": how long the data may take to move away from an OSD."`
 }
@@ -47,11 +47,11 @@ type osdArgs struct {
 func (a *osdArgs) Validate() error {
 	switch {
 	case a.Ensure == "absent" && len(a.IDs) == 0:
-		return schema.At("ids", errors.New(`name the OSDs that shall go: ids = [3]`))
+		return schema.At("ids", errors.New(`name the OSDs that should be removed: ids = [3]`))
 	case a.Ensure == "absent" && len(a.Disks) > 0:
-		return schema.At("disk", errors.New("OSDs are taken away by their ids, not by their disks"))
+		return schema.At("disk", errors.New("OSDs are removed by their ids, not by their disks"))
 	case a.Ensure == "absent" && a.Start:
-		return schema.At("start_stopped", errors.New(`it is for OSDs that shall be there`))
+		return schema.At("start_stopped", errors.New(`it applies only when OSDs are created`))
 	case a.Ensure != "absent" && (len(a.IDs) > 0 || a.Cleanup):
 		return schema.At("ids", errors.New(`ids and cleanup are for ensure = "absent"`))
 	case slices.ContainsFunc(a.IDs, func(id int) bool { return id < 0 }):
@@ -82,7 +82,7 @@ func checkDisks(disks []diskBlock) error {
 		}
 		seen[d.Node[0]+d.Device] = true
 		if d.WALDevice != "" && d.WALDevice == d.DBDevice {
-			errs = append(errs, schema.At(at+".wal_device", errors.New("the log lies with the database by itself: leave wal_device out")))
+			errs = append(errs, schema.At(at+".wal_device", errors.New("the log is stored with the database by default: leave wal_device out")))
 		}
 		if d.Device == d.DBDevice || d.Device == d.WALDevice {
 			errs = append(errs, schema.At(at+".device", errors.New("an OSD's database or log on its own disk is the default: leave it out")))
@@ -94,7 +94,7 @@ func checkDisks(disks []diskBlock) error {
 // checkByID accepts only names that stay with the disk: /dev/sdb may be another one after the next start.
 func checkByID(path string) error {
 	if name, ok := strings.CutPrefix(path, byID); !ok || name == "" || strings.ContainsAny(name, "/ \t\n") {
-		return fmt.Errorf("%q is not a path in %s, which stays with the disk when others come and go", path, byID)
+		return fmt.Errorf("%q is not a path in %s, which stays the same when disks are added or removed", path, byID)
 	}
 	return nil
 }
@@ -102,14 +102,14 @@ func checkByID(path string) error {
 // checkWipe accepts words as plans print them. A yes would stand for whatever lies on the disk one day.
 func checkWipe(word string) error {
 	if word != "" && !inventory.WipeWord(word) {
-		return fmt.Errorf("%q is no permission to wipe: leave it out, and the plan prints the word for what lies on the disk, such as %q", word, "ext4-3f9a1c2e")
+		return fmt.Errorf("invalid wipe token %q: omit it, and the plan prints the token for the disk's content, such as %q", word, "ext4-3f9a1c2e")
 	}
 	return nil
 }
 
 func cephOSD() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_osd", Summary: "Make OSDs of disks, or take them away", Doc: osdDoc, Scope: module.PerCluster,
+		Name: "ceph_osd", Summary: "Create OSDs on disks, or remove them", Doc: osdDoc, Scope: module.PerCluster,
 	}, module.Funcs[osdArgs, cephOut]{
 		Probes: func(t module.Target, _ osdArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args osdArgs) ([]module.Change, error) {
@@ -193,7 +193,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 		m := ceph.MatchDisk(w.local[d.host], w.Map, fsid, d.Device)
 		if first := data[d.host+deviceOf(m)]; m.Disk != nil && first != d.Device {
-			w.refuse(d.host, gate, fmt.Sprintf("it is the same disk as %s: %s", first, m.Disk.Path), "each disk once", "ls -l "+byID, "take one of the names out")
+			w.refuse(d.host, gate, fmt.Sprintf("it is the same disk as %s: %s", first, m.Disk.Path), "each disk once", "ls -l "+byID, "remove one of the names")
 			continue
 		}
 		switch {
@@ -220,7 +220,7 @@ func mayWipe(m ceph.Match, word string) bool {
 func permission(m ceph.Match, given string) string {
 	text := fmt.Sprintf("if nothing on it is needed: wipe = %q on this very disk", m.Disk.Word())
 	if given != "" {
-		text = fmt.Sprintf("wipe = %q was written for something else than what lies there now: find out what has happened to the disk; ", given) + text
+		text = fmt.Sprintf("wipe = %q was written for other content than the disk has now: find out what has happened to the disk; ", given) + text
 	}
 	return text
 }
@@ -260,32 +260,32 @@ func (w *world) suggest(host, device string) string {
 
 // refuseDisk says why a disk is left alone.
 func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
-	want, override := "a disk with nothing on it, or with an OSD of this cluster", ""
+	want, fix, override := "a disk with nothing on it, or with an OSD of this cluster", "", ""
 	switch m.Found {
 	case ceph.Carries:
 		if busy := m.Disk.Busy(); len(busy) > 0 {
-			override = "take it out of use first: " + strings.Join(busy, "; ")
+			fix = "take it out of use first: " + strings.Join(busy, "; ")
 		} else {
 			override = permission(m, d.Wipe)
 		}
 	case ceph.Missing:
 		want = "the disk that the runbook names"
-		override = "if the disk was replaced: take the old OSD away (ceph_osd with ensure = \"absent\"), and write the new disk's name"
+		fix = "if the disk was replaced: remove the old OSD (ceph_osd with ensure = \"absent\"), and write the new disk's name"
 	case ceph.Swapped:
 		want = "the disk that the cluster knows"
-		override = "find out which disk this is; a disk that replaces another one needs a new OSD"
+		fix = "find out which disk this is; a disk that replaces another one needs a new OSD"
 	case ceph.Cut:
-		want = "an OSD that is whole, or a disk with nothing on it"
-		override = fmt.Sprintf("systemctl start ceph-osd@%d; if it does not come up: ceph osd purge %d --yes-i-really-mean-it, and %s", m.OSD, m.OSD, permission(m, d.Wipe))
+		want = "a complete OSD, or an empty disk"
+		fix = fmt.Sprintf("systemctl start ceph-osd@%d; if it does not come up: ceph osd purge %d --yes-i-really-mean-it, and %s", m.OSD, m.OSD, permission(m, d.Wipe))
 	case ceph.Serves:
-		want, override = "a disk that no OSD of this cluster needs", "take these OSDs away first (ceph_osd with ensure = \"absent\"), or name another disk"
+		want, fix = "a disk that no OSD of this cluster needs", "remove these OSDs first (ceph_osd with ensure = \"absent\"), or name another disk"
 	case ceph.Unmatched, ceph.Free, ceph.HasOSD:
 	}
 	saw := m.Saw
 	if m.Disk != nil {
 		saw = fmt.Sprintf("%s (%s): %s", m.Disk.Path, m.Disk.Describe(), saw)
 	}
-	w.refuse(d.host, gate, saw, want, m.Look, override)
+	w.refuse(d.host, gate, saw, want, m.Look, fix).Override = override
 }
 
 // strays tells of OSDs that are allocated and belong to no host: what creations that failed leave behind.
@@ -295,7 +295,7 @@ func (w *world) strays() {
 	}
 	for _, o := range w.Map.OSDs {
 		if o.Host == "" && !o.Up {
-			w.warn("", "osd.%d is allocated and belongs to no host: a creation was cut off, or is under way (look: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
+			w.warn("", "osd.%d is allocated and belongs to no host: a creation was interrupted, or is under way (look: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
 		}
 	}
 }

@@ -21,8 +21,8 @@ var poolDoc string
 // poolSettings are what a pool can be told, in ceph_pool and in the pool blocks of ceph_init. What is left out keeps its
 // value on a pool that exists.
 type poolSettings struct {
-	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Copies that are kept (new pools: 3). Of an erasure coded pool it is that of its metadata."`
-	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Copies without which the pool takes no writes (new pools: 2)."`
+	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas (new pools: 3). For an erasure coded pool, that of its metadata pool."`
+	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for the pool to accept writes (new pools: 2)."`
 	Lower         []string      `hcl:"lower,optional" doc:"Settings that may be made less safe than they are: size, min_size. Without it that is refused." example:"[\"size\"]"`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (new pools: on)."`
 	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"Placement groups; with autoscale on only what the pool begins with (default: 32, and 128 without autoscale)."`
@@ -31,24 +31,24 @@ type poolSettings struct {
 	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"What part of the cluster the pool is going to use, relative to other pools, for autoscale."`
 	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the copies. One that does not exist is made when device_class or failure_domain say how." example:"\"fast\""`
 	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the class of the OSDs that it takes." example:"\"nvme\""`
-	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: what no two copies share (default: host)." example:"\"host\""`
+	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host)." example:"\"host\""`
 	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"For a new CRUSH rule over a failure_domain above hosts: each one gets as many copies, on hosts of their own. Of two sites each has two of four copies." example:"2"`
 	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"What uses the pool (new pools: rbd)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE shall have a storage of the pool's name on it, for disks of guests."`
+	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the pool's name on it, for disks of guests."`
 	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Makes the data erasure coded: two pools, <name>-data and <name>-metadata. It cannot be changed later."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long the placement groups of a new pool may take until they are clean."`
 }
 
 type erasureBlock struct {
-	K             int    `hcl:"k" min:"2" max:"20" doc:"Pieces of data."`
-	M             int    `hcl:"m" min:"1" max:"10" doc:"Pieces of parity: as many failures can be borne."`
+	K             int    `hcl:"k" min:"2" max:"20" doc:"Number of data chunks."`
+	M             int    `hcl:"m" min:"1" max:"10" doc:"Number of parity chunks, which is the number of failures tolerated."`
 	DeviceClass   string `hcl:"device_class,optional" doc:"The class of the OSDs that are used."`
-	FailureDomain string `hcl:"failure_domain,optional" doc:"What no two pieces share (default: host)."`
+	FailureDomain string `hcl:"failure_domain,optional" doc:"The failure domain (default: host)."`
 }
 
 type poolArgs struct {
 	Name    string `hcl:"name,optional" doc:"The pool's name (default: the task's)." example:"\"vm\""`
-	Ensure  string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the pool shall be there or not."`
+	Ensure  string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the pool should exist."`
 	Destroy string `hcl:"destroy,optional" doc:"With ensure = \"absent\": the pool's name once more. Everything in it is lost."`
 	poolSettings
 }
@@ -70,7 +70,7 @@ var poolName = regexp.MustCompile(`^[A-Za-z0-9._][A-Za-z0-9._-]*$`)
 
 func checkPoolName(name string) error {
 	if !poolName.MatchString(name) {
-		return fmt.Errorf("%q is no name for a pool: letters, digits, dots, _ and -, not beginning with -", name)
+		return fmt.Errorf("%q is not a valid name for a pool: letters, digits, dots, _ and -, not beginning with -", name)
 	}
 	return nil
 }
@@ -86,15 +86,15 @@ func (s *poolSettings) validate(at string) error {
 	case s.DeviceClass != "" && checkCrushName(s.DeviceClass) != nil:
 		return schema.At(at+"device_class", checkCrushName(s.DeviceClass))
 	case s.FailureDomain != "" && s.FailureDomain != "osd" && !slices.Contains(ceph.Kinds, s.FailureDomain):
-		return schema.At(at+"failure_domain", fmt.Errorf("%q is none of osd, %s", s.FailureDomain, strings.Join(ceph.Kinds, ", ")))
+		return schema.At(at+"failure_domain", fmt.Errorf("%q is not one of osd, %s", s.FailureDomain, strings.Join(ceph.Kinds, ", ")))
 	case s.PerDomain != nil && (s.FailureDomain == "" || s.FailureDomain == "osd" || s.FailureDomain == "host" || s.FailureDomain == "root"):
 		return schema.At(at+"copies_per_domain", errors.New("it is for a failure_domain that has several hosts, such as datacenter"))
 	case s.PerDomain != nil && s.Size != nil && *s.Size%*s.PerDomain != 0:
-		return schema.At(at+"copies_per_domain", fmt.Errorf("%d copies are no multiple of %d for each %s", *s.Size, *s.PerDomain, s.FailureDomain))
+		return schema.At(at+"copies_per_domain", fmt.Errorf("%d copies are not a multiple of %d for each %s", *s.Size, *s.PerDomain, s.FailureDomain))
 	}
 	for i, name := range s.Lower {
 		if name != "size" && name != "min_size" {
-			return schema.At(fmt.Sprintf("%slower[%d]", at, i), fmt.Errorf("%q is none of size, min_size", name))
+			return schema.At(fmt.Sprintf("%slower[%d]", at, i), fmt.Errorf("%q is not one of size, min_size", name))
 		}
 	}
 	if s.TargetSize != "" {
@@ -107,7 +107,7 @@ func (s *poolSettings) validate(at string) error {
 
 func cephPool() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_pool", Summary: "Make a Ceph pool and keep its settings", Doc: poolDoc, Scope: module.PerCluster,
+		Name: "ceph_pool", Summary: "Create a Ceph pool and keep its settings", Doc: poolDoc, Scope: module.PerCluster,
 	}, module.Funcs[poolArgs, cephOut]{
 		Probes: func(t module.Target, _ poolArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {
@@ -175,7 +175,7 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	case there == len(parts):
 		changes = append(changes, w.settings(name, s)...)
 	case there > 0:
-		w.refuse("", gate, fmt.Sprintf("of the pools %v one is there and the other is not: a creation was cut off", parts), "both or neither", "ceph osd pool ls detail",
+		w.refuse("", gate, fmt.Sprintf("of the pools %v only one exists: a creation was interrupted", parts), "both or neither", "ceph osd pool ls detail",
 			"if nothing is in it: pveceph pool destroy of the one that is there, then apply again")
 		return nil
 	case w.will.pools[name]:
@@ -216,8 +216,8 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 		diff := parts[part].Compare(p, w.Rules)
 		for _, d := range diff {
 			if d.Lowered && !slices.Contains(s.Lower, d.Option) {
-				w.refuse("", fmt.Sprintf("change pool %s", part), fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After), "no less safety than there is", "ceph osd pool ls detail",
-					fmt.Sprintf("lower = [%q] in the pool, if it is meant", d.Option))
+				w.refuse("", fmt.Sprintf("change pool %s", part), fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After), "no reduction in redundancy", "ceph osd pool ls detail",
+					"").Override = fmt.Sprintf("lower = [%q] in the pool", d.Option)
 			}
 		}
 		if len(diff) > 0 {
@@ -256,7 +256,7 @@ func (w *world) advise(name string, s poolSettings) {
 		}
 	}
 	if e := s.Erasure; e != nil && e.M == 1 {
-		w.warn("", "pool %s bears the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, orDefault(e.FailureDomain, "host"))
+		w.warn("", "pool %s tolerates the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, orDefault(e.FailureDomain, "host"))
 	}
 	size, minSize := w.sizes(name, s)
 	rule := s.ruleWanted()
@@ -302,12 +302,12 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 			continue
 		}
 		saw := fmt.Sprintf("no host with OSDs is in a %s", r.Domain)
-		override := "place hosts by ceph_crush before this task, or name another failure_domain"
+		fix := "place hosts by ceph_crush before this task, or name another failure_domain"
 		if r.Class != "" && w.Map.Places(ceph.Rule{Domain: "osd", Class: r.Class}, func(ceph.OSD) bool { return true }) == 0 {
 			saw = fmt.Sprintf("no OSD is of class %s; there are %s", r.Class, strings.Join(w.classes(), ", "))
-			override = "name another device_class, or give OSDs this one (class of a disk in ceph_osd)"
+			fix = "name another device_class, or give OSDs this one (class of a disk in ceph_osd)"
 		}
-		w.refuse("", gate, saw, "OSDs that can take the copies", "ceph osd tree", override)
+		w.refuse("", gate, saw, "OSDs that can take the copies", "ceph osd tree", fix)
 		return false
 	}
 	return true

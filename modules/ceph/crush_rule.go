@@ -18,7 +18,7 @@ var crushName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 // checkCrushName accepts what Ceph takes as names in CRUSH maps.
 func checkCrushName(name string) error {
 	if !crushName.MatchString(name) {
-		return fmt.Errorf("%q is no name in a CRUSH map: letters, digits, _, . and -", name)
+		return fmt.Errorf("%q is not a valid name in a CRUSH map: letters, digits, _, . and -", name)
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 	if r, ok := w.Rule(s.CrushRule); ok {
 		if s.DeviceClass != "" && r.Class != want.Class || s.FailureDomain != "" && (r.Domain != want.Domain || r.Per != want.Per) {
 			w.refuse("", gate, fmt.Sprintf("CRUSH rule %s takes class %q over %s", r.Name, r.Class, r.Over()), fmt.Sprintf("class %q over %s", want.Class, want.Over()), "ceph osd crush rule dump "+r.Name,
-				"name another rule; one that is there is not changed, since all its pools would move")
+				"name another rule; an existing one is not changed, since all its pools would move")
 		}
 		return nil
 	}
@@ -60,7 +60,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 			names[i] = r.Name
 		}
 		w.refuse("", gate, fmt.Sprintf("there is no CRUSH rule %q; there are %s", s.CrushRule, strings.Join(names, ", ")), "a rule that exists", "ceph osd crush rule ls",
-			"say device_class or failure_domain, and it is made")
+			"set device_class or failure_domain to create it")
 		return nil
 	}
 	actor := w.actor()

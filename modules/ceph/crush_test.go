@@ -95,14 +95,14 @@ func TestArgumentsOfPlaces(t *testing.T) {
 		want   string
 	}{
 		{cephCrush(), `locations = {}`, "locations"},
-		{cephCrush(), `locations = { pve1 = "the north" }`, "is no name in a CRUSH map"},
-		{cephCrush(), `locations = { pve1 = "pve1" }`, "names in the CRUSH map are given once"},
-		{cephCrush(), `locations = { pve1 = "default" }`, "names in the CRUSH map are given once"},
+		{cephCrush(), `locations = { pve1 = "the north" }`, "is not a valid name in a CRUSH map"},
+		{cephCrush(), `locations = { pve1 = "pve1" }`, "names in the CRUSH map must be unique"},
+		{cephCrush(), `locations = { pve1 = "default" }`, "names in the CRUSH map must be unique"},
 		{cephPool(), "copies_per_domain = 2", "give it a name"},
 		{cephPool(), "crush_rule = \"r\"\ncopies_per_domain = 2", "such as datacenter"},
-		{cephPool(), "crush_rule = \"r\"\nfailure_domain = \"cellar\"", `"cellar" is none of osd, host`},
-		{cephPool(), "crush_rule = \"a b\"", "is no name in a CRUSH map"},
-		{cephPool(), "size = 3\ncrush_rule = \"r\"\nfailure_domain = \"room\"\ncopies_per_domain = 2", "3 copies are no multiple of 2 for each room"},
+		{cephPool(), "crush_rule = \"r\"\nfailure_domain = \"cellar\"", `"cellar" is not one of osd, host`},
+		{cephPool(), "crush_rule = \"a b\"", "is not a valid name in a CRUSH map"},
+		{cephPool(), "size = 3\ncrush_rule = \"r\"\nfailure_domain = \"room\"\ncopies_per_domain = 2", "3 copies are not a multiple of 2 for each room"},
 	} {
 		_, problems := testkit.TryArgs(t, tt.module, tt.args)
 		require.Contains(t, strings.Join(problems, "\n"), tt.want, tt.args)

@@ -17,8 +17,8 @@ import (
 type networks struct {
 	Network        netip.Prefix  `hcl:"network" doc:"The network on which clients and monitors talk. It is fixed once the cluster is made." example:"\"10.0.3.0/24\""`
 	ClusterNetwork *netip.Prefix `hcl:"cluster_network,optional" doc:"A network of its own for the copies between OSDs (default: the same). It is fixed once the cluster is made."`
-	Size           *int          `hcl:"size,optional" min:"1" max:"7" doc:"Copies that new pools keep (default: 3)."`
-	MinSize        *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Copies without which new pools take no writes (default: 2)."`
+	Size           *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas of new pools (default: 3)."`
+	MinSize        *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for new pools to accept writes (default: 2)."`
 }
 
 func (n networks) validate() error {
@@ -145,7 +145,7 @@ func makeCluster(ctx context.Context, t module.Target, host string, argv []strin
 		return err
 	}
 	if before.Conf.Inited() && len(argv) > 2 {
-		return &module.Refusal{Host: host, Gate: "make the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " has appeared", Want: "none", Look: "cat /etc/pve/ceph.conf", Override: "plan again"}
+		return &module.Refusal{Host: host, Gate: "make the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " has appeared", Want: "none", Look: "cat /etc/pve/ceph.conf", Fix: "plan again"}
 	}
 	if err := run(ctx, t, host, argv...); err != nil {
 		return fmt.Errorf("%s: pveceph init: %s", host, said(err))
@@ -155,7 +155,7 @@ func makeCluster(ctx context.Context, t module.Target, host string, argv []strin
 	case err != nil:
 		return err
 	case !after.Conf.Inited() || !after.Keyring:
-		return fmt.Errorf("%s: pveceph init succeeded, and /etc/pve/ceph.conf or the administrator's key is not there (look: ls /etc/pve/ceph.conf /etc/pve/priv/ceph.client.admin.keyring)", host)
+		return fmt.Errorf("%s: pveceph init succeeded, but /etc/pve/ceph.conf or the administrator's key does not exist (look: ls /etc/pve/ceph.conf /etc/pve/priv/ceph.client.admin.keyring)", host)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func (w *world) sameNetworks(n networks) {
 			have = "none"
 		}
 		w.refuse("", "make the Ceph cluster", fmt.Sprintf("its %s is %s, and the runbook says %s", what, have, want.Masked()), "the network that the cluster was made with", look,
-			"mend the runbook: networks of a living cluster are never changed by this program, since init would overwrite them under running daemons")
+			"correct the runbook: pxrun never changes the networks of a running cluster, since init would overwrite them under running daemons")
 	}
 	differ("public network", n.Network, w.Conf.PublicNetwork)
 	if n.ClusterNetwork != nil {
@@ -269,6 +269,6 @@ func (w *world) reaches(host, gate, what string, networks []netip.Prefix) bool {
 	for i, p := range networks {
 		names[i] = p.String()
 	}
-	w.refuse(host, gate, "no interface has an address in Ceph's "+what+" "+strings.Join(names, ", "), "an address in it", "ip addr", "give the node one, or mend the network")
+	w.refuse(host, gate, "no interface has an address in Ceph's "+what+" "+strings.Join(names, ", "), "an address in it", "ip addr", "give the node one, or fix the network")
 	return false
 }

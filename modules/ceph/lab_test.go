@@ -208,7 +208,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		now := permit(t, tgt, "pve2")
 		require.NotEqual(t, before, now, "a permission is for what lay there")
 		if before != "" {
-			refuse(before, "was written for something else than what lies there now")
+			refuse(before, "was written for other content than the disk has now")
 		}
 		before = now
 	}

@@ -152,7 +152,7 @@ func (m making) make(ctx context.Context, t module.Target) error {
 		return m.await(ctx, t) // somebody else has made it, or an earlier run of this program
 	case found.Found == ceph.Free:
 	case !m.wipe || !mayWipe(found, m.Wipe):
-		return &module.Refusal{Host: m.host, Gate: gate, Saw: found.Saw, Want: "the disk as it was planned", Look: found.Look, Override: "plan again"}
+		return &module.Refusal{Host: m.host, Gate: gate, Saw: found.Saw, Want: "the disk as it was planned", Look: found.Look, Fix: "plan again"}
 	}
 	wipe := "no"
 	if m.wipe && found.Found != ceph.Free {
@@ -227,7 +227,7 @@ func (m making) await(ctx context.Context, t module.Target) error {
 			}
 			found := ceph.MatchDisk(n, c.Map, c.Conf.FSID, m.Device)
 			if found.Found == ceph.Free {
-				return errors.New("pveceph ended well, and the disk is empty (look: ceph-volume lvm list)")
+				return errors.New("pveceph succeeded, but the disk is empty (look: ceph-volume lvm list)")
 			}
 			if found.Found != ceph.HasOSD && found.Found != ceph.Cut {
 				return errors.New(found.Saw)

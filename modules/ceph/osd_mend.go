@@ -17,7 +17,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	why := w.stoppedBy(o, daemon)
 	switch {
 	case !o.Up && here && why != "" && !startStopped:
-		w.warn(d.host, "osd.%d is down and left so: %s. Where it shall run again: start_stopped = true in the task, or systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
+		w.warn(d.host, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
 		w.warn(d.host, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
 	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive"):
@@ -25,7 +25,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	case !o.Up:
 		w.warn(d.host, "osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
 	case !o.In:
-		w.warn(d.host, "osd.%d is out: it gets no data. It is left so; ceph osd in %d takes it back", id, id)
+		w.warn(d.host, "osd.%d is out: it gets no data. It is not changed; ceph osd in %d marks it in", id, id)
 	}
 	if d.Class != "" && o.Class != d.Class {
 		changes = append(changes, w.classChange(d.host, o, d.Class))
@@ -56,11 +56,11 @@ func (w *world) stoppedBy(o ceph.OSD, d ceph.Daemon) string {
 func (w *world) heldDown(o ceph.OSD) string {
 	switch {
 	case w.Map.Has("noup"):
-		return "noup is set on the whole cluster (ceph osd unset noup takes it away)"
+		return "noup is set on the whole cluster (ceph osd unset noup unsets it)"
 	case w.Map.HasOn(o.Host, "noup"):
-		return fmt.Sprintf("noup is set on %s (ceph osd unset-group noup %s takes it away)", o.Host, o.Host)
+		return fmt.Sprintf("noup is set on %s (ceph osd unset-group noup %s unsets it)", o.Host, o.Host)
 	case slices.Contains(o.State, "noup"):
-		return fmt.Sprintf("noup is set on it (ceph osd rm-noup %d takes it away)", o.ID)
+		return fmt.Sprintf("noup is set on it (ceph osd rm-noup %d unsets it)", o.ID)
 	}
 	return ""
 }

@@ -33,11 +33,11 @@ func TestOSDsThatAreDown(t *testing.T) {
 		{name: "masked", given: down("inactive masked"), told: "ceph-osd@0 is masked"},
 		{name: "failed while a person had it out", given: also(down("failed"), func(s *site) { s.osds[0].in = false }), told: "somebody has taken it out, Ceph did not"},
 		{name: "failed under noup", given: also(down("failed"), func(s *site) { s.flags = []string{"noup"} }), told: "cannot come up: noup is set on the whole cluster"},
-		{name: "wanted under noup", given: also(down("inactive"), func(s *site) { s.nodeFlags = map[string][]string{"pve1": {"noup"}} }), more: "start_stopped = true", told: "noup is set on pve1 (ceph osd unset-group noup pve1 takes it away)"},
+		{name: "wanted under noup", given: also(down("inactive"), func(s *site) { s.nodeFlags = map[string][]string{"pve1": {"noup"}} }), more: "start_stopped = true", told: "noup is set on pve1 (ceph osd unset-group noup pve1 unsets it)"},
 		{name: "failed under its own noup", given: also(down("failed"), func(s *site) { s.osds[0].state = []string{"noup"} }), told: "ceph osd rm-noup 0"},
 		{name: "systemd is at it", given: down("activating"), told: "journalctl -u ceph-osd@0"},
 		{name: "runs and is not up", given: down("active"), told: "journalctl -u ceph-osd@0"},
-		{name: "up and out", given: func(s *site) { s.osds[0].in = false }, told: "osd.0 is out: it gets no data. It is left so"},
+		{name: "up and out", given: func(s *site) { s.osds[0].in = false }, told: "osd.0 is out: it gets no data. It is not changed"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 		return nil
 	}
 	if why := w.Lost(there); why != "" {
-		w.refuse("", gate, why, "places and space for every copy without them", "ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or take fewer away")
+		w.refuse("", gate, why, "places and space for every copy without them", "ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer")
 		return nil
 	}
 	var changes []module.Change
@@ -42,7 +42,7 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 		}
 		host := w.hostOf(o)
 		if !slices.Contains(w.nodes, host) {
-			w.refuse("", gate, fmt.Sprintf("osd.%d belongs to %s, which is no node of the inventory", id, host), "an OSD of a node that can be reached", "ceph osd tree", "")
+			w.refuse("", gate, fmt.Sprintf("osd.%d belongs to %s, which is not a node of the inventory", id, host), "an OSD of a node that can be reached", "ceph osd tree", "")
 			continue
 		}
 		if !w.need(host, gate) || !w.writable(host, gate) {
@@ -107,7 +107,7 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 		return nil
 	}})
 	if err != nil {
-		return fmt.Errorf("%w\n  %s is out and its data goes on moving; apply again to go on, or take it back: ceph osd in %d", err, name, id)
+		return fmt.Errorf("%w\n  %s is out and its data keeps moving; apply again to continue, or revert: ceph osd in %d", err, name, id)
 	}
 	if o.Up {
 		if err := run(ctx, t, host, "systemctl", "stop", fmt.Sprintf("ceph-osd@%d", id)); err != nil {
@@ -164,11 +164,11 @@ func (w *world) purge(o ceph.OSD) module.Change {
 			case !there:
 				return nil
 			case now.Up || now.Host != "":
-				refusal.Saw, refusal.Override = "it runs, or is part of a host by now", "plan again"
+				refusal.Saw, refusal.Fix = "it runs, or is part of a host by now", "plan again"
 				return refusal
 			case !now.NeverIn():
 				if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(o.ID)); err != nil {
-					refusal.Saw, refusal.Override = "it was in before: "+said(err), "start it, if its disk is there, and let the data move away"
+					refusal.Saw, refusal.Fix = "it was in before: "+said(err), "start it, if its disk is there, and let the data move away"
 					return refusal
 				}
 			}

@@ -10,7 +10,7 @@ import (
 type cephOut struct {
 	FSID   string   `hcl:"fsid" doc:"The id of the Ceph cluster; empty without one."`
 	Health string   `hcl:"health" doc:"HEALTH_OK, HEALTH_WARN or HEALTH_ERR; empty while no monitor answers."`
-	Checks []string `hcl:"checks" doc:"What Ceph complains of."`
+	Checks []string `hcl:"checks" doc:"Ceph's health warnings and errors."`
 	Clean  bool     `hcl:"clean" doc:"Whether all placement groups are active and clean."`
 	Mons   []string `hcl:"mons" doc:"The monitors in the quorum."`
 	OSDs   int      `hcl:"osds" doc:"The number of OSDs."`

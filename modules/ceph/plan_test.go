@@ -118,7 +118,7 @@ func TestRefusals(t *testing.T) {
 		given  func(*site)
 		want   []string
 	}{
-		{"another public network", cephInit(), `network = "10.9.0.0/24"`, nil, []string{"its public network is 10.0.3.0/24, and the runbook says 10.9.0.0/24", "never changed"}},
+		{"another public network", cephInit(), `network = "10.9.0.0/24"`, nil, []string{"its public network is 10.0.3.0/24, and the runbook says 10.9.0.0/24", "never changes"}},
 		{"another cluster network", cephInit(), "network = \"10.0.3.0/24\"\ncluster_network = \"10.9.0.0/24\"", nil, []string{"its cluster network is 10.0.3.0/24"}},
 		{"a node without an address", cephInit(), `network = "10.7.0.0/24"`, free, []string{"pve1: refused", "pve2: refused", "no interface has an address in Ceph's public network 10.7.0.0/24"}},
 		{"ceph.conf lost", cephInit(), whole, func(s *site) { s.inited = false }, []string{
@@ -152,13 +152,13 @@ func TestRefusals(t *testing.T) {
 			s.nodes["pve2"].flag, s.nodes["pve2"].audit = true, "half-configured: ceph-osd"
 		}, []string{"half-configured: ceph-osd", "dpkg --configure -a"}},
 		{"plain Debian", cephInstall(), "", func(s *site) { free(s); s.nodes["pve2"].release = "" }, []string{"Proxmox VE is not installed"}},
-		{"a stranger", cephMon(), "", func(s *site) { s.nodes["pve2"].stranger = true }, []string{`it is no member of cluster "lab"`}},
+		{"a stranger", cephMon(), "", func(s *site) { s.nodes["pve2"].stranger = true }, []string{`it is not a member of cluster "lab"`}},
 		{"a node that does not answer", cephMon(), "", func(s *site) { s.nodes["pve2"].hanging = true }, []string{"pve2: refused", "/etc/pve/corosync.conf on it failed: no answer within its time limit"}},
 		{"no quorum", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum, s.nodes["pve3"].readonly = s.confMons[:2], s.quorum[:2], true
 		}, []string{"pve3: refused", "not quorate"}},
-		{"a monitor's folder without an entry", cephMon(), "", func(s *site) { s.confMons, s.quorum = s.confMons[:2], s.quorum[:2] }, []string{"/var/lib/ceph/mon/ceph-pve3 is there, and /etc/pve/ceph.conf does not list", "was cut off"}},
+		{"a monitor's folder without an entry", cephMon(), "", func(s *site) { s.confMons, s.quorum = s.confMons[:2], s.quorum[:2] }, []string{"/var/lib/ceph/mon/ceph-pve3 is there, and /etc/pve/ceph.conf does not list", "was interrupted"}},
 		{"a monitor's entry without a folder", cephMon(), "", func(s *site) { delete(s.nodes["pve3"].daemons, "mon.pve3") }, []string{"lists a monitor pve3, and the node has no /var/lib/ceph/mon/ceph-pve3"}},
 		{"a member that is not listed", cephMon(), "", func(s *site) { s.confMons = s.confMons[:2] }, []string{"is in the quorum, and /etc/pve/ceph.conf does not list it"}},
 		{"two addresses for a monitor", cephMon(), "", func(s *site) {
@@ -173,7 +173,7 @@ func TestRefusals(t *testing.T) {
 		{"a ceph.conf of its own", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum, s.nodes["pve3"].link = s.confMons[:2], s.quorum[:2], "file"
-		}, []string{"/etc/ceph/ceph.conf is a file of its own"}},
+		}, []string{"/etc/ceph/ceph.conf is a regular file"}},
 		{"fewer than three monitors", cephMon(), "ensure = \"absent\"\nnodes = [\"pve3\"]", nil, []string{"2 monitors would be left"}},
 		{"no monitors named", cephMon(), `ensure = "absent"`, nil, []string{"no nodes are named"}},
 		{"the last manager", cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\", \"pve3\"]", nil, []string{"no manager would run any more"}},
@@ -200,10 +200,10 @@ func TestRefusals(t *testing.T) {
 		{"destroy what a storage uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) { s.storages = "rbd: disks\n\tpool vm\n" }, []string{"storage disks uses it"}},
 		{"destroy what a file system uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) {
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"vm"}}}
-		}, []string{"CephFS cephfs lies on it"}},
-		{"destroy Ceph's own", cephPool(), "name = \".mgr\"\nensure = \"absent\"\ndestroy = \".mgr\"", nil, []string{"Ceph's own"}},
+		}, []string{"CephFS cephfs uses it"}},
+		{"destroy internal to Ceph", cephPool(), "name = \".mgr\"\nensure = \"absent\"\ndestroy = \".mgr\"", nil, []string{"internal to Ceph"}},
 		{"a storage that is something else", cephPool(), "storage = true", func(s *site) { s.storages = "dir: vm\n\tpath /x\n" }, []string{"there is a storage vm of type dir"}},
-		{"half an erasure coded pool", cephPool(), "erasure_coding {\n  k = 2\n  m = 1\n}", func(s *site) { s.pools = append(s.pools, replicated(7, "vm-metadata", "rbd")) }, []string{"one is there and the other is not"}},
+		{"half an erasure coded pool", cephPool(), "erasure_coding {\n  k = 2\n  m = 1\n}", func(s *site) { s.pools = append(s.pools, replicated(7, "vm-metadata", "rbd")) }, []string{"only one exists"}},
 		{"too few places without them", cephOSD(), "ensure = \"absent\"\nids = [0]", nil, []string{"pool vm keeps 3 copies and would find 2 places"}},
 	}
 	for _, tt := range tests {

@@ -152,7 +152,7 @@ func appeared(ctx context.Context, t module.Target, actor, name string, parts []
 	case err != nil && differs == "":
 		return false, err
 	case err != nil:
-		return false, &module.Refusal{Host: actor, Gate: "make pool " + name, Saw: differs, Want: "none, or one as the runbook has it", Look: "ceph osd pool ls detail", Override: "plan again: what differs is shown then"}
+		return false, &module.Refusal{Host: actor, Gate: "make pool " + name, Saw: differs, Want: "none, or one as the runbook has it", Look: "ceph osd pool ls detail", Fix: "plan again: what differs is shown then"}
 	}
 	return differs == "none", nil
 }
@@ -188,7 +188,7 @@ func lastWords(stdout, stderr string) string {
 			return last
 		}
 	}
-	return "it said nothing"
+	return "no output"
 }
 
 // setPool plans settings of a pool that differ.
@@ -263,11 +263,11 @@ func (w *world) withoutPool(name string, args poolArgs) []module.Change {
 			continue
 		}
 		if args.Destroy != name {
-			w.refuse("", gate, fmt.Sprintf("the pool is there, and destroy is %q", args.Destroy), "the pool's name in destroy: everything in it is lost", "ceph df; rbd -p "+part+" ls", fmt.Sprintf("destroy = %q", name))
+			w.refuse("", gate, fmt.Sprintf("the pool is there, and destroy is %q", args.Destroy), "the pool's name in destroy: everything in it is lost", "ceph df; rbd -p "+part+" ls", "").Override = fmt.Sprintf("destroy = %q", name)
 			return nil
 		}
 		if user := w.usedBy(part, name); user != "" {
-			w.refuse("", gate, user, "a pool that nothing uses", "cat /etc/pve/storage.cfg; ceph fs ls", "take that away first")
+			w.refuse("", gate, user, "a pool that nothing uses", "cat /etc/pve/storage.cfg; ceph fs ls", "remove that first")
 			return nil
 		}
 		changes = append(changes, w.destroyPool(p))
@@ -278,7 +278,7 @@ func (w *world) withoutPool(name string, args poolArgs) []module.Change {
 // usedBy says what uses a pool.
 func (w *world) usedBy(part, name string) string {
 	if strings.HasPrefix(part, ".") {
-		return part + " is Ceph's own"
+		return part + " is internal to Ceph"
 	}
 	for _, s := range w.Storages {
 		pool := s.Values["pool"]
@@ -288,7 +288,7 @@ func (w *world) usedBy(part, name string) string {
 	}
 	for _, f := range w.Filesystems {
 		if f.Metadata == part || slices.Contains(f.DataPools, part) {
-			return "CephFS " + f.Name + " lies on it"
+			return "CephFS " + f.Name + " uses it"
 		}
 	}
 	return ""

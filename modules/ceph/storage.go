@@ -32,7 +32,7 @@ func (w *world) fsStorage(name string) []module.Change {
 func (w *world) storage(id, kind, key string, want map[string]string, order []string) []module.Change {
 	gate := "register storage " + id
 	if !storageName.MatchString(id) {
-		w.refuse("", gate, fmt.Sprintf("%q is no name for a storage", id), "a letter first, then letters, digits, dots, _ and -, at least two characters", "", "choose another name, or storage = false")
+		w.refuse("", gate, fmt.Sprintf("%q is not a valid name for a storage", id), "a letter first, then letters, digits, dots, _ and -, at least two characters", "", "choose another name, or storage = false")
 		return nil
 	}
 	if have, there := w.Storage(id); there {
@@ -72,7 +72,7 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 				return err
 			}
 			if _, there := c.Storage(id); !there {
-				why := "the entry is not there"
+				why := "the entry does not exist"
 				if failed != nil {
 					why = said(failed)
 				}

@@ -146,8 +146,10 @@ func (w *world) forecast(earlier []module.Planned) {
 	}
 }
 
-func (w *world) refuse(host, gate, saw, want, look, override string) {
-	w.refusals = append(w.refusals, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+func (w *world) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
+	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
+	w.refusals = append(w.refusals, refusal)
+	return refusal
 }
 
 func (w *world) warn(host, format string, args ...any) {
@@ -167,7 +169,7 @@ func (w *world) need(host, gate string) bool {
 	case !w.isMember(host) && !w.will.members[host] && w.states[host].Unread["conf"] != "":
 		w.refuse(host, gate, fmt.Sprintf("the read of /etc/pve/corosync.conf on it failed: %s", w.states[host].Unread["conf"]), "a member of the cluster", "timeout 5 cat /etc/pve/corosync.conf", "find out why the node does not answer, then try again")
 	case !w.isMember(host) && !w.will.members[host]:
-		w.refuse(host, gate, fmt.Sprintf("it is no member of cluster %q", w.name), "a member of the cluster", "pvecm status", "put cluster_create and node_join before this task")
+		w.refuse(host, gate, fmt.Sprintf("it is not a member of cluster %q", w.name), "a member of the cluster", "pvecm status", "put cluster_create and node_join before this task")
 	default:
 		return true
 	}
@@ -186,7 +188,7 @@ func (w *world) writable(host, gate string) bool {
 	if len(w.will.members) > 0 || w.states[host].Writable {
 		return true
 	}
-	w.refuse(host, gate, "/etc/pve cannot be written: the cluster is not quorate here", "quorum", "pvecm status", "bring absent nodes back")
+	w.refuse(host, gate, "/etc/pve cannot be written: the cluster is not quorate here", "quorum", "pvecm status", "bring offline nodes back")
 	return false
 }
 
@@ -275,7 +277,7 @@ func (w *world) installed(host, gate string) bool {
 	}
 	saw := "Ceph is not installed"
 	if n.Flag {
-		saw = ceph.InstallFlag + " is there: an installation runs or was cut off"
+		saw = ceph.InstallFlag + " is there: an installation runs or was interrupted"
 	}
 	w.refuse(host, gate, saw, "an installed Ceph", "ls /usr/bin/ceph-mon "+ceph.InstallFlag, "put ceph_install before this task")
 	return false
@@ -287,7 +289,7 @@ func (w *world) linked(host, gate string) bool {
 	case "", "/etc/pve/ceph.conf":
 		return true
 	case "file":
-		w.refuse(host, gate, "/etc/ceph/ceph.conf is a file of its own", "a link to /etc/pve/ceph.conf, or nothing", "ls -l /etc/ceph/ceph.conf", "move it away, if no other Ceph cluster is used from here")
+		w.refuse(host, gate, "/etc/ceph/ceph.conf is a regular file", "a link to /etc/pve/ceph.conf, or nothing", "ls -l /etc/ceph/ceph.conf", "move it away, if no other Ceph cluster is used from here")
 	default:
 		w.refuse(host, gate, "/etc/ceph/ceph.conf points to "+link, "a link to /etc/pve/ceph.conf", "ls -l /etc/ceph/ceph.conf", "")
 	}

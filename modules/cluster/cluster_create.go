@@ -24,7 +24,7 @@ var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
-	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which makes the cluster and may hold guests (default: the first in the inventory)." example:"cluster.lab.pve1"`
+	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the first in the inventory)." example:"cluster.lab.pve1"`
 	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds that the token timeout grows with each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
 	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster can be written to."`
 }
@@ -37,7 +37,7 @@ func (a *clusterCreateArgs) Validate() error {
 		}
 	}
 	if len(a.Node) > 1 {
-		return schema.At("node", fmt.Errorf("only one node can make the cluster, %d are given", len(a.Node)))
+		return schema.At("node", fmt.Errorf("only one node can create the cluster, %d are given", len(a.Node)))
 	}
 	return nil
 }
@@ -45,13 +45,13 @@ func (a *clusterCreateArgs) Validate() error {
 type clusterOut struct {
 	Cluster string   `hcl:"cluster" doc:"The name of the cluster."`
 	Members []string `hcl:"members" doc:"The names of its nodes."`
-	Votes   int      `hcl:"votes" doc:"The votes that are there."`
+	Votes   int      `hcl:"votes" doc:"The votes present."`
 	Quorum  int      `hcl:"quorum" doc:"The votes that are needed."`
 }
 
 func clusterCreate() module.Module {
 	return module.Define(module.Spec{
-		Name: "cluster_create", Summary: "Make a cluster on its first node", Doc: clusterCreateDoc, Scope: module.PerCluster,
+		Name: "cluster_create", Summary: "Create a cluster on its first node", Doc: clusterCreateDoc, Scope: module.PerCluster,
 	}, module.Funcs[clusterCreateArgs, clusterOut]{
 		Probes: func(t module.Target, _ clusterCreateArgs) []module.Probe { return probes(t) },
 		Plan:   planCreate,
@@ -129,7 +129,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == first }) {
 		return nil, module.Refusals{{
 			Host: first, Gate: "create cluster " + name, Saw: "the first node is not among the hosts of this run", Want: "the node on which the cluster is made",
-			Override: "run without --limit, or name another node in the task",
+			Fix: "run without --limit, or name another node in the task",
 		}}
 	}
 	refusals := checkOwnName(t, state, "create cluster "+name)
@@ -139,7 +139,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 			t.Warn(first, saw+"; this task is refused unless an earlier one upgrades it")
 		} else {
 			refusals = append(refusals, &module.Refusal{
-				Host: first, Gate: "create cluster " + name, Saw: saw, Want: tokenCoefficient.Want(), Look: tokenCoefficient.Look(), Override: "upgrade the node, or leave token_coefficient out",
+				Host: first, Gate: "create cluster " + name, Saw: saw, Want: tokenCoefficient.Want(), Look: tokenCoefficient.Look(), Fix: "upgrade the node, or leave token_coefficient out",
 			})
 		}
 	}
@@ -163,8 +163,8 @@ type createDecision struct {
 
 // decideCreate decides by what the nodes say (reference §3.3).
 func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want pve.WantedNode) createDecision {
-	refuse := func(saw, must, look, override string) createDecision {
-		return createDecision{refused: &module.Refusal{Host: first.Host, Gate: fmt.Sprintf("create cluster %q", name), Saw: saw, Want: must, Look: look, Override: override}}
+	refuse := func(saw, must, look, fix string) createDecision {
+		return createDecision{refused: &module.Refusal{Host: first.Host, Gate: fmt.Sprintf("create cluster %q", name), Saw: saw, Want: must, Look: look, Fix: fix}}
 	}
 	if why, unread := first.Unread["guests"]; unread {
 		return refuse("/etc/pve/.vmlist could not be read: "+why, "a node that answers", "timeout 5 ls /etc/pve", "")
@@ -187,17 +187,17 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 	case !first.IsPVE():
 		return refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	case first.Hostname != first.Host:
-		return refuse(fmt.Sprintf("the node calls itself %q", first.Hostname), fmt.Sprintf("%q, its name in the inventory", first.Host), "hostname", "rename one of the two")
+		return refuse(fmt.Sprintf("the node's hostname is %q", first.Hostname), fmt.Sprintf("%q, its name in the inventory", first.Host), "hostname", "rename one of the two")
 	case !first.Mounted || !first.Writable:
 		return refuse("/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
 	}
 	if want.Votes < 1 {
-		return refuse(fmt.Sprintf("%s is wanted with %d votes", first.Host, want.Votes), "at least one vote on the first node", "", "set votes in the inventory, or name another first node")
+		return refuse(fmt.Sprintf("%s is configured with %d votes", first.Host, want.Votes), "at least one vote on the first node", "", "set votes in the inventory, or name another first node")
 	}
 	for i, a := range want.Links {
 		// pvecm create does not check this, and a cluster with a wrong address cannot be joined.
 		if !first.HasAddress(a) {
-			return refuse(fmt.Sprintf("no interface of %s has %s of link %d", first.Host, a, i), "every link's address on the node", "ip addr", "mend links in the inventory")
+			return refuse(fmt.Sprintf("no interface of %s has %s of link %d", first.Host, a, i), "every link's address on the node", "ip addr", "correct links in the inventory")
 		}
 	}
 	return createDecision{}

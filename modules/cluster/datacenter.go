@@ -26,20 +26,20 @@ var datacenterDoc string
 type parts = map[string]config.Scalar
 
 type datacenterArgs struct {
-	HA             parts       `hcl:"ha,optional" doc:"What becomes of HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
+	HA             parts       `hcl:"ha,optional" doc:"What happens to HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
 	Migration      parts       `hcl:"migration,optional" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
-	Replication    parts       `hcl:"replication,optional" doc:"How copies of guests are sent, as for migration (pve-cluster 9.0.1)."`
+	Replication    parts       `hcl:"replication,optional" doc:"How replication data is sent, as for migration (pve-cluster 9.0.1)."`
 	CRS            parts       `hcl:"crs,optional" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
 	Fencing        string      `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
 	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates at once."`
 	BWLimit        parts       `hcl:"bwlimit,optional" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
 	NextID         parts       `hcl:"next_id,optional" doc:"The range that new guests' ids are taken from: lower, upper."`
-	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"What the hardware addresses of guests begin with." example:"\"BC:24:11\""`
-	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard of consoles." example:"\"en-us\""`
+	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"The prefix of guests' MAC addresses." example:"\"BC:24:11\""`
+	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard layout of consoles." example:"\"en-us\""`
 	Language       string      `hcl:"language,optional" doc:"The language of the web interface."`
-	Console        string      `hcl:"console,optional" oneof:"vv html5 xtermjs" doc:"The viewer of consoles."`
+	Console        string      `hcl:"console,optional" oneof:"vv html5 xtermjs" doc:"The console viewer."`
 	HTTPProxy      secret.Text `hcl:"http_proxy,optional" doc:"The proxy for downloads; may be secret. Proxmox VE stores it in clear text, and it shows in the process list of one node while it is set."`
-	EmailFrom      string      `hcl:"email_from,optional" doc:"The sender of mails."`
+	EmailFrom      string      `hcl:"email_from,optional" doc:"The sender address of emails."`
 	Notify         parts       `hcl:"notify,optional" doc:"When notifications are sent: package-updates, fencing, replication, and target-… of each."`
 	TagStyle       parts       `hcl:"tag_style,optional" doc:"How tags are shown: shape, color-map, ordering, case-sensitive."`
 	UserTagAccess  parts       `hcl:"user_tag_access,optional" doc:"Which tags users may set: user-allow, user-allow-list."`
@@ -96,7 +96,7 @@ func (a *datacenterArgs) Validate() error {
 	}
 	for name, value := range plain {
 		if name != "description" && strings.ContainsAny(value, "\n\r") {
-			errs = append(errs, schema.At(strings.ReplaceAll(name, "-", "_"), errors.New("it has one line")))
+			errs = append(errs, schema.At(strings.ReplaceAll(name, "-", "_"), errors.New("it must be a single line")))
 		}
 	}
 	for _, name := range a.Remove {
@@ -111,7 +111,7 @@ func (a *datacenterArgs) Validate() error {
 		case ofPart && !hasPart:
 			errs = append(errs, schema.At("remove", known.CheckPart(part, "")))
 		case !ofPart && (isPlain || wanted[option] != nil), ofPart && isWanted:
-			errs = append(errs, schema.At("remove", fmt.Errorf("%s is both wanted and to be removed", name)))
+			errs = append(errs, schema.At("remove", fmt.Errorf("%s is both set and listed for removal", name)))
 		}
 	}
 	return errors.Join(errs...)
@@ -123,7 +123,7 @@ type datacenterOut struct {
 
 func datacenter() module.Module {
 	return module.Define(module.Spec{
-		Name: "datacenter", Summary: "Set options of the whole cluster, each by itself", Doc: datacenterDoc, Scope: module.PerCluster,
+		Name: "datacenter", Summary: "Set individual cluster-wide options", Doc: datacenterDoc, Scope: module.PerCluster,
 	}, module.Funcs[datacenterArgs, datacenterOut]{
 		Probes: func(t module.Target, _ datacenterArgs) []module.Probe {
 			list := members.Probes(t)
@@ -208,14 +208,14 @@ func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 	var out module.Refusals
 	for _, d := range diffs {
 		if err := d.Incomplete(); err != nil {
-			out = append(out, &module.Refusal{Gate: datacenterGate, Saw: err.Error(), Want: "all parts that Proxmox VE requires", Look: "man datacenter.cfg", Override: "add the part to the task"})
+			out = append(out, &module.Refusal{Gate: datacenterGate, Saw: err.Error(), Want: "all parts that Proxmox VE requires", Look: "man datacenter.cfg", Fix: "add the part to the task"})
 		}
 		what, feature := d.Needs()
 		for _, s := range v.States {
 			if what != "" && slices.Contains(v.Nodes, s.Host) && s.Packages[feature.Package] != "" && !feature.In(s.Packages) {
 				out = append(out, &module.Refusal{
 					Host: s.Host, Gate: datacenterGate, Saw: fmt.Sprintf("%s has %s, which does not support %s", s.Host, feature.Saw(s.Packages), what),
-					Want: feature.Want() + " on every node", Look: feature.Look(), Override: "leave the option out until the upgrade",
+					Want: feature.Want() + " on every node", Look: feature.Look(), Fix: "leave the option out until the upgrade",
 				})
 			}
 		}
@@ -253,5 +253,5 @@ func setDatacenter(ctx context.Context, t module.Target, host string, a datacent
 	if diffs, err = differ(); err != nil || len(diffs) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: pvesh succeeded, and %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
+	return fmt.Errorf("%s: pvesh succeeded, but %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
 }

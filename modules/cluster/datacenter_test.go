@@ -18,8 +18,8 @@ func TestDatacenterArguments(t *testing.T) {
 		`migration = { network = "10.0.0.1" }`:                     "length of its mask",
 		`remove = ["bogus"]`:                                       `there is no option "bogus"`,
 		`remove = ["migration.bogus"]`:                             `there is no part "bogus"`,
-		"keyboard = \"de\"\nremove = [\"keyboard\"]":               "keyboard is both wanted and to be removed",
-		"ha = { shutdown_policy = \"freeze\" }\nremove = [\"ha\"]": "ha is both wanted and to be removed",
+		"keyboard = \"de\"\nremove = [\"keyboard\"]":               "keyboard is both set and listed for removal",
+		"ha = { shutdown_policy = \"freeze\" }\nremove = [\"ha\"]": "ha is both set and listed for removal",
 		"bogus = 1": "bogus",
 	} {
 		_, problems := testkit.TryArgs(t, datacenter(), src)

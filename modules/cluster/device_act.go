@@ -57,7 +57,7 @@ func (r *deviceRun) note(ctx context.Context, t module.Target, host, device stri
 		return err
 	}
 	if _, err := act(ctx, t, host, transport.Command{Script: noteScript, Argv: []string{pve.QDeviceNote}, Stdin: note, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: note the QDevice: %w", host, err)
+		return fmt.Errorf("%s: record the QDevice: %w", host, err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (r *deviceRun) whole(ctx context.Context, t module.Target, host string) ([]
 	members := pve.MembersOf(states, r.cluster)
 	conf := pve.NewestConf(members)
 	if conf == nil {
-		return nil, nil, fmt.Errorf("%s: it is no member of a cluster %q (look: pvecm status)", host, r.cluster)
+		return nil, nil, fmt.Errorf("%s: it is not a member of a cluster %q (look: pvecm status)", host, r.cluster)
 	}
 	return members, conf, nil
 }
@@ -292,7 +292,7 @@ func (r *deviceRun) await(ctx context.Context, t module.Target, name string, o p
 // forgetDevice removes the note of a QDevice.
 func forgetDevice(ctx context.Context, t module.Target, host string) error {
 	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", pve.QDeviceNote}, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: remove the note of the QDevice: %w", host, err)
+		return fmt.Errorf("%s: remove the record of the QDevice: %w", host, err)
 	}
 	return nil
 }

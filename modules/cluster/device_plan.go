@@ -50,8 +50,10 @@ const (
 	stepProve          stepKind = "qdevice-votes"
 )
 
-func (v *deviceView) refuse(host, gate, saw, want, look, override string) {
-	v.refusals = append(v.refusals, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
+	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
+	v.refusals = append(v.refusals, refusal)
+	return refusal
 }
 
 // oddNodes refuses a QDevice for an odd number of nodes. There is no way around it: Proxmox VE would choose the algorithm
@@ -59,10 +61,10 @@ func (v *deviceView) refuse(host, gate, saw, want, look, override string) {
 func oddNodes(n int, configured bool) *module.Refusal {
 	r := &module.Refusal{
 		Gate: "set the QDevice up", Saw: fmt.Sprintf("%d nodes, an odd number", n), Want: "an even number of nodes", Look: "pvecm nodes",
-		Override: fmt.Sprintf("none: for odd numbers Proxmox VE would give the arbiter %d votes (algorithm lms), so that when it fails the next failed node stops the cluster; an odd number of nodes needs no QDevice", n-1),
+		Fix: fmt.Sprintf("use no QDevice with an odd number of nodes: Proxmox VE would give the arbiter %d votes (algorithm lms), so that when it fails the next failed node stops the cluster", n-1),
 	}
 	if configured {
-		r.Override += `; ensure = "absent" takes the one off that is configured`
+		r.Fix += `; ensure = "absent" removes the configured one`
 	}
 	return r
 }
@@ -70,8 +72,8 @@ func oddNodes(n int, configured bool) *module.Refusal {
 // deviceGates refuses to change a QDevice of a cluster that is not whole: pvecm does so too, after it has begun.
 func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) module.Refusals {
 	var out module.Refusals
-	refuse := func(host, saw, want, look, override string) {
-		out = append(out, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+	refuse := func(host, saw, want, look, fix string) {
+		out = append(out, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	for _, name := range conf.Names() {
 		if !slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Hostname == name }) {
@@ -84,7 +86,7 @@ func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) m
 			continue
 		}
 		if !m.Writable {
-			refuse(m.Host, "the cluster is not quorate here", "quorum", "pvecm status", "bring absent nodes back; expected votes are never lowered by this program")
+			refuse(m.Host, "the cluster is not quorate here", "quorum", "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
 		}
 		if m.Conf.Version != conf.Version || !m.ConfsEqual {
 			refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere, or another in /etc/corosync", m.Conf.Version, conf.Version), "one configuration on all members", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
@@ -121,7 +123,7 @@ func (v *deviceView) wanted() []deviceStep {
 	}
 	if wrong != "" {
 		if !v.args.Replace {
-			v.refuse("", "set the QDevice up", wrong, fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want), "cat /etc/pve/corosync.conf", "replace = true takes it off and sets it up anew")
+			v.refuse("", "set the QDevice up", wrong, fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want), "cat /etc/pve/corosync.conf", "").Override = "replace = true removes it and sets it up again"
 			return nil
 		}
 		v.refusals = append(v.refusals, deviceGates("replace the QDevice", v.members, v.conf)...)
@@ -270,13 +272,13 @@ func deviceAddress(t module.Target, args qdeviceArgs) (string, error) {
 	if text == "" {
 		h, ok := t.Site().Host(args.Arbiter[0])
 		if !ok {
-			return "", fmt.Errorf("%s is no host of this site", args.Arbiter[0])
+			return "", fmt.Errorf("%s is not a host of this site", args.Arbiter[0])
 		}
 		text = h.Address
 	}
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		return "", fmt.Errorf("%s: the inventory reaches it by %q, and pvecm qdevice setup wants an IP address: give address in the task", args.Arbiter[0], text)
+		return "", fmt.Errorf("%s: the inventory reaches it by %q, and pvecm qdevice setup needs an IP address: set address in the task", args.Arbiter[0], text)
 	}
 	return a.Unmap().String(), nil
 }

@@ -45,7 +45,7 @@ func TestQDeviceDecisions(t *testing.T) {
 		{name: "another arbiter", n: 2, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Host = "192.0.2.99" }, refused: "is on 192.0.2.99"},
 		{name: "another arbiter, replaced", n: 2, replace: true, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Host = "192.0.2.99" }, want: "qdevice-off pve1, qdevice-trust pve1, qdevice-on pve1"},
 		{name: "the algorithm for odd numbers", n: 2, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Algorithm, c.Device.Votes = "lms", 0 }, refused: "the algorithm lms and votes for all nodes but one"},
-		{name: "odd, with a device", n: 3, refused: `ensure = "absent" takes the one off`},
+		{name: "odd, with a device", n: 3, refused: `ensure = "absent" removes the configured one`},
 		{name: "no package on one node", n: 2, change: func(_ *pve.CorosyncConf, s []pve.NodeState) {
 			s[1].Packages, s[1].Units = nil, map[string]pve.Unit{"corosync-qdevice": {Load: "not-found", Active: "inactive"}}
 		}, want: "install pve2, qdevice-daemon pve2, qdevice-votes pve1"},

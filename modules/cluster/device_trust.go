@@ -42,7 +42,7 @@ func readArbiter(ctx context.Context, t module.Target, host string) (arbiterStat
 	}
 	r, err := conn.Run(ctx, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: look at the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
 	}
 	return parseArbiter(host, r.Stdout)
 }
@@ -53,7 +53,7 @@ const sbinPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 func parseArbiter(host string, out []byte) (arbiterState, error) {
 	frames, err := frame.Parse(out)
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: look at the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
 	}
 	a := arbiterState{
 		Host: host, UID: strings.TrimSpace(string(frames["uid"].Text)),
@@ -85,18 +85,18 @@ func parseArbiter(host string, out []byte) (arbiterState, error) {
 // loginRefusal says why a node's root will not get in to the arbiter, whatever keys there are; nil if it may.
 func (a arbiterState) loginRefusal() *module.Refusal {
 	r := &module.Refusal{
-		Host: a.Host, Gate: "set the QDevice up", Want: "root's login by key from a node, which pvecm qdevice setup uses and has no substitute for",
+		Host: a.Host, Gate: "set the QDevice up", Want: "root's login by key from a node, which pvecm qdevice setup requires",
 		Look: "sshd -T | grep -E 'permitrootlogin|pubkeyauthentication'",
 	}
 	switch {
 	case a.UID != "0":
 		r.Saw, r.Want, r.Look = "commands run with user id "+a.UID, "root, to install corosync-qnetd and to let a node in", "id"
-		r.Override = `set ssh.user = "root", or become = "sudo"`
+		r.Fix = `set ssh.user = "root", or become = "sudo"`
 	case a.RootBy == "no" || a.RootBy == "forced-commands-only":
 		r.Saw = "sshd says PermitRootLogin " + a.RootBy
-		r.Override = `PermitRootLogin prohibit-password in a file of /etc/ssh/sshd_config.d, for the addresses of the nodes (Match Address) if you like; then systemctl reload ssh`
+		r.Fix = `PermitRootLogin prohibit-password in a file of /etc/ssh/sshd_config.d, for the addresses of the nodes (Match Address) if you like; then systemctl reload ssh`
 	case a.Keys == "no":
-		r.Saw, r.Override = "sshd says PubkeyAuthentication no", "allow it, then systemctl reload ssh"
+		r.Saw, r.Fix = "sshd says PubkeyAuthentication no", "allow it, then systemctl reload ssh"
 	default:
 		return nil
 	}

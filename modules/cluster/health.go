@@ -19,24 +19,24 @@ import (
 var healthDoc string
 
 type healthArgs struct {
-	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"From which severity on the task refuses to go on."`
-	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long findings may take to go away while the task is performed: what passes by itself, such as a daemon that was just restarted."`
-	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Look in the plan too, although earlier tasks will change the cluster: refuse full disks, full storages and expired certificates, and warn of whatever else would fail the task."`
-	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings do not count." example:"[cluster.lab.pve5]"`
-	Ignore    []string           `hcl:"ignore,optional" doc:"Checks that do not count: the words before the colon in the plan's warnings." example:"[\"kernel\", \"tasks\"]"`
+	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the task."`
+	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for transient findings to clear, such as a daemon that was just restarted."`
+	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check while planning, although earlier tasks will change the cluster: refuse full disks, full storages and expired certificates, and warn of whatever else would fail the task."`
+	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings are ignored." example:"[cluster.lab.pve5]"`
+	Ignore    []string           `hcl:"ignore,optional" doc:"Checks to ignore: the words before the colon in the plan's warnings." example:"[\"kernel\", \"tasks\"]"`
 }
 
 type healthOut struct {
 	Quorate  bool   `hcl:"quorate" doc:"Whether the cluster has quorum."`
 	Bearable int    `hcl:"bearable_failures" doc:"How many more nodes may fail, whichever they are; -1 without quorum."`
-	Ceph     string `hcl:"ceph" doc:"What Ceph says of its health; empty without Ceph."`
+	Ceph     string `hcl:"ceph" doc:"Ceph's health status; empty without Ceph."`
 	Critical int    `hcl:"critical" doc:"How many findings are critical."`
 	Warnings int    `hcl:"warnings" doc:"How many findings are warnings."`
 }
 
 func healthModule() module.Module {
 	return module.Define(module.Spec{
-		Name: "health", Summary: "Refuse to go on unless the cluster is healthy", Doc: healthDoc, Scope: module.PerCluster,
+		Name: "health", Summary: "Refuse to continue unless the cluster is healthy", Doc: healthDoc, Scope: module.PerCluster,
 	}, module.Funcs[healthArgs, healthOut]{
 		Probes: healthProbes,
 		Plan: func(ctx context.Context, t module.Target, args healthArgs) ([]module.Change, error) {
@@ -167,9 +167,9 @@ func (a healthArgs) gate(r health.Report) (refusals module.Refusals, warnings []
 		closed := a.FailOn != "never" && f.Severity == pve.Critical || a.FailOn == "warning" && f.Severity == pve.Warning
 		switch {
 		case closed:
-			override := fmt.Sprintf("%s; or ignore = [%q]", f.Remedy, f.Check)
 			refusals = append(refusals, &module.Refusal{
-				Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"), Want: "no " + string(f.Severity) + " finding", Look: f.Look, Override: strings.TrimPrefix(override, "; "),
+				Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"), Want: "no " + string(f.Severity) + " finding", Look: f.Look,
+				Fix: f.Remedy, Override: fmt.Sprintf("ignore = [%q]", f.Check),
 			})
 		case f.Severity != pve.Info:
 			warnings = append(warnings, f)

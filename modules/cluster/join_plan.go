@@ -47,8 +47,10 @@ func (j *joining) unreachable() error {
 	return errors.Join(errs...)
 }
 
-func (j *joining) refuse(host, gate, saw, want, look, override string) {
-	j.refusals = append(j.refusals, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+func (j *joining) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
+	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
+	j.refusals = append(j.refusals, refusal)
+	return refusal
 }
 
 func (j *joining) warn(format string, args ...any) {
@@ -87,7 +89,7 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 			unfinished = append(unfinished, joinStep{kind: stepJoin, host: name, phase: state.Phase, saw: state.Saw})
 		default:
 			refuse := func() {
-				j.refuse(name, "join "+name, state.Saw, "a node that is in no cluster, or a whole member", state.Look, state.Remedy)
+				j.refuse(name, "join "+name, state.Saw, "a node that is in no cluster, or a full member", state.Look, state.Remedy)
 			}
 			if state.Phase == pve.PhaseOffline {
 				offline = append(offline, refuse)
@@ -157,7 +159,7 @@ func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, 
 			continue
 		}
 		if !m.Writable && len(pending) == 0 {
-			j.refuse(m.Host, gate, "the cluster is not quorate here", "quorum before anything joins", "pvecm status", "bring absent nodes back; expected votes are never lowered by this program")
+			j.refuse(m.Host, gate, "the cluster is not quorate here", "quorum before anything joins", "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
 		}
 		if m.Conf.Version != conf.Version {
 			j.refuse(m.Host, gate, fmt.Sprintf("version %d of the configuration, and %d elsewhere", m.Conf.Version, conf.Version), "one version on all members", "grep config_version /etc/pve/corosync.conf", "")
@@ -183,7 +185,7 @@ func unreadOf(s pve.NodeState, names ...string) string {
 func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.CorosyncConf) bool {
 	before := len(j.refusals)
 	gate := "join " + s.Host
-	refuse := func(saw, want, look, override string) { j.refuse(s.Host, gate, saw, want, look, override) }
+	refuse := func(saw, want, look, fix string) { j.refuse(s.Host, gate, saw, want, look, fix) }
 	if why := unreadOf(s, "guests", "addr", "packages"); why != "" {
 		refuse(why, "a node that answers", "timeout 5 ls /etc/pve", "")
 		return false
@@ -195,7 +197,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 		refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	}
 	if s.Hostname != s.Host {
-		refuse(fmt.Sprintf("the node calls itself %q", s.Hostname), fmt.Sprintf("%q, its name in the inventory", s.Host), "hostname", "rename one of the two")
+		refuse(fmt.Sprintf("the node's hostname is %q", s.Hostname), fmt.Sprintf("%q, its name in the inventory", s.Host), "hostname", "rename one of the two")
 	}
 	if n := len(s.Guests); n > 0 {
 		refuse(guestsText(s.Guests), "no guests: the node's /etc/pve with their configuration is replaced", "qm list; pct list", "back them up, remove them, join, restore them; this is never forced")
@@ -223,7 +225,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 
 // linksFit checks the node's links against its interfaces and the cluster's links: all that exist must be given, and no
 // other.
-func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(saw, want, look, override string)) {
+func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(saw, want, look, fix string)) {
 	want, _ := j.wanted.Node(s.Host)
 	have := len(conf.LinkNumbers())
 	if conf == nil {
@@ -231,21 +233,21 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 		have = len(creator.Links)
 	}
 	if len(want.Links) != have && (len(want.Links) > 0 || have > 1) {
-		refuse(fmt.Sprintf("%d corosync links in the inventory, and the cluster has %d", len(want.Links), have), "an address for each of the cluster's links", "corosync-cfgtool -s", "mend links in the inventory")
+		refuse(fmt.Sprintf("%d corosync links in the inventory, and the cluster has %d", len(want.Links), have), "an address for each of the cluster's links", "corosync-cfgtool -s", "correct links in the inventory")
 	}
 	if saw := misplacedLink(s, want.Links, j.memberLinks(conf)); saw != "" {
 		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member", "list links in the cluster's order in the inventory")
 	}
 	for i, a := range want.Links {
 		if !s.HasAddress(a) {
-			refuse(fmt.Sprintf("no interface has %s of link %d", a, i), "the address on the node", "ip addr", "configure it, or mend links in the inventory")
+			refuse(fmt.Sprintf("no interface has %s of link %d", a, i), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
 		}
 		if conf == nil {
 			continue
 		}
 		for _, n := range conf.Nodes {
 			if other, err := netip.ParseAddr(n.Links[i]); err == nil && other.Unmap() == a {
-				refuse(fmt.Sprintf("%s already has %s on link %d", n.Name, a, i), "an address of its own", "cat /etc/pve/corosync.conf", "mend links in the inventory")
+				refuse(fmt.Sprintf("%s already has %s on link %d", n.Name, a, i), "a unique address", "cat /etc/pve/corosync.conf", "correct links in the inventory")
 			}
 		}
 	}
@@ -297,12 +299,12 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		return
 	}
 	if _, err := netip.ParseAddr(conf.Device.Host); err != nil {
-		j.refuse("", "take the QDevice off", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup wants", "cat /etc/pve/corosync.conf", `qdevice = "leave_off"`)
+		j.refuse("", "take the QDevice off", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "").Override = `qdevice = "leave_off"`
 	}
 	for _, step := range joins {
 		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" {
 			j.refuse(step.host, "take the QDevice off", "the package corosync-qdevice is not installed, so that it could not be set up again", "the package on every node",
-				"dpkg-query -W corosync-qdevice", `install it with a package task before this one, or qdevice = "leave_off"`)
+				"dpkg-query -W corosync-qdevice", "install it with a package task before this one").Override = `qdevice = "leave_off"`
 		}
 	}
 }

@@ -104,7 +104,7 @@ func readFingerprint(ctx context.Context, t module.Target, host string) (string,
 	_, fingerprint, _ := strings.Cut(out, "=")
 	fingerprint = strings.ToUpper(strings.TrimSpace(fingerprint))
 	if !fingerprintForm.MatchString(fingerprint) {
-		return "", fmt.Errorf("%s: %q is no fingerprint of a certificate", host, out)
+		return "", fmt.Errorf("%s: invalid certificate fingerprint %q", host, out)
 	}
 	return fingerprint, nil
 }

@@ -31,7 +31,7 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 		case state.Phase == pve.PhaseFresh || state.Phase == pve.PhaseAdded:
 			return r.add(ctx, t, node, members)
 		case !state.Resumable || !r.args.resumes():
-			return &module.Refusal{Host: host, Gate: "join " + host, Saw: state.Saw, Want: "a node that is in no cluster, or a whole member", Look: state.Look, Override: state.Remedy}
+			return &module.Refusal{Host: host, Gate: "join " + host, Saw: state.Saw, Want: "a node that is in no cluster, or a full member", Look: state.Look, Fix: state.Remedy}
 		case state.Phase == pve.PhaseNoCert:
 			err = r.certify(ctx, t, host)
 		case state.Phase == pve.PhaseWaiting:
@@ -43,7 +43,7 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 			return err
 		}
 	}
-	return fmt.Errorf("%s: its join does not come to an end (look: journalctl -u corosync -u pve-cluster -n 50)", host)
+	return fmt.Errorf("%s: its join does not finish (look: journalctl -u corosync -u pve-cluster -n 50)", host)
 }
 
 // look reads the joining node and the members. The connections that are made here are the ones that the join is
@@ -228,7 +228,7 @@ func (r *joinRun) explain(ctx context.Context, t module.Target, host string, cau
 
 // awaitEnd waits for a pvecm add that an earlier run began.
 func (r *joinRun) awaitEnd(ctx context.Context, t module.Target, host string) error {
-	t.Log(host, "pvecm add of an earlier run is still at work: waiting for its end")
+	t.Log(host, "pvecm add of an earlier run is still running: waiting for its end")
 	return t.WaitFor(ctx, module.Condition{
 		Name: "the join that runs on " + host + " ends", Timeout: r.args.QuorumTimeout,
 		Check: func(ctx context.Context) error {
@@ -274,7 +274,7 @@ func (r *joinRun) certify(ctx context.Context, t module.Target, host string) err
 		err = result.Err(job.Command)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: make its certificate: %w", host, err)
+		return fmt.Errorf("%s: create its certificate: %w", host, err)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func TestJoinRefuses(t *testing.T) {
 		{"a left-over key", func(w *world) { w.nodes["pve3"].authkey = true }, "/etc/corosync/authkey is on pve3 without any cluster configuration"},
 		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "Proxmox VE 8.4.1, and 9.1.4 on pve1"},
 		{"a link without interface", func(w *world) { w.nodes["pve3"].addrs[1] = "10.0.9.3/24" }, "no interface has 10.0.1.3 of link 0"},
-		{"another name", func(w *world) { w.nodes["pve3"].hostname = "node3" }, `calls itself "node3"`},
+		{"another name", func(w *world) { w.nodes["pve3"].hostname = "node3" }, `hostname is "node3"`},
 		{"no root", func(w *world) { w.nodes["pve3"].uid = 1000 }, "user id 1000"},
 		{"no Proxmox VE", func(w *world) { w.nodes["pve3"].release = "" }, "Proxmox VE is not installed"},
 		{"no pmxcfs", func(w *world) { w.nodes["pve3"].mounted = false }, "/etc/pve is not mounted"},

@@ -16,6 +16,6 @@ func leftOut(t module.Target, gate string, hosts []string) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: gate, Saw: strings.Join(out, ", ") + " left out by --limit", Want: "every host that this changes in the run: " + strings.Join(hosts, ", "),
-		Override: "run it without --limit, or leave this task out with --skip-tags",
+		Fix: "run it without --limit, or leave this task out with --skip-tags",
 	}
 }

@@ -52,8 +52,8 @@ type linkView struct {
 	refusals module.Refusals
 }
 
-func (v *linkView) refuse(host, saw, want, look, override string) {
-	v.refusals = append(v.refusals, &module.Refusal{Host: host, Gate: "change corosync's links", Saw: saw, Want: want, Look: look, Override: override})
+func (v *linkView) refuse(host, saw, want, look, fix string) {
+	v.refusals = append(v.refusals, &module.Refusal{Host: host, Gate: "change corosync's links", Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 // work compares the links of the inventory with those of the cluster. What makes the cluster safer comes first.
@@ -126,7 +126,7 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 			return nil
 		}
 		if count >= 0 && len(want.Links) != count {
-			v.refuse(name, fmt.Sprintf("%d links in the inventory, and %d on %s", len(want.Links), count, v.conf.Names()[0]), "as many on every node", "", "mend links in the inventory")
+			v.refuse(name, fmt.Sprintf("%d links in the inventory, and %d on %s", len(want.Links), count, v.conf.Names()[0]), "as many on every node", "", "correct links in the inventory")
 			return nil
 		}
 		count = len(want.Links)
@@ -136,7 +136,7 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 				l = pve.LinkEdit{Link: i, Addrs: map[string]string{}, Priority: want.Priorities[i]}
 			}
 			if l.Priority != want.Priorities[i] {
-				v.refuse(name, fmt.Sprintf("priority %d of link %d, and %d on another node", want.Priorities[i], i, l.Priority), "one priority for each link of the cluster", "", "mend links in the inventory")
+				v.refuse(name, fmt.Sprintf("priority %d of link %d, and %d on another node", want.Priorities[i], i, l.Priority), "one priority for each link of the cluster", "", "correct links in the inventory")
 				return nil
 			}
 			l.Addrs[name] = a.String()
@@ -209,7 +209,7 @@ func (v *linkView) gate(w linkWork) {
 			}
 		}
 		for _, problem := range unconnected(m, v.conf, others) {
-			v.refuse(m.Host, problem, "every other link connected to every node", "corosync-cfgtool -n", "mend that link first")
+			v.refuse(m.Host, problem, "every other link connected to every node", "corosync-cfgtool -n", "fix that link first")
 		}
 	}
 }
@@ -241,20 +241,20 @@ func (v *linkView) fits(w linkWork) {
 		}
 		a, err := netip.ParseAddr(text)
 		if err != nil {
-			v.refuse(m.Host, fmt.Sprintf("%q is no address", text), "an IP address", "", "mend links in the inventory")
+			v.refuse(m.Host, fmt.Sprintf("%q is not a valid address", text), "an IP address", "", "correct links in the inventory")
 			continue
 		}
 		iface, ok := pve.InterfaceOf(m.Interfaces, a)
 		switch {
 		case !ok:
-			v.refuse(m.Host, fmt.Sprintf("no interface has %s of link %d", a, w.edit.Link), "the address on the node", "ip addr", "configure it, or mend links in the inventory")
+			v.refuse(m.Host, fmt.Sprintf("no interface has %s of link %d", a, w.edit.Link), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
 		case !iface.Up:
 			v.refuse(m.Host, fmt.Sprintf("%s with %s of link %d is down", iface.Name, a, w.edit.Link), "an interface that is up", "ip link", "")
 		}
 		for _, n := range resolved.Nodes {
 			for link, used := range n.Links {
 				if other, err := netip.ParseAddr(used); err == nil && other.Unmap() == a && (link != w.edit.Link || n.Name != m.Hostname) {
-					v.refuse(m.Host, fmt.Sprintf("%s of link %d is already that of %s on link %d", a, w.edit.Link, n.Name, link), "an address of its own for every link of every node", "cat /etc/pve/corosync.conf", "mend links in the inventory")
+					v.refuse(m.Host, fmt.Sprintf("%s of link %d is already that of %s on link %d", a, w.edit.Link, n.Name, link), "a unique address for every link of every node", "cat /etc/pve/corosync.conf", "correct links in the inventory")
 				}
 			}
 		}

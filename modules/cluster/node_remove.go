@@ -41,12 +41,12 @@ func (a *nodeRemoveArgs) Validate() error {
 
 type nodeRemoveOut struct {
 	Members   []string `hcl:"members" doc:"The nodes that are in the cluster."`
-	Leftovers []string `hcl:"leftovers" doc:"What still names the removed node, one line each."`
+	Leftovers []string `hcl:"leftovers" doc:"Remaining references to the removed node, one per line."`
 }
 
 func nodeRemove() module.Module {
 	return module.Define(module.Spec{
-		Name: "node_remove", Summary: "Take a node that is off for good out of the cluster, with what it leaves behind", Doc: nodeRemoveDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
+		Name: "node_remove", Summary: "Remove a permanently powered-off node and its leftovers from the cluster", Doc: nodeRemoveDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
 	}, module.Funcs[nodeRemoveArgs, nodeRemoveOut]{
 		Probes: func(t module.Target, a nodeRemoveArgs) []module.Probe {
 			return slices.DeleteFunc(probes(t), func(p module.Probe) bool { return p.Host == a.Node })
@@ -221,7 +221,7 @@ func (v *removal) warn(inventory []string) []string {
 	var warnings []string
 	node := v.args.Node
 	if slices.Contains(inventory, node) {
-		warnings = append(warnings, node+" is still in the inventory: take it out, or node_join takes it in again")
+		warnings = append(warnings, node+" is still in the inventory: remove it, or node_join adds it again")
 	}
 	for _, name := range v.others() {
 		if !v.online(name) {

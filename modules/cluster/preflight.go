@@ -25,10 +25,10 @@ type preflightArgs struct {
 	Ignore        []string      `hcl:"ignore,optional" doc:"Names of checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs or backups." example:"[\"rtt\"]"`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`
-	WarnRTT       time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Round trip time on a link from which to warn."`
-	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"Round trip time on a link from which to refuse."`
-	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"From how many percent on a storage or a pool of ZFS counts as full, for a cluster that runs."`
-	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"How old the newest backup of a guest may be, for a cluster that runs; 0 does not ask for backups." example:"\"26h\""`
+	WarnRTT       time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Round-trip time on a link that causes a warning."`
+	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"Round-trip time on a link that causes a refusal."`
+	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full, for a running cluster."`
+	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
 }
 
@@ -163,12 +163,12 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 		case state != "active" && unfinished != "":
 			out = append(out, &module.Refusal{
 				Host: p.host, Gate: "preflight packages", Saw: "dpkg was interrupted, and packages are half installed", Want: "a node whose packages are installed",
-				Look: "dpkg --audit", Override: "none: dpkg --configure -a, then pxrun resume",
+				Look: "dpkg --audit", Fix: "dpkg --configure -a, then pxrun resume",
 			})
 		case state == "active":
 			out = append(out, &module.Refusal{
-				Host: p.host, Gate: "preflight packages", Saw: "packages are being installed, by an upgrade that a run of pxrun has begun and left to itself", Want: "a node at rest",
-				Look: "systemctl status " + unit, Override: "none: wait until it has ended, then pxrun resume",
+				Host: p.host, Gate: "preflight packages", Saw: "packages are being installed by an upgrade that an earlier run left running", Want: "no installation in progress",
+				Look: "systemctl status " + unit, Fix: "wait until it has ended, then pxrun resume",
 			})
 		}
 	}
@@ -187,12 +187,8 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 			t.Warn(p.host, text)
 			continue
 		}
-		override := fmt.Sprintf("ignore = [%q], when you are sure", p.check)
-		if p.cure != "" {
-			override = p.cure + "; or " + override
-		}
 		refusals = append(refusals, &module.Refusal{
-			Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Override: override,
+			Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure, Override: fmt.Sprintf("ignore = [%q]", p.check),
 		})
 	}
 	if len(refusals) > 0 {

@@ -40,7 +40,7 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 	}
 	for _, name := range []string{"addr", "pmxcfs", "members", "guests", "conf", "localconf", "certs", "here", "quorum", "packages", "joining"} {
 		if why, unread := s.Unread[name]; unread {
-			add(problem{check: checkRead, saw: fmt.Sprintf("the read of %q failed: %s", name, why), want: "an answer: what cannot be read may hide anything", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve"})
+			add(problem{check: checkRead, saw: fmt.Sprintf("the read of %q failed: %s", name, why), want: "an answer: an unknown state is not safe", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve"})
 		}
 	}
 	if !s.IsPVE() {
@@ -48,19 +48,19 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 		return found
 	}
 	if s.Packages["proxmox-ve"] == "" {
-		add(problem{check: checkRelease, saw: "the package proxmox-ve is not installed", want: "it, since upgrades rest on it", look: "dpkg-query -W proxmox-ve", warn: true})
+		add(problem{check: checkRelease, saw: "the package proxmox-ve is not installed", want: "the package, since upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true})
 	}
 	if major := pve.Major(s.Version()); !slices.Contains(pve.KnownMajors, major) {
 		add(problem{check: checkRelease, saw: "Proxmox VE " + s.Version(), want: fmt.Sprintf("one of the releases %v", pve.KnownMajors), look: "pveversion"})
 	}
 	if s.Hostname != s.Host {
 		add(problem{
-			check: checkHostname, saw: fmt.Sprintf("the node calls itself %q", s.Hostname), want: fmt.Sprintf("%q, as the inventory does: it becomes the name in the cluster", s.Host), look: "hostname",
+			check: checkHostname, saw: fmt.Sprintf("the node's hostname is %q", s.Hostname), want: fmt.Sprintf("%q, as the inventory does: it becomes the name in the cluster", s.Host), look: "hostname",
 			cure: "rename one of the two; a node in a cluster cannot be renamed",
 		})
 	}
 	if err := pve.CheckNodeName(s.Hostname); err != nil {
-		add(problem{check: checkHostname, saw: err.Error(), want: "a name that Proxmox VE takes", look: "hostname"})
+		add(problem{check: checkHostname, saw: err.Error(), want: "a name that Proxmox VE accepts", look: "hostname"})
 	}
 	v.resolve(s, address, add)
 	if t := s.Tracking; t != nil && !t.Synced {
@@ -77,14 +77,14 @@ func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 	own, ok := s.HostnameAddr()
 	switch {
 	case loopback:
-		add(problem{check: checkHostname, saw: fmt.Sprintf("%s stands for the loopback address", s.Hostname), want: "an address that other nodes can reach", look: look, cure: cure})
+		add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to the loopback address", s.Hostname), want: "an address that other nodes can reach", look: look, cure: cure})
 	case !ok:
-		add(problem{check: checkHostname, saw: s.Hostname + " stands for no address", want: "an address of the node", look: look, cure: cure})
+		add(problem{check: checkHostname, saw: s.Hostname + " does not resolve", want: "an address of the node", look: look, cure: cure})
 	case !s.HasAddress(own):
-		add(problem{check: checkHostname, saw: fmt.Sprintf("%s stands for %s, which no interface has", s.Hostname, own), want: "an address of the node", look: look + "; ip addr", cure: cure})
+		add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to %s, which no interface has", s.Hostname, own), want: "an address of the node", look: look + "; ip addr", cure: cure})
 	default:
 		if a, err := netip.ParseAddr(address); err == nil && a.Unmap() != own {
-			add(problem{check: checkHostname, saw: fmt.Sprintf("%s stands for %s there, and the inventory reaches it by %s", s.Hostname, own, a), look: look, warn: true})
+			add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to %s there, and the inventory reaches it by %s", s.Hostname, own, a), look: look, warn: true})
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (v siteView) unique() []problem {
 			}
 			if other, taken := first[value]; taken {
 				found = append(found, problem{
-					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "one of its own on every node", look: look, cure: cure,
+					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
 				})
 				continue
 			}
@@ -172,13 +172,13 @@ func (v siteView) links(args preflightArgs) []problem {
 		}
 		for n, a := range want.Links {
 			if other, taken := owner[a]; taken {
-				add(problem{check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other), want: "an address of its own for every link"})
+				add(problem{check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other), want: "a unique address for every link"})
 			}
 			owner[a] = s.Host
 			iface, ok := pve.InterfaceOf(s.Interfaces, a)
 			switch {
 			case !ok:
-				add(problem{check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n), want: "the address on an interface", look: "ip addr", cure: "configure it, or mend links in the inventory"})
+				add(problem{check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n), want: "the address on an interface", look: "ip addr", cure: "configure it, or correct links in the inventory"})
 				continue
 			case !iface.Up:
 				add(problem{check: checkLinks, saw: fmt.Sprintf("%s with %s of link %d is down", iface.Name, a, n), want: "an interface that is up", look: "ip link"})
@@ -227,7 +227,7 @@ func (v siteView) membership() []problem {
 			if j.Resumable {
 				pending[s.Hostname] = true
 			}
-			p := problem{check: checkHalf, saw: j.Saw, want: "a node that is in no cluster or a whole member", look: j.Look, cure: j.Remedy, warn: j.Resumable}
+			p := problem{check: checkHalf, saw: j.Saw, want: "a node that is in no cluster or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable}
 			if j.Resumable {
 				p.cure = "node_join finishes it"
 				if j.Phase == pve.PhaseCreated {

@@ -189,8 +189,8 @@ func (q question) judge(answer string, args preflightArgs) (problem, bool) {
 			return problem{}, false
 		}
 		return problem{
-			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s whole", q.size+headers(q.peer), q.own, q.peer),
-			want: "the interface's MTU on the whole way", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.size, q.own, q.peer), cure: "set the same MTU on the switch ports and interfaces of this network",
+			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s unfragmented", q.size+headers(q.peer), q.own, q.peer),
+			want: "the interface's MTU on the whole path", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.size, q.own, q.peer), cure: "set the same MTU on the switch ports and interfaces of this network",
 		}, true
 	default:
 		switch answer {
@@ -202,7 +202,7 @@ func (q question) judge(answer string, args preflightArgs) (problem, bool) {
 				look: fmt.Sprintf("nc -z -w 2 %s %d", q.peer, q.port), cure: "open it in the firewall; on the node: systemctl status ssh pveproxy",
 			}, true
 		}
-		return problem{check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried: neither nc nor bash is there", q.port, q.peerHost), warn: true}, true
+		return problem{check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried: neither nc nor bash is installed", q.port, q.peerHost), warn: true}, true
 	}
 }
 
@@ -218,7 +218,7 @@ func (q question) judgePing(answer string, args preflightArgs) (problem, bool) {
 		}, true
 	case rtt >= args.FailRTT:
 		return problem{
-			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " there and back", look: look,
+			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " round trip", look: look,
 			cure: "corosync needs a network with the latency of a LAN",
 		}, true
 	case rtt >= args.WarnRTT:

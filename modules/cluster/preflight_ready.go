@@ -79,7 +79,7 @@ func readReady(ctx context.Context, t module.Target, host string) readyNode {
 
 func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
-		return []problem{{check: checkRead, host: n.host, saw: "its room cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
+		return []problem{{check: checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
 	}
 	return slices.Concat(n.storages(args.Full), n.room(), n.zfs(args.Full))
 }
@@ -93,15 +93,15 @@ func (n readyNode) storages(full int) []problem {
 	a := n.answers["storages"]
 	switch {
 	case a.Hung():
-		return []problem{bad("pvesm status does not answer: a storage hangs", "every storage that is for the node active", "mend the storage, or disable it")}
+		return []problem{bad("pvesm status does not answer: a storage hangs", "every storage of the node active", "fix the storage, or disable it")}
 	case a.RC != 0:
-		return []problem{bad("pvesm status: "+lastLineOf(a.Text), "every storage that is for the node active", "")}
+		return []problem{bad("pvesm status: "+lastLineOf(a.Text), "every storage of the node active", "")}
 	}
 	var found []problem
 	for _, s := range storage.ParseStatus(a.Text) {
 		switch {
 		case s.Status == "inactive":
-			found = append(found, bad("storage "+s.ID+" is inactive", "every storage that is for the node active", "mend the storage, or disable it"))
+			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", "fix the storage, or disable it"))
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
 			found = append(found, bad(fmt.Sprintf("storage %s is %d %% full", s.ID, 100*s.Used/s.Total), fmt.Sprintf("less than %d %%", full), "remove what is not needed, or make it larger"))
 		}
@@ -208,7 +208,7 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 	}
 	now, err := nodeClock(ctx, t, v.states)
 	if err != nil {
-		return append(found, problem{check: checkBackups, saw: "the age of backups cannot be told: " + err.Error(), want: "the time of a node", look: "date"})
+		return append(found, problem{check: checkBackups, saw: "the age of backups cannot be determined: " + err.Error(), want: "the time of a node", look: "date"})
 	}
 	// Every node knows all guests, and of its own whether they are templates.
 	wanted := map[string]bool{}

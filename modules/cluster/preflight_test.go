@@ -45,9 +45,9 @@ func TestPreflightRefuses(t *testing.T) {
 		}, checkRelease, "Proxmox VE 7.4.1", false},
 		{"two majors", ``, func(w *world) { w.nodes["pve2"].release = "8.4.1" }, checkRelease, "8 on pve2; 9 on pve1, pve3", false},
 		{"two minors", ``, func(w *world) { w.nodes["pve2"].release = "9.1.5" }, checkRelease, "2 different versions", true},
-		{"other name", ``, func(w *world) { w.nodes["pve2"].hostname = "node2" }, checkHostname, `calls itself "node2"`, false},
+		{"other name", ``, func(w *world) { w.nodes["pve2"].hostname = "node2" }, checkHostname, `hostname is "node2"`, false},
 		{"loopback name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"127.0.1.1"} }, checkHostname, "loopback", false},
-		{"unresolvable name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"x"} }, checkHostname, "no address", false},
+		{"unresolvable name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"x"} }, checkHostname, "does not resolve", false},
 		{"name of another", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"192.0.2.99"} }, checkHostname, "192.0.2.99, which no interface has", false},
 		{"name and inventory differ", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"10.0.1.2"} }, checkHostname, "the inventory reaches it by 192.0.2.12", true},
 		{"cloned machine id", ``, func(w *world) { w.nodes["pve2"].machineID = w.nodes["pve1"].machineID }, checkUnique, "the same machine id as on pve1", false},
@@ -59,7 +59,7 @@ func TestPreflightRefuses(t *testing.T) {
 			for _, n := range w.nodes {
 				n.mtu = 9000
 			}
-		}, checkMTU, "packets of 9000 bytes do not get from 10.0.1.1 to 10.0.1.2 whole", false},
+		}, checkMTU, "packets of 9000 bytes do not get from 10.0.1.1 to 10.0.1.2 unfragmented", false},
 		{"slow", ``, func(w *world) { w.pings = answerOf(5, "2.5") }, checkRTT, "2.5ms away", true},
 		{"too slow", ``, func(w *world) { w.pings = answerOf(5, "7.25") }, checkRTT, "7.25ms away", false},
 		{"too slow by own limits", "warn_rtt = \"100us\"\nfail_rtt = \"140us\"", func(*world) {}, checkRTT, "145µs away", false},

@@ -21,11 +21,11 @@ import (
 var qdeviceDoc string
 
 type qdeviceArgs struct {
-	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The host that runs corosync-qnetd: one of the inventory that is no node of the cluster." example:"host.arbiter"`
+	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The host that runs corosync-qnetd: one of the inventory that is not a node of the cluster." example:"host.arbiter"`
 	Ensure        string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the cluster has a QDevice."`
 	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the arbiter (default: its address in the inventory)." example:"\"192.0.2.50\""`
 	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
-	Replace       bool           `hcl:"replace,optional" doc:"Take a QDevice off that has another arbiter or algorithm, or that does not vote although all its daemons run, and set it up anew." default:"false"`
+	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another arbiter or algorithm, or that does not vote although all its daemons run." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the QDevice may take to vote on every node."`
 }
 
@@ -35,13 +35,13 @@ func (a *qdeviceArgs) Validate() error {
 	case a.Ensure == "present" && len(a.Arbiter) != 1:
 		return schema.At("arbiter", fmt.Errorf("a QDevice has one arbiter, %d are given", len(a.Arbiter)))
 	case a.Ensure == "absent" && (a.Replace || a.Address != ""):
-		return errors.New(`address and replace belong to ensure = "present"`)
+		return errors.New(`address and replace require ensure = "present"`)
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
 	if a.Address != "" {
 		if _, err := netip.ParseAddr(a.Address); err != nil {
-			return schema.At("address", fmt.Errorf("%q is no IP address, which pvecm qdevice setup wants", a.Address))
+			return schema.At("address", fmt.Errorf("%q is not a valid IP address, which pvecm qdevice setup needs", a.Address))
 		}
 	}
 	return nil
@@ -50,7 +50,7 @@ func (a *qdeviceArgs) Validate() error {
 type qdeviceOut struct {
 	Device    string `hcl:"device" doc:"The address of the arbiter, empty without a QDevice."`
 	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides who gets its vote."`
-	Votes     int    `hcl:"votes" doc:"The votes that are there, those of the QDevice among them."`
+	Votes     int    `hcl:"votes" doc:"The votes present, including the QDevice's."`
 	Expected  int    `hcl:"expected" doc:"The votes that are expected."`
 	Quorum    int    `hcl:"quorum" doc:"The votes that are needed."`
 }
@@ -102,7 +102,7 @@ func planDevice(ctx context.Context, t module.Target, args qdeviceArgs) ([]modul
 		return nil, v.refusals
 	}
 	if v.conf == nil && v.growing == "" && args.Ensure == "present" {
-		return nil, module.Refusals{{Gate: "set the QDevice up", Saw: fmt.Sprintf("no node is a member of a cluster %q", v.cluster), Want: "a cluster", Look: "pvecm status", Override: "put a cluster_create task before this one"}}
+		return nil, module.Refusals{{Gate: "set the QDevice up", Saw: fmt.Sprintf("no node is a member of a cluster %q", v.cluster), Want: "a cluster", Look: "pvecm status", Fix: "put a cluster_create task before this one"}}
 	}
 	var steps []deviceStep
 	if args.Ensure == "absent" {
@@ -125,7 +125,7 @@ func planDevice(ctx context.Context, t module.Target, args qdeviceArgs) ([]modul
 // present reads what deciding about a wanted device needs beside the nodes' states: nothing while it is there and votes.
 func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep, error) {
 	if slices.Contains(t.Cluster().Nodes, v.args.Arbiter[0]) {
-		return nil, fmt.Errorf("%s is a node of the cluster: an arbiter must fail apart from it", v.args.Arbiter[0])
+		return nil, fmt.Errorf("%s is a node of the cluster: an arbiter must be independent of it", v.args.Arbiter[0])
 	}
 	address, err := deviceAddress(t, v.args)
 	if err != nil {
@@ -200,7 +200,7 @@ func (v *deviceView) bears() string {
 		return slices.ContainsFunc(pve.Witnesses(v.members), func(m pve.NodeState) bool { return m.Members.Online(name) })
 	}, false)
 	if n := b.Bearable(); n >= 0 {
-		return fmt.Sprintf("without it the cluster bears the loss of %d nodes", n)
+		return fmt.Sprintf("without it the cluster tolerates the loss of %d nodes", n)
 	}
 	return "the cluster has no quorum"
 }
@@ -220,7 +220,7 @@ func (v *deviceView) silent() []deviceStep {
 		v.renew = true
 	default:
 		// Daemons that have just started need some seconds. If it takes longer, something is wrong.
-		v.warnings = append(v.warnings, fmt.Sprintf("the QDevice %s casts no vote although all its daemons run; if that lasts, replace = true sets it up anew; %s", v.address, v.bears()))
+		v.warnings = append(v.warnings, fmt.Sprintf("the QDevice %s casts no vote although all its daemons run; if that lasts, replace = true sets it up again; %s", v.address, v.bears()))
 		return []deviceStep{prove}
 	}
 	return nil

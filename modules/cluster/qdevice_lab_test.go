@@ -288,7 +288,7 @@ func TestLabQDeviceIsMended(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"see the QDevice vote on every node"}, testkit.Summaries(changes))
 	require.ErrorContains(t, target.Apply(changes), "does not vote")
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "replace = true sets it up anew; without it the cluster bears the loss of 0 nodes")
+	require.Contains(t, strings.Join(target.Warnings(), "\n"), "replace = true sets it up again; without it the cluster tolerates the loss of 0 nodes")
 	require.Equal(t, []string{"take the QDevice 192.0.2.50 off", "set the QDevice 192.0.2.50 up"}, target.Converge(qdevice(), wantDevice+"\nreplace = true"))
 	target.proved(1)
 

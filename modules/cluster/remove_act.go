@@ -158,7 +158,7 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 func (v *removal) still(ctx context.Context, t module.Target, actor string, l pve.Leftover) (pve.Leftover, bool, error) {
 	now := viewRemoval(v.args, v.cluster, remaining(ctx, t, v.args.Node))
 	if now.conf == nil || now.listed {
-		return l, false, fmt.Errorf("%s is a member of the cluster: what names it stays (look: pvecm nodes)", v.args.Node)
+		return l, false, fmt.Errorf("%s is a member of the cluster: references to it are kept (look: pvecm nodes)", v.args.Node)
 	}
 	left, err := readLeftovers(ctx, t, actor, v.args.Node, v.addrs)
 	if err != nil {

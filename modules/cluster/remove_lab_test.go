@@ -157,7 +157,7 @@ func TestLabTheLastKeyIsNotDropped(t *testing.T) {
 func TestNodeRemoveArguments(t *testing.T) {
 	for src, want := range map[string]string{
 		"node = \"pve4\"\nconfirm = \"pve3\"":   `write confirm = "pve4"`,
-		"node = \"pve 4\"\nconfirm = \"pve 4\"": "no valid node name",
+		"node = \"pve 4\"\nconfirm = \"pve 4\"": "not a valid node name",
 		`node = "pve4"`:                         "confirm",
 	} {
 		_, problems := testkit.TryArgs(t, nodeRemove(), src)
@@ -177,7 +177,7 @@ func TestLeftoversAreCleanedByTheTools(t *testing.T) {
 	require.Equal(t, []string{
 		"pve1: ha-manager groupset db --nodes pve1:2", "pve1: ha-manager rules set node-affinity r --nodes pve2", "pve1: pvesm set share --nodes pve3", "pve1: pvesr delete 100-0 --keep 1",
 	}, w.ran("pve1: "))
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "backup job nightly runs on pve9 only; say where it shall run")
+	require.Contains(t, strings.Join(target.Warnings(), "\n"), "backup job nightly runs on pve9 only; assign another node")
 }
 
 // The lists that name the node are mended by Proxmox's own tools, as the lab has them.

@@ -89,11 +89,11 @@ func (v *removal) ballot(names []string) pve.Ballot {
 func (v *removal) gate() module.Refusals {
 	var out module.Refusals
 	node := v.args.Node
-	refuse := func(host, saw, want, look, override string) {
-		out = append(out, &module.Refusal{Host: host, Gate: "remove " + node, Saw: saw, Want: want, Look: look, Override: override})
+	refuse := func(host, saw, want, look, fix string) {
+		out = append(out, &module.Refusal{Host: host, Gate: "remove " + node, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	if _, ok := v.actor(); !ok {
-		refuse("", "no member that answers is quorate", "quorum without "+node, "pvecm status", "bring absent nodes back; expected votes are never lowered by this program")
+		refuse("", "no member that answers is quorate", "quorum without "+node, "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
 		return out
 	}
 	var seen []string
@@ -112,7 +112,7 @@ func (v *removal) gate() module.Refusals {
 	switch {
 	case len(seen) > 0:
 		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "), "a node that is off for good: drained, its Ceph daemons and replication jobs removed, then powered off", "cat /etc/pve/.members",
-			"none: removing a node that runs takes its corosync down and may cost the cluster its quorum")
+			"power it off first: removing a running node takes its corosync down and may cost the cluster its quorum")
 	case len(v.answered) > 0:
 		refuse(node, strings.Join(v.answered, ", ")+" answers a ping", "a node that is powered off: one that only lost its cluster may still run guests", "ping "+v.answered[0], "power it off")
 	}
@@ -126,7 +126,7 @@ func (v *removal) gate() module.Refusals {
 		}
 	}
 	if rest := v.ballot(v.others()); !rest.Quorate() {
-		refuse("", fmt.Sprintf("without %s %d of %d votes would be there and %d be needed", node, rest.Total(), rest.Expected(), rest.Quorum()), "quorum after the removal", "pvecm status", "bring absent nodes back first")
+		refuse("", fmt.Sprintf("without %s %d of %d votes would be left and %d needed", node, rest.Total(), rest.Expected(), rest.Quorum()), "quorum after the removal", "pvecm status", "bring offline nodes back first")
 	}
 	return out
 }

@@ -24,7 +24,7 @@ func TestArgumentsThatNameNothing(t *testing.T) {
 		require.Contains(t, joined(problems), want, src)
 	}
 	_, problems := testkit.TryArgs(t, moveDisk(), "guest = 100\ndisk = \"net0\"\nstorage = \"x1\"")
-	require.Contains(t, joined(problems), `"net0" is no disk`)
+	require.Contains(t, joined(problems), `"net0" is not a valid disk`)
 }
 
 func joined(lines []string) string {

@@ -127,7 +127,7 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 	migrate, _ := modules(t)
 	for id, want := range map[string]string{
 		"101": "local-lvm:vm-101-disk-0 (4 GiB) is on the local storage local-lvm",
-		"102": "it is locked (backup): a backup (vzdump) is running, or one was cut off",
+		"102": "it is locked (backup): a backup (vzdump) is running, or one was interrupted",
 		"103": "it uses devices of its node: hostpci0",
 		"104": "ide2 holds local:iso/x.iso, which only pve1 has",
 		"105": "pve2 has no bridge vmbr7",
@@ -141,7 +141,7 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		var refusal *module.Refusal
 		require.ErrorAs(t, err, &refusal)
-		require.NotEmpty(t, refusal.Override)
+		require.NotEmpty(t, refusal.Fix)
 	}
 	_, err := target.Plan(migrate, "from = \"pve1\"\ntarget = \"pve2\"")
 	var all module.Refusals
@@ -172,7 +172,7 @@ func TestLabMigrationsThatMislead(t *testing.T) {
 	}{
 		{"fails in the middle", lab.Fault{Kind: "fail", Phase: "migrate:transfer", Value: "the channel broke"}, []string{"qm migrate: exit 255: online migrate failure - the channel broke", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
 		{"moves though its task fails", lab.Fault{Kind: "fail", Phase: "migrate:moved", Value: "tunnel closed"}, nil, "has moved to pve2 and runs as before, although its task failed: qm migrate: exit 255: tunnel closed", "pve2"},
-		{"ends well and moves nothing", lab.Fault{Kind: "lie", Match: "qm migrate"}, []string{"the task ended well, and yet:", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
+		{"ends well and moves nothing", lab.Fault{Kind: "lie", Match: "qm migrate"}, []string{"the task succeeded, but:", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
 		{"is killed", lab.Fault{Kind: "die", Phase: "migrate:transfer"}, []string{"on pve1 and locked (migrate)", "qm unlock 100 on pve1"}, "", "pve1"},
 		{"loses its target", lab.Fault{Kind: "power-off", Target: "pve2", After: 15 * time.Second}, []string{"online migrate failure - aborting", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
 		{"never ends", lab.Fault{Kind: "guest-dirty", Value: "100"}, []string{"vm 100 (web)", "Now "}, "", "pve1"},
@@ -269,7 +269,7 @@ func TestLabHARefusalsComeFromTheJournal(t *testing.T) {
 		return transport.Result{}, errors.New("HA guests need no job")
 	}
 	err = target.Apply(changes)
-	require.ErrorContains(t, err, "the HA manager took the command and refused it: crm command error - node not online: migrate vm:100 pve3")
+	require.ErrorContains(t, err, "the HA manager rejected the command: crm command error - node not online: migrate vm:100 pve3")
 	require.Equal(t, "pve1", runs(target, 100))
 }
 

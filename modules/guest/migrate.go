@@ -27,19 +27,19 @@ type migrateArgs struct {
 	Pool     string                       `hcl:"pool,optional" doc:"Move the guests of this resource pool. Tags, pool and node narrow each other."`
 	From     inventory.NodeRef            `hcl:"from,optional" doc:"Move the guests of this node."`
 	Target   inventory.NodeRef            `hcl:"target,optional" doc:"The node to move them to."`
-	Targets  map[string]inventory.NodeRef `hcl:"targets,optional" doc:"The nodes of single guests, by their ids; they go before target." example:"{ \"100\" = \"pve2\" }"`
+	Targets  map[string]inventory.NodeRef `hcl:"targets,optional" doc:"Target nodes by guest ID; they take precedence over target." example:"{ \"100\" = \"pve2\" }"`
 
-	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether virtual machines that run may be moved while they run. Without, they are refused."`
+	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether running VMs may be migrated live. Otherwise they are refused."`
 	Restart          bool              `hcl:"restart,optional" doc:"Whether containers that run may be shut down, moved and started again: there is no other way for them."`
 	WithLocalDisks   bool              `hcl:"with_local_disks,optional" doc:"Whether disks on storages of the node may be copied over the network."`
 	TargetStorage    string            `hcl:"target_storage,optional" doc:"The storage on the target for disks that are copied (default: the one of the same name)."`
-	TargetStorages   map[string]string `hcl:"target_storages,optional" doc:"The same by the storage that a disk is on." example:"{ \"local-lvm\" = \"tank\" }"`
+	TargetStorages   map[string]string `hcl:"target_storages,optional" doc:"Target storages by source storage." example:"{ \"local-lvm\" = \"tank\" }"`
 	MigrationNetwork netip.Prefix      `hcl:"migration_network,optional" doc:"The network that the data goes over (default: that of the datacenter's options)."`
-	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"The most KiB a second for each guest; 0 is the datacenter's limit."`
-	Overcommit       bool              `hcl:"overcommit,optional" doc:"Move guests also where more memory is promised then than the node has."`
-	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"How many guests may be on their way from a node, and to a node, at once."`
+	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
+	Overcommit       bool              `hcl:"overcommit,optional" doc:"Move guests even if that overcommits the target's memory."`
+	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"Maximum concurrent migrations from a node, and to a node."`
 	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE waits as long once more; then the move fails, and the container keeps running."`
-	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take. After it the run fails and the migration goes on: it is not cut off."`
+	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take. After it the run fails and the migration continues: it is not cancelled."`
 }
 
 // Validate checks that guests and targets are named.
@@ -132,7 +132,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 			return early, nil
 		}
 		return nil, module.Refusals{{
-			Gate: "move guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Override: "mend the ids, or leave them out",
+			Gate: "move guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Fix: "correct the ids, or leave them out",
 		}}
 	}
 	for _, g := range templates {

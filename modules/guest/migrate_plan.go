@@ -39,7 +39,7 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 			continue
 		}
 		if to == "" {
-			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is named for it", Want: "a node", Look: "pvecm nodes", Override: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
+			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is named for it", Want: "a node", Look: "pvecm nodes", Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
 			out = append(out, step{guest: g, Move: m})
 			continue
 		}
@@ -48,7 +48,7 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 		m := guest.CanMove(w.Site, g, to, o)
 		running, _ := w.Runs(g)
 		if running && g.Kind == guest.VM && !args.Live {
-			m.Reasons = append(m.Reasons, guest.Reason{Code: guest.NeedsRestart, Saw: "it runs, and live = false", Want: "a machine that is stopped", Look: fmt.Sprintf("qm status %d", g.ID), Override: "stop it, or live = true"})
+			m.Reasons = append(m.Reasons, guest.Reason{Code: guest.NeedsRestart, Saw: "it runs, and live = false", Want: "a machine that is stopped", Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop it", Override: "live = true"})
 			m.Way = guest.Nowhere
 		}
 		if running && m.Can() {

@@ -30,8 +30,8 @@ type moveDiskArgs struct {
 	Format       string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: the storage's)."`
 	DeleteSource bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. Without, it stays in the guest's config as an unused disk."`
 	Restart      bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
-	Bwlimit      int           `hcl:"bwlimit,optional" min:"0" doc:"The most KiB a second; 0 is the datacenter's limit."`
-	MoveTimeout  time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy goes on: it is not cut off."`
+	Bwlimit      int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
+	MoveTimeout  time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
 }
 
 var diskForm = regexp.MustCompile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
@@ -39,7 +39,7 @@ var diskForm = regexp.MustCompile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|
 // Validate checks the disk's name.
 func (a *moveDiskArgs) Validate() error {
 	if !diskForm.MatchString(a.Disk) {
-		return schema.At("disk", fmt.Errorf("%q is no disk: write its key in the guest's config, like scsi0 or rootfs", a.Disk))
+		return schema.At("disk", fmt.Errorf("%q is not a valid disk: write its key in the guest's config, like scsi0 or rootfs", a.Disk))
 	}
 	return nil
 }
@@ -131,11 +131,13 @@ func plannedStorage(planned []module.Planned, name string) string {
 // refuseDisk is what speaks against moving a disk (reference §6.2 and the refusals of qm move-disk).
 func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDiskArgs) module.Refusals {
 	var out module.Refusals
-	no := func(saw, want, look, override string) {
-		out = append(out, &module.Refusal{Host: g.Node, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+	no := func(saw, want, look, fix string) *module.Refusal {
+		refusal := &module.Refusal{Host: g.Node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
+		out = append(out, refusal)
+		return refusal
 	}
 	if !there {
-		no(fmt.Sprintf("guest %d does not exist", args.Guest), "a guest of the cluster", "pvesh get /cluster/resources --type vm", "mend the id")
+		no(fmt.Sprintf("guest %d does not exist", args.Guest), "a guest of the cluster", "pvesh get /cluster/resources --type vm", "correct the id")
 		return out
 	}
 	show := fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
@@ -143,31 +145,31 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	running, known := w.Runs(g)
 	switch {
 	case !has:
-		no(fmt.Sprintf("%s has no disk %s", g, args.Disk), "one of its disks", show, "mend the name of the disk")
+		no(fmt.Sprintf("%s has no disk %s", g, args.Disk), "one of its disks", show, "correct the name of the disk")
 		return out
 	case v.CDROM:
-		no(args.Disk+" is a CD drive", "a disk", show, "mend the name of the disk")
+		no(args.Disk+" is a CD drive", "a disk", show, "correct the name of the disk")
 	case v.Storage == "":
-		no(fmt.Sprintf("%s is %s of the node", args.Disk, v.File), "a volume of a storage", show, "none: there is no volume to move")
+		no(fmt.Sprintf("%s is %s of the node", args.Disk, v.File), "a volume of a storage", show, "name a disk that has a volume")
 	}
 	if !known {
 		no("whether it runs on "+g.Node+" is not known", "its state", fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), "bring the node back")
 	}
 	if g.Lock != "" {
 		no(fmt.Sprintf("it is locked (%s)", g.Lock), "no lock", fmt.Sprintf("pvesh get /nodes/%s/tasks --vmid %d --source active", g.Node, g.ID),
-			"wait for the task that holds it; pxrun never takes a lock away")
+			"wait for the task that holds it; pxrun never removes a lock")
 	}
 	if s := g.Managed.Service.State; g.ByHA() && s != "" && s != "started" && s != "stopped" {
-		no(fmt.Sprintf("the HA manager is at work on it: state %s on %s", s, g.Managed.Service.Node), "started or stopped", "ha-manager status", "wait until it is done")
+		no(fmt.Sprintf("the HA manager is busy with it: state %s on %s", s, g.Managed.Service.Node), "started or stopped", "ha-manager status", "wait until it is done")
 	}
 	if g.Kind == guest.CT && running && !args.Restart {
-		no("the container runs: its volumes cannot be moved meanwhile", "a container that is stopped", fmt.Sprintf("pct status %d", g.ID), "restart = true, which stops it for as long as the copy takes")
+		no("the container runs: its volumes cannot be moved meanwhile", "a container that is stopped", fmt.Sprintf("pct status %d", g.ID), "stop it first").Override = "restart = true, which stops it for as long as the copy takes"
 	}
 	if g.Kind == guest.CT && running && args.Restart && g.ByHA() {
 		no("the container runs under HA, which starts it again when it is stopped", "a container that may be stopped", "ha-manager status", "take it out of HA or set its state to stopped first")
 	}
 	if g.Kind == guest.CT && args.Format != "" {
-		no("format is of virtual machines' images", "no format", show, "leave format out")
+		no("format applies only to VM images", "no format", show, "leave format out")
 	}
 	if args.DeleteSource && v.Snapshot != "" {
 		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID), "remove the snapshot, or delete_source = false")
@@ -177,7 +179,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 }
 
 // refuseStorage is what speaks against the storage.
-func (w *world) refuseStorage(no func(saw, want, look, override string), g guest.Guest, args moveDiskArgs) {
+func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Refusal, g guest.Guest, args moveDiskArgs) {
 	content, look := "images", "pvesm status; cat /etc/pve/storage.cfg"
 	if g.Kind == guest.CT {
 		content = "rootdir"
@@ -185,11 +187,11 @@ func (w *world) refuseStorage(no func(saw, want, look, override string), g guest
 	s, there := config.FindSection(w.Storages, args.Storage)
 	switch {
 	case !there:
-		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "mend the name, or put a storage task before this one")
+		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "correct the name, or put a storage task before this one")
 	case s.Is("disable"):
 		no(fmt.Sprintf("storage %s is disabled", args.Storage), "an enabled one", look, "enable it")
 	case len(storage.NodesOf(s, []string{g.Node})) == 0:
-		no(fmt.Sprintf("storage %s is not available on %s", args.Storage, g.Node), "one of the guest's node", look, "another storage, or move the guest first")
+		no(fmt.Sprintf("storage %s is not available on %s", args.Storage, g.Node), "one of the guest's node", look, "name another storage, or move the guest first")
 	case storage.Rejects(s, content):
 		no(fmt.Sprintf("storage %s does not take content %s", args.Storage, content), "one that does", look, fmt.Sprintf("add %s to its content", content))
 	}
@@ -258,7 +260,7 @@ func (w *world) containerTo(ctx context.Context, t module.Target, g guest.Guest,
 			return err
 		}
 		if running, known := now.Runs(g); !known || running != up {
-			return errors.New("it is not so yet (look: pct status " + strconv.Itoa(g.ID) + ")")
+			return errors.New("not yet (look: pct status " + strconv.Itoa(g.ID) + ")")
 		}
 		return nil
 	}})

@@ -67,7 +67,7 @@ func (m *diskMover) move(ctx context.Context, t module.Target) error {
 	var failed error
 	switch {
 	case err != nil:
-		failed = fmt.Errorf("%w\nA copy that is at work is not cut off. Look: %s config %d on %s", err, m.guest.Kind.Tool(), m.guest.ID, m.guest.Node)
+		failed = fmt.Errorf("%w\nA running copy is not cancelled. Look: %s config %d on %s", err, m.guest.Kind.Tool(), m.guest.ID, m.guest.Node)
 	case r.Exit != 0:
 		failed = fmt.Errorf("%s: exit %d: %s", strings.Join(c.Argv[:3], " "), r.Exit, moves.Because(lines.Text()))
 	}
@@ -99,7 +99,7 @@ func (m *diskMover) settle(ctx context.Context, t module.Target, failed error) e
 		if failed != nil {
 			return fmt.Errorf("%w\nNow %s", failed, err.Error())
 		}
-		return fmt.Errorf("the task ended well, and yet: %w", err)
+		return fmt.Errorf("the task succeeded, but: %w", err)
 	}
 	if failed != nil {
 		t.Warn(m.guest.Node, fmt.Sprintf("%s of %s is on %s, although its task failed: %s", m.args.Disk, m.guest, m.args.Storage, moves.FirstLine(failed)))

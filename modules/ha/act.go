@@ -93,7 +93,7 @@ func sortedLRMs(s *ha.State) []string {
 // awaitRules waits until Proxmox VE 9 has made rules of its groups, which it does by itself.
 func awaitRules(ctx context.Context, t module.Target, host string, timeout time.Duration) error {
 	return t.WaitFor(ctx, module.Condition{
-		Name: "Proxmox VE has made rules of its HA groups", Timeout: timeout, Every: 5 * time.Second,
+		Name: "Proxmox VE has converted its HA groups to rules", Timeout: timeout, Every: 5 * time.Second,
 		Check: func(ctx context.Context) error {
 			s, err := read(ctx, t, host)
 			if err != nil {

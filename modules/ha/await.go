@@ -39,7 +39,7 @@ func (w *world) awaitTogether(steps []step, timeout time.Duration) module.Refusa
 	if w.Manager != nil && w.Manager.Disarmed != "" && needsManager && w.coming == "" {
 		return module.Refusals{{
 			Gate: "high availability of cluster " + w.cluster, Saw: "HA is disarmed (" + w.Manager.Disarmed + "), so it would not act on the change", Want: "an armed HA stack",
-			Look: "ha-manager status", Override: "ha-manager crm-command arm-ha",
+			Look: "ha-manager status", Fix: "ha-manager crm-command arm-ha",
 		}}
 	}
 	return nil

@@ -59,6 +59,6 @@ func (w *world) changes(steps []step) []module.Change {
 func mixedRefusal(gate string) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: "the cluster's nodes run Proxmox VE 8 and 9: groups can no longer be relied on and rules cannot be made yet", Want: "one major release on all nodes",
-		Look: "pveversion", Override: "finish the upgrade and apply again; Proxmox VE itself makes rules of the groups that exist",
+		Look: "pveversion", Fix: "finish the upgrade and apply again; Proxmox VE converts existing groups to rules",
 	}
 }

@@ -167,7 +167,7 @@ func TestGroups(t *testing.T) {
 				w.State.Rules = []ha.Rule{r}
 			}, args: base, refused: "one node affinity rule only",
 		},
-		"a node that does not exist": {args: with(func(a *haGroupArgs) { a.Nodes = map[inventory.NodeRef]int{"pve8": 1} }), refused: `"pve8" is no node`},
+		"a node that does not exist": {args: with(func(a *haGroupArgs) { a.Nodes = map[inventory.NodeRef]int{"pve8": 1} }), refused: `"pve8" is not a node`},
 		"nowhere to go": {
 			world: func(w *world) {
 				w.State.Resources = append(w.State.Resources, ha.Resource{SID: "vm:101"})

@@ -14,5 +14,5 @@ func cephBears(ctx context.Context, t module.Target, watcher, node string) *modu
 	if v.OK {
 		return nil
 	}
-	return &module.Refusal{Host: node, Gate: "cut " + node + " off", Saw: v.Saw, Want: v.Want, Look: v.Look, Override: v.Override}
+	return &module.Refusal{Host: node, Gate: "cut " + node + " off", Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix, Override: v.Override}
 }

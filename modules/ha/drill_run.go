@@ -82,7 +82,7 @@ func (d *drill) chooseWatcher(ctx context.Context, t module.Target) error {
 			return nil
 		}
 	}
-	return errors.New("no other node is quorate and answers: nobody could watch")
+	return errors.New("no other node is quorate and reachable to observe the drill")
 }
 
 // cut takes the node away. What is measured begins here.
@@ -158,7 +158,7 @@ func (d *drill) bringBack(ctx context.Context, t module.Target) error {
 		}
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: d.node + " is a whole member again", Timeout: d.args.Return, Every: 5 * time.Second,
+		Name: d.node + " is a full member again", Timeout: d.args.Return, Every: 5 * time.Second,
 		Check: func(ctx context.Context) error { return d.back(ctx, t) },
 	})
 }
@@ -224,7 +224,7 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 	case err != nil:
 		return err
 	case s.Manager == nil || s.Manager.Nodes[d.node] != "online":
-		return errors.New("the HA manager does not count on it yet")
+		return errors.New("the HA manager does not report it as available yet")
 	}
 	return nil
 }

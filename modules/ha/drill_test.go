@@ -20,8 +20,8 @@ func TestCorosyncIsStoppedOnlyWhereTheWatchdogWatches(t *testing.T) {
 	}{
 		"all is well":              {},
 		"watchdog-mux is dead":     {change: func(_ *world, d *watchState) { d.units["watchdog-mux"] = pve.Unit{Load: "loaded", Active: "failed"} }, saw: "watchdog-mux does not run"},
-		"there is no device":       {change: func(_ *world, d *watchState) { d.device = false }, saw: "/dev/watchdog is not there"},
-		"nobody holds it":          {change: func(_ *world, d *watchState) { d.armed = false }, saw: "nobody holds its watchdog"},
+		"there is no device":       {change: func(_ *world, d *watchState) { d.device = false }, saw: "/dev/watchdog does not exist"},
+		"nobody holds it":          {change: func(_ *world, d *watchState) { d.armed = false }, saw: "its watchdog is not armed"},
 		"the LRM is idle":          {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "wait_for_agent_lock", Time: now} }, saw: `in state "wait_for_agent_lock"`},
 		"the LRM is silent":        {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "active", Time: now.Add(-time.Minute)} }, saw: "has not written for 1m0s"},
 		"the LRM is not known":     {change: func(w *world, _ *watchState) { delete(w.LRMs, "pve3") }, saw: `in state ""`},

@@ -27,21 +27,21 @@ type failoverDrillArgs struct {
 	Confirm  string         `hcl:"confirm" doc:"Its name once more: its HA guests stop for some minutes, and the node restarts." example:"\"pve3\""`
 	Target   time.Duration  `hcl:"target,optional" default:"4m" min:"1s" doc:"The time within which each HA guest must run elsewhere. The drill fails when one takes longer."`
 	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"How long to wait for the guests before the node is brought back."`
-	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to come back whole."`
+	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin the cluster."`
 	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do about running guests on the node that are not under HA: refuse, or lose them with it."`
-	Ignore   []string       `hcl:"ignore,optional" doc:"Checks of the cluster's health that do not count, as in the health module." example:"[\"kernel\"]"`
+	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's management controller. Without this block corosync is stopped."`
-	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"From which severity on findings about the cluster keep the drill from starting."`
+	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
 }
 
 // drillFence is how the power is cut.
 type drillFence struct {
 	Address   string         `hcl:"address" doc:"The address of the node's management controller."`
-	User      string         `hcl:"user" doc:"Who logs in there."`
+	User      string         `hcl:"user" doc:"The user name on the controller."`
 	Password  secret.String  `hcl:"password" doc:"The password."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster)."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when the node itself cannot tell that the controller at the address is its own: refuse, or take the address as given. A controller that is known to be another one's is refused either way."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when the node cannot confirm that the controller at the address is its own: refuse, or trust the address. A controller known to belong to another machine is always refused."`
 }
 
 func (f *drillFence) args() fenceDeviceArgs {
@@ -104,7 +104,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == node }) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "cut " + node + " off", Saw: "it is not among the hosts of this run: --limit or hosts leaves it out, or it failed before", Want: "a node that the run may touch",
-			Override: "name it in --limit and hosts, too",
+			Fix: "name it in --limit and hosts, too",
 		}}
 	}
 	if len(t.Planned()) > 0 {
@@ -160,7 +160,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	const look = "systemctl status watchdog-mux; ls -d /run/watchdog-mux.active; ha-manager status"
 	r := &module.Refusal{
 		Host: node, Gate: "cut " + node + " off", Want: "a watchdog that restarts the node when it has lost the cluster, held by its LRM", Look: look,
-		Override: "mend the watchdog (module watchdog), or cut the power with a fence block",
+		Fix: "fix the watchdog (module watchdog), or cut the power with a fence block",
 	}
 	lrm, known := w.LRMs[node]
 	// After a maintenance, an LRM stays in that state for as long as it has services, and holds its watchdog (pve-ha-manager 5.2.0, LRM.pm, work).
@@ -175,7 +175,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
 		r.Saw = "its LRM has not written for " + w.Now.Sub(lrm.Time).Round(time.Second).String()
 	case !dog.armed:
-		r.Saw = "nobody holds its watchdog: /run/watchdog-mux.active is not there"
+		r.Saw = "its watchdog is not armed: /run/watchdog-mux.active does not exist"
 	default:
 		return nil
 	}
@@ -205,13 +205,15 @@ func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report, b pve.Ballot) module.Refusals {
 	var refusals module.Refusals
 	gate := "cut " + node + " off"
-	refuse := func(saw, want, look, override string) {
-		refusals = append(refusals, &module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Override: override})
+	refuse := func(saw, want, look, fix string) *module.Refusal {
+		refusal := &module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
+		refusals = append(refusals, refusal)
+		return refusal
 	}
 	for _, f := range r.Findings {
 		closed := f.Severity == pve.Critical || args.Findings == "warning" && f.Severity == pve.Warning || f.Check == "memory" && f.Node == node
 		if closed && !slices.Contains(args.Ignore, f.Check) {
-			refuse(f.Saw, "a healthy cluster", f.Look, fmt.Sprintf("%s; or ignore = [%q]", f.Remedy, f.Check))
+			refuse(f.Saw, "a healthy cluster", f.Look, f.Remedy).Override = fmt.Sprintf("ignore = [%q]", f.Check)
 		}
 	}
 	if rest := b.Without(node); !rest.Quorate() {
@@ -226,9 +228,9 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	if w.Manager != nil {
 		for sid, v := range w.Manager.Services {
 			if v.State != "started" && v.State != "stopped" {
-				refuse(fmt.Sprintf("%s is in state %s on %s", sid, v.State, v.Node), "HA guests at rest", "ha-manager status", "wait until it is done")
+				refuse(fmt.Sprintf("%s is in state %s on %s", sid, v.State, v.Node), "HA guests in a stable state", "ha-manager status", "wait until it is done")
 			} else if why := w.Unconfirmed(sid); why != "" {
-				refuse(why, "HA guests at rest", "ha-manager status", "wait until it runs")
+				refuse(why, "HA guests in a stable state", "ha-manager status", "wait until it runs")
 			}
 		}
 	}
@@ -246,7 +248,7 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	}
 	if len(lost) > 0 && args.Guests != "lose" {
 		slices.Sort(lost)
-		refuse(names(lost)+" on it, not under HA, running or not known to be stopped: they would die with the node", "no such guest", "qm list; pct list", `move them away, put them under HA, or guests = "lose"`)
+		refuse(names(lost)+" on it, not under HA, running or not known to be stopped: they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA").Override = `guests = "lose"`
 	}
 	slices.SortStableFunc(refusals, func(a, b *module.Refusal) int { return strings.Compare(a.Saw, b.Saw) })
 	return refusals

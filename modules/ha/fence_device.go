@@ -20,35 +20,35 @@ var fenceDeviceDoc string
 
 type fenceDeviceArgs struct {
 	Address   string         `hcl:"address" doc:"The address of the node's management controller." example:"self.vars.bmc"`
-	User      string         `hcl:"user" doc:"Who logs in there." example:"\"fence\""`
+	User      string         `hcl:"user" doc:"The user name on the controller." example:"\"fence\""`
 	Password  secret.String  `hcl:"password" doc:"The password. It never becomes part of a command line."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster that answers)."`
 	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"What to do: check only reads; off and cycle cut the node's power and need confirm."`
 	Confirm   string         `hcl:"confirm,optional" doc:"The name of the node whose power may be cut."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when the node itself cannot tell that the controller at the address is its own and its power is to be cut: refuse, or take the address as given. A controller that is known to be another one's is refused either way."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when a node whose power is to be cut cannot confirm that the controller at the address is its own: refuse, or trust the address. A controller known to belong to another machine is always refused."`
 	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do when guests run on a node whose power is to be cut: refuse, or lose them."`
 	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the controller may take to do it."`
-	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a node whose power was cut and given back may take until it has restarted and every node counts on it again."`
+	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to restart and be seen by every node again."`
 }
 
 // Validate checks the address, which becomes an argument on another host.
 func (a *fenceDeviceArgs) Validate() error {
 	if _, err := netip.ParseAddr(a.Address); err != nil {
-		return schema.At("address", fmt.Errorf("%q is no IP address", a.Address))
+		return schema.At("address", fmt.Errorf("%q is not a valid IP address", a.Address))
 	}
 	if len(a.Via) > 1 {
 		return schema.At("via", fmt.Errorf("one host runs ipmitool, %d are given", len(a.Via)))
 	}
 	if a.User == "" || strings.HasPrefix(a.User, "-") {
-		return schema.At("user", fmt.Errorf("%q is no user name", a.User))
+		return schema.At("user", fmt.Errorf("%q is not a valid user name", a.User))
 	}
 	return nil
 }
 
 type fenceDeviceOut struct {
 	Power  string `hcl:"power" doc:"on or off, as the controller says."`
-	Proved bool   `hcl:"proved" doc:"Whether the node itself has told that the address is its own controller's."`
+	Proved bool   `hcl:"proved" doc:"Whether the node has confirmed that the address is its own controller's."`
 }
 
 func fenceDevice(turns *turns) module.Module {
@@ -99,7 +99,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 		return []module.Change{d.switchOn(turns)}, nil
 	case args.Confirm != node:
 		return nil, module.Refusals{{
-			Host: node, Gate: "cut the power of " + node, Saw: fmt.Sprintf("confirm = %q", args.Confirm), Want: fmt.Sprintf("confirm = %q", node), Override: "write the node's name, if you mean it",
+			Host: node, Gate: "cut the power of " + node, Saw: fmt.Sprintf("confirm = %q", args.Confirm), Want: fmt.Sprintf("confirm = %q", node), Override: "set confirm to the node's name",
 		}}
 	case args.Power == "cycle" && power == "off":
 		return []module.Change{d.revive(turns)}, nil
@@ -130,7 +130,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 	}
 	return &module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("the task is for %s of one cluster, and would leave them all off", names(all)), Want: "one node at a time",
-		Override: "name one node in hosts; cycle takes several, one after the other",
+		Fix: "name one node in hosts; cycle takes several, one after the other",
 	}
 }
 

@@ -27,8 +27,8 @@ func (d device) unproved(whose identity) *module.Refusal {
 	}
 	return &module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("that the controller at %s is its own is not proved: %s", d.args.Address, whose.saw),
-		Want: "the node itself to tell its controller's address", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
-		Override: `mend that, or unproved = "accept" if you are sure of the address`,
+		Want: "the node itself to report its controller's address", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
+		Fix: "resolve that error", Override: `unproved = "accept" if you are sure of the address`,
 	}
 }
 
@@ -44,7 +44,7 @@ func (d device) clusterRefuses(ctx context.Context, t module.Target) module.Refu
 	if rest := b.Without(d.node); b.Quorate() && !rest.Quorate() {
 		refusals = append(refusals, &module.Refusal{
 			Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("without it %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()),
-			Want: "quorum without the node", Look: "pvecm status", Override: "bring the other nodes back first",
+			Want: "quorum without the node", Look: "pvecm status", Fix: "bring the other nodes back first",
 		})
 	}
 	for _, s := range pve.MembersOf(states, t.Cluster().Name) {
@@ -65,7 +65,7 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 		return nil
 	}
 	refusal := &module.Refusal{
-		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs", Look: "qm list; pct list", Override: `move them away, or guests = "lose"`,
+		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs", Look: "qm list; pct list", Fix: "migrate them", Override: `guests = "lose"`,
 	}
 	w, err := look(ctx, t)
 	if err != nil {

@@ -93,14 +93,14 @@ func (d device) status(ctx context.Context, t module.Target) (string, error) {
 // refusal is what an unreadable controller means: fencing by it would not work either.
 func (d device) refusal(err error) *module.Refusal {
 	r := &module.Refusal{
-		Host: d.node, Gate: "fence device of " + d.node, Saw: err.Error(), Want: "a controller that tells the power status",
-		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User), Override: "check the controller's address, user and network",
+		Host: d.node, Gate: "fence device of " + d.node, Saw: err.Error(), Want: "a controller that reports the power status",
+		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User), Fix: "check the controller's address, user and network",
 	}
 	switch saw := err.Error(); {
 	case strings.Contains(saw, "not installed"):
-		r.Override = fmt.Sprintf("install it on %s: a package task with names = [\"ipmitool\"]", d.via)
+		r.Fix = fmt.Sprintf("install it on %s: a package task with names = [\"ipmitool\"]", d.via)
 	case strings.Contains(saw, "Unable to establish"):
-		r.Override = "none; ipmitool says the same of a controller that does not answer and of a wrong user or password: with -v, \"RAKP 2 HMAC is invalid\" is the password, \"unauthorized name\" the user, neither is the address or the network"
+		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" a wrong user; otherwise check the address and the network"
 	}
 	return r
 }
@@ -140,7 +140,7 @@ func (d device) identify(ctx context.Context, t module.Target, power string) ide
 	address, err := netip.ParseAddr(d.args.Address)
 	address = address.Unmap()
 	if err != nil || !address.Is4() {
-		return identity{saw: "ipmitool lan print tells IPv4 addresses only"}
+		return identity{saw: "ipmitool lan print shows IPv4 addresses only"}
 	}
 	conn, err := t.Conn(ctx, d.node)
 	if err != nil {
@@ -179,6 +179,6 @@ func (d device) foreign(whose identity) *module.Refusal {
 	}
 	return &module.Refusal{
 		Host: d.node, Gate: "fence device of " + d.node, Saw: fmt.Sprintf("%s itself says that its controller is at %s, not at %s", d.node, strings.Join(own, ", "), d.args.Address),
-		Want: "the node's own controller: another one would cut another machine", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node), Override: "none; mend the address in the site's files",
+		Want: "the node's own controller: another one would cut another machine", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node), Fix: "correct the address in the site's files",
 	}
 }

@@ -50,7 +50,7 @@ func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs)
 			asked, cancel := context.WithTimeout(ctx, answerTime)
 			defer cancel()
 			if now, err := bootID(asked, t, b.node); err == nil && now == b.boot {
-				return errors.New("it goes on running: its boot id is what it was")
+				return errors.New("it is still running: its boot id is unchanged")
 			}
 			return nil
 		},
@@ -62,7 +62,7 @@ func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs)
 	if away := b.away(ctx, t); len(away) > 0 {
 		hit = "meanwhile " + strings.Join(away, ", ") + " went away"
 	}
-	return fmt.Errorf("the controller at %s says that it did it, and it was not %s that it cut (%s; look on %s: ipmitool lan print, uptime): %w", args.Address, b.node, hit, b.node, err)
+	return fmt.Errorf("the controller at %s reported success, but %s did not lose power (%s; look on %s: ipmitool lan print, uptime): %w", args.Address, b.node, hit, b.node, err)
 }
 
 // answerTime is how long a node that runs may take to tell its boot id. What has no power never answers.
@@ -93,7 +93,7 @@ func (b before) back(ctx context.Context, t module.Target, timeout time.Duration
 			case err != nil:
 				return err
 			case now == b.boot:
-				return fmt.Errorf("%s has not restarted: its boot id is what it was", b.node)
+				return fmt.Errorf("%s has not restarted: its boot id is unchanged", b.node)
 			case !b.member:
 				return nil
 			}

@@ -63,7 +63,7 @@ func TestLabFenceDevice(t *testing.T) {
 	require.ErrorContains(t, err, "Unable to establish IPMI v2 / RMCP+ session")
 	target.Fault(lab.Fault{Kind: "bmc-dead", Target: "pve3"})
 	_, err = three.Plan(fence, device)
-	require.ErrorContains(t, err, "a controller that tells the power status")
+	require.ErrorContains(t, err, "a controller that reports the power status")
 }
 
 func TestLabWatchdog(t *testing.T) {

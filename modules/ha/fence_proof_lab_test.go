@@ -63,8 +63,8 @@ func TestLabFenceDeviceIsTheNodesOwn(t *testing.T) {
 	// Whose address is not known cuts what he did not mean to, and hears of it.
 	target.Fault(lab.Fault{Kind: "bmc-swap", Target: "pve3", Value: "pve2"})
 	err = three.Apply(changes)
-	require.ErrorContains(t, err, "it was not pve3 that it cut (meanwhile pve2 went away")
-	require.ErrorContains(t, err, "its boot id is what it was")
+	require.ErrorContains(t, err, "but pve3 did not lose power (meanwhile pve2 went away")
+	require.ErrorContains(t, err, "its boot id is unchanged")
 	target.Must("pve3", "mv /dev/was-ipmi0 /dev/ipmi0")
 	for _, args := range []string{``, `power = "on"`, `power = "off"`, `power = "cycle"`} {
 		_, err = three.Plan(fence, cutThree+"unproved = \"accept\"\nguests = \"lose\"\n"+args)

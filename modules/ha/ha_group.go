@@ -21,11 +21,11 @@ type haGroupArgs struct {
 	Name       string                    `hcl:"name,optional" doc:"The name of the group (default: the task's)." example:"\"databases\""`
 	Nodes      map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"The nodes with their priorities; the highest is preferred." example:"{ pve1 = 2, pve2 = 1 }"`
 	Resources  []string                  `hcl:"resources,optional" doc:"The guests of the group: exactly these (default: those that are in it stay). One that is not under HA yet is put there as it is: running or stopped." example:"[\"vm:100\"]"`
-	Restricted *bool                     `hcl:"restricted,optional" doc:"Run on no other node, even when none of these is there (default: left as it is; false for a new one)."`
-	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests return to a better node that comes back (default: left as it is; true for a new one)."`
-	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: left as it is)."`
-	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it shall be there. Absent, the group or rule is removed and its guests stay under HA."`
-	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to follow, and Proxmox VE 9 to make rules of groups."`
+	Restricted *bool                     `hcl:"restricted,optional" doc:"Run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
+	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests return to a better node that comes back (default: unchanged; true for a new one)."`
+	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
+	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the group or rule is removed and its guests stay under HA."`
+	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to follow, and Proxmox VE 9 to convert groups to rules."`
 }
 
 // Validate checks what needs no cluster.
@@ -40,7 +40,7 @@ func (a *haGroupArgs) Validate() error {
 	}
 	for name, priority := range a.Nodes {
 		if priority < 0 || priority > 1000 {
-			return schema.At("nodes", fmt.Errorf("the priority of %s is %d: it must lie between 0 and 1000", name, priority))
+			return schema.At("nodes", fmt.Errorf("the priority of %s is %d: it must be between 0 and 1000", name, priority))
 		}
 	}
 	if err := checkSIDs(a.Resources); err != nil {
@@ -56,7 +56,7 @@ type haGroupOut struct {
 
 func haGroup() module.Module {
 	return module.Define(module.Spec{
-		Name: "ha_group", Summary: "Say on which nodes guests under high availability run", Doc: haGroupDoc, Scope: module.PerCluster,
+		Name: "ha_group", Summary: "Choose the nodes on which HA guests run", Doc: haGroupDoc, Scope: module.PerCluster,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
 		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return probes(t) },
 		Plan:   planGroup,
@@ -159,7 +159,7 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 		}
 		have, _ := w.groupRule(args.Name)
 		if or(args.Restricted, have.Strict) && len(args.Nodes) == 1 {
-			warnings = append(warnings, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be emptied", args.Name))
+			warnings = append(warnings, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be drained", args.Name))
 		}
 		return append(added, steps...), warnings, nil
 	case ha.Mixed:
@@ -171,7 +171,7 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 		if steps := w.asGroup(args); len(steps) > 0 {
 			return steps, nil, nil
 		}
-		return added, []string{args.Name + " is a group as wanted, which Proxmox VE 9 makes a rule by itself once all nodes are online and none is in maintenance"}, nil
+		return added, []string{args.Name + " is a group as wanted, which Proxmox VE 9 converts to a rule once all nodes are online and none is in maintenance"}, nil
 	}
 	return append(added, w.asGroup(args)...), nil, nil
 }
@@ -212,7 +212,7 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	}
 	if len(want.Resources) == 0 {
 		return nil, &module.Refusal{
-			Gate: gate, Saw: "it has no guests, and Proxmox VE 9 has no rules without any", Want: "resources", Look: "ha-manager rules config", Override: "name the guests in resources",
+			Gate: gate, Saw: "it has no guests, and Proxmox VE 9 has no rules without any", Want: "resources", Look: "ha-manager rules config", Fix: "name the guests in resources",
 		}
 	}
 	var steps []step
@@ -263,7 +263,7 @@ func (w *world) comingFor(resources []string) string {
 func wrongType(gate string, have ha.Rule, want string) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("rule %s is a %s rule", have.ID, have.Type), Want: "a " + want + " rule of that name, or none", Look: "cat /etc/pve/ha/rules.cfg",
-		Override: "choose another name; rules of others are not replaced",
+		Fix: "choose another name; rules of others are not replaced",
 	}
 }
 

@@ -19,12 +19,12 @@ var haResourceDoc string
 
 type haResourceArgs struct {
 	Resources   []string      `hcl:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
-	State       string        `hcl:"state,optional" default:"keep" oneof:"keep started stopped disabled ignored" doc:"What the HA manager is to make of them. keep takes a guest as it is when it is added, and leaves the state alone later: nothing is started or stopped."`
-	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How often a guest that failed is started again on its node (default: left as it is; 1 for a new one)."`
-	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How often it is then tried on another node (default: left as it is; 1 for a new one)."`
+	State       string        `hcl:"state,optional" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. keep adopts a guest's current state when it is added and does not change it later: nothing is started or stopped."`
+	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How often a guest that failed is started again on its node (default: unchanged; 1 for a new one)."`
+	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How often it is then tried on another node (default: unchanged; 1 for a new one)."`
 	Failback    *bool         `hcl:"failback,optional" doc:"Whether it returns to a better node that comes back (Proxmox VE 9; on 8 this is a setting of ha_group)."`
-	Group       string        `hcl:"group,optional" doc:"The ha_group that it belongs to (default: left as it is)."`
-	Comment     *string       `hcl:"comment,optional" doc:"A note (default: left as it is)."`
+	Group       string        `hcl:"group,optional" doc:"The ha_group that it belongs to (default: unchanged)."`
+	Comment     *string       `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are under HA. Absent, they are taken out of it and keep running."`
 	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into its state."`
 }
@@ -43,7 +43,7 @@ func (a *haResourceArgs) Validate() error {
 }
 
 type haResourceOut struct {
-	States map[string]string `hcl:"states" doc:"What the HA manager says of each guest: started, stopped, error, …"`
+	States map[string]string `hcl:"states" doc:"The HA state of each guest: started, stopped, error, …"`
 	Nodes  map[string]string `hcl:"nodes" doc:"The node that each guest is on."`
 }
 
@@ -142,7 +142,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 	case args.Failback != nil && w.mode == ha.ByGroups:
 		return &module.Refusal{
 			Gate: gate, Saw: "failback is given, and the cluster runs Proxmox VE 8", Want: "failback as a setting of the group",
-			Look: "ha-manager groupconfig", Override: "set failback in the ha_group task instead",
+			Look: "ha-manager groupconfig", Fix: "set failback in the ha_group task instead",
 		}
 	case args.Group != "" && w.mode == ha.ByGroups:
 		if _, there := w.Group(args.Group); !there {
@@ -152,7 +152,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 	if v, ok := w.Service(sid); ok && v.State == "error" {
 		return &module.Refusal{
 			Gate: gate, Saw: fmt.Sprintf("%s is in state error on %s", sid, v.Node), Want: "a service that the HA manager can act on", Look: "ha-manager status; journalctl -u pve-ha-crm",
-			Override: fmt.Sprintf("mend the cause, then: ha-manager set %s --state disabled; wait until it is stopped; ha-manager set %s --state started", sid, sid),
+			Fix: fmt.Sprintf("fix the cause, then: ha-manager set %s --state disabled; wait until it is stopped; ha-manager set %s --state started", sid, sid),
 		}
 	}
 	return nil
@@ -161,7 +161,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 func noGroup(gate, group string) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("there is no group or rule %q", group), Want: "the group that the task names", Look: "cat /etc/pve/ha/groups.cfg /etc/pve/ha/rules.cfg",
-		Override: "put an ha_group task of that name before this one",
+		Fix: "put an ha_group task of that name before this one",
 	}
 }
 
@@ -174,7 +174,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 	predicted := ""
 	switch {
 	case !exists && w.coming == "":
-		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Override: "mend the id, or make the guest first"}
+		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Fix: "correct the id, or create the guest first"}
 	case !exists:
 		predicted = sid + " does not exist yet: " + w.coming
 	case guest.Template:
@@ -189,7 +189,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 		case predicted == "" && w.coming == "":
 			return step{}, &module.Refusal{
 				Gate: gate, Saw: guest.Node + " does not say whether " + sid + " runs, so that is not known", Want: "to know, since HA starts or stops what is not as requested",
-				Look: "qm status, or pct status, on its node", Override: `name the state: state = "started" or "stopped"`,
+				Look: "qm status, or pct status, on its node", Fix: `name the state: state = "started" or "stopped"`,
 			}
 		case predicted == "":
 			predicted = "whether " + sid + " runs is not known yet: " + w.coming

@@ -22,11 +22,11 @@ type haRuleArgs struct {
 	Type      string                    `hcl:"type" oneof:"node-affinity resource-affinity" doc:"What the rule says: where guests run (node-affinity), or which of them run together or apart (resource-affinity)."`
 	Resources []string                  `hcl:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be under HA." example:"[\"vm:100\", \"vm:101\"]"`
 	Nodes     map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"Of a node-affinity: the nodes with their priorities; the highest is preferred. With negative affinity all are 0." example:"{ pve1 = 2, pve2 = 1 }"`
-	Strict    *bool                     `hcl:"strict,optional" doc:"Of a node-affinity: run on no other node, even when none of these is there (default: left as it is; false for a new one)."`
+	Strict    *bool                     `hcl:"strict,optional" doc:"Of a node-affinity: run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
 	Affinity  string                    `hcl:"affinity,optional" oneof:"positive negative" doc:"Of a resource-affinity: positive keeps the guests on one node, negative each on a node of its own. Of a node-affinity: positive (the default) keeps them on the nodes, negative off them."`
-	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without following it (default: left as it is; false for a new one)."`
-	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: left as it is)."`
-	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it shall be there. Absent, the rule is removed and its guests stay under HA."`
+	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without enforcing it (default: unchanged; false for a new one)."`
+	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
+	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the rule is removed and its guests stay under HA."`
 	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until the HA manager knows all nodes."`
 }
 
@@ -87,10 +87,10 @@ func haRule() module.Module {
 			}
 			have, _ := w.Rule(args.Name)
 			if want := args.over(have); args.Ensure == "present" && want.Strict && len(want.Preferred(w.nodes)) == 1 {
-				t.Warn(w.actor, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be emptied", args.Name))
+				t.Warn(w.actor, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be drained", args.Name))
 			}
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
-				t.Warn(w.actor, fmt.Sprintf("HA rule %s is disabled, so that nobody follows it; disabled = false would put it in use", args.Name))
+				t.Warn(w.actor, fmt.Sprintf("HA rule %s is disabled and has no effect; disabled = false enables it", args.Name))
 			}
 			return w.changes(steps), nil
 		},
@@ -142,12 +142,12 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 	case w.mode == ha.ByGroups:
 		return nil, &module.Refusal{
 			Gate: gate, Saw: "the cluster runs Proxmox VE 8, which has no rules", Want: "Proxmox VE 9 on all nodes", Look: "pveversion",
-			Override: "use ha_group, which is a group on 8 and a rule on 9; guests apart or together need Proxmox VE 9",
+			Fix: "use ha_group, which is a group on 8 and a rule on 9; guests apart or together need Proxmox VE 9",
 		}
 	case w.mode == ha.Migrating:
 		return nil, &module.Refusal{
 			Gate: gate, Saw: "HA groups have not become rules yet", Want: "no groups", Look: "cat /etc/pve/ha/groups.cfg; journalctl -u pve-ha-crm",
-			Override: "Proxmox VE makes rules of them within a minute or two once all nodes are online and none is in maintenance: apply again then",
+			Fix: "Proxmox VE converts them to rules within a minute or two once all nodes are online and none is in maintenance: apply again then",
 		}
 	case there && have.Type != args.Type:
 		return nil, wrongType(gate, have, args.Type)
@@ -155,8 +155,8 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 		return nil, otherAffinity(gate, have)
 	case len(unmanaged) > 0:
 		return nil, &module.Refusal{
-			Gate: gate, Saw: names(unmanaged) + " not under HA", Want: "guests that the HA manager looks after", Look: "ha-manager config",
-			Override: "put an ha_resource task for them before this one",
+			Gate: gate, Saw: names(unmanaged) + " not under HA", Want: "guests managed by HA", Look: "ha-manager config",
+			Fix: "put an ha_resource task for them before this one",
 		}
 	}
 	want := args.over(have)

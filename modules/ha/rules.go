@@ -64,14 +64,14 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 		return refusal
 	}
 	if why := want.Unknown(); why != "" {
-		return &module.Refusal{Gate: gate, Saw: why, Want: "a rule that pxrun can check", Look: "ha-manager rules config", Override: "change the rule with ha-manager"}
+		return &module.Refusal{Gate: gate, Saw: why, Want: "a rule that pxrun can check", Look: "ha-manager rules config", Fix: "change the rule with ha-manager"}
 	}
 	// Any node can become the master, and an older one would send the guests to the nodes that they are to avoid.
 	for _, node := range w.nodes {
 		if installed, asked := w.packages[node]; asked && want.Avoids() && !ha.NegativeNodes.In(installed) {
 			return &module.Refusal{
 				Gate: gate, Saw: fmt.Sprintf("%s has %s, which has no negative node affinity", node, ha.NegativeNodes.Saw(installed)),
-				Want: ha.NegativeNodes.Want() + " on all nodes", Look: ha.NegativeNodes.Look(), Override: "upgrade first, or list the other nodes in a positive rule",
+				Want: ha.NegativeNodes.Want() + " on all nodes", Look: ha.NegativeNodes.Look(), Fix: "upgrade first, or list the other nodes in a positive rule",
 			}
 		}
 	}
@@ -86,8 +86,8 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: gate, Saw: strings.Join(found, "; "), Want: "a set of rules that Proxmox VE can keep", Look: "ha-manager rules config",
-		Override: "change one of the rules; one that cannot be kept would be ignored silently",
+		Gate: gate, Saw: strings.Join(found, "; "), Want: "a set of rules that Proxmox VE can satisfy", Look: "ha-manager rules config",
+		Fix: "change one of the rules; one that cannot be satisfied would be ignored silently",
 	}
 }
 
@@ -95,7 +95,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 func otherAffinity(gate string, have ha.Rule) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("rule %s has the affinity %s to %s, and the task would make it positive", have.ID, have.Affinity, have.Nodes),
-		Want: "a task that names the affinity", Look: "ha-manager rules config", Override: `an ha_rule task with affinity = "negative" or "positive"`,
+		Want: "a task that names the affinity", Look: "ha-manager rules config", Fix: `an ha_rule task with affinity = "negative" or "positive"`,
 	}
 }
 
@@ -200,5 +200,5 @@ func inUse(ctx context.Context, t module.Target, host string, want ha.Rule) erro
 		}
 		return nil
 	}
-	return fmt.Errorf("HA rule %s is not there after it was made (look: ha-manager rules config)", want.ID)
+	return fmt.Errorf("HA rule %s does not exist after it was made (look: ha-manager rules config)", want.ID)
 }

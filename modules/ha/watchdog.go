@@ -20,7 +20,7 @@ import (
 var watchdogDoc string
 
 type watchdogArgs struct {
-	Module string `hcl:"module,optional" doc:"The kernel module that watches: softdog, iTCO_wdt, ipmi_watchdog, … (default: left as it is, which is softdog on a fresh node)." example:"\"ipmi_watchdog\""`
+	Module string `hcl:"module,optional" doc:"The watchdog kernel module: softdog, iTCO_wdt, ipmi_watchdog, … (default: unchanged, which is softdog on a fresh node)." example:"\"ipmi_watchdog\""`
 }
 
 var kernelModule = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
@@ -28,15 +28,15 @@ var kernelModule = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 // Validate checks the name, which is written into a file of shell variables.
 func (a *watchdogArgs) Validate() error {
 	if a.Module != "" && !kernelModule.MatchString(a.Module) {
-		return schema.At("module", fmt.Errorf("%q is no name of a kernel module", a.Module))
+		return schema.At("module", fmt.Errorf("%q is not a valid kernel module name", a.Module))
 	}
 	return nil
 }
 
 type watchdogOut struct {
-	Active     string `hcl:"active" doc:"What watches now: its identity, such as Software Watchdog."`
-	Configured string `hcl:"configured" doc:"The kernel module that the next boot takes."`
-	Armed      bool   `hcl:"armed" doc:"Whether an HA daemon holds it: the node restarts if that falls silent."`
+	Active     string `hcl:"active" doc:"The identity of the active watchdog, such as Software Watchdog."`
+	Configured string `hcl:"configured" doc:"The kernel module that the next boot loads."`
+	Armed      bool   `hcl:"armed" doc:"Whether an HA daemon holds it: the node restarts if the daemon stops responding."`
 }
 
 func watchdog() module.Module {
@@ -138,12 +138,12 @@ func watchOf(answers map[string]frame.Answer) (watchState, error) {
 
 // refusal: without a watchdog that works a node that lost quorum goes on running guests that HA starts elsewhere.
 func (w watchState) refusal(host string) *module.Refusal {
-	refuse := func(saw, want, look, override string) *module.Refusal {
-		return &module.Refusal{Host: host, Gate: "watchdog of " + host, Saw: saw, Want: want, Look: look, Override: override}
+	refuse := func(saw, want, look, fix string) *module.Refusal {
+		return &module.Refusal{Host: host, Gate: "watchdog of " + host, Saw: saw, Want: want, Look: look, Fix: fix}
 	}
 	switch {
 	case !w.units["watchdog-mux"].Installed():
-		return refuse("the unit watchdog-mux is not there", "a Proxmox VE node", "systemctl status watchdog-mux", "")
+		return refuse("the unit watchdog-mux does not exist", "a Proxmox VE node", "systemctl status watchdog-mux", "")
 	case !w.units["watchdog-mux"].Running():
 		return refuse("watchdog-mux does not run", "watchdog-mux running since the boot", "systemctl status watchdog-mux; journalctl -u watchdog-mux", "restart the node: watchdog-mux is never restarted on one with HA guests")
 	case w.units["watchdog"].Running():
@@ -151,7 +151,7 @@ func (w watchState) refusal(host string) *module.Refusal {
 	case w.systemd != "":
 		return refuse("systemd holds the watchdog: "+w.systemd, "watchdog-mux as the only holder", "grep -r RuntimeWatchdogSec /etc/systemd/system.conf*", "remove the line and restart the node")
 	case !w.device:
-		return refuse("/dev/watchdog is not there", "a watchdog device", "ls -l /dev/watchdog; dmesg | grep -i watchdog", "choose a module that the hardware has, or softdog")
+		return refuse("/dev/watchdog does not exist", "a watchdog device", "ls -l /dev/watchdog; dmesg | grep -i watchdog", "choose a module that the hardware has, or softdog")
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 	host := t.Host().Name
 	if args.Module == "" || args.Module == w.configured {
 		if args.Module != "" && (args.Module == defaultWatchdog) != (w.identity == "Software Watchdog") {
-			t.Warn(host, fmt.Sprintf("%s is chosen and %q still watches: it changes when the node is restarted", args.Module, w.identity))
+			t.Warn(host, fmt.Sprintf("%s is chosen and %q is still active: it changes when the node is restarted", args.Module, w.identity))
 		}
 		return nil
 	}

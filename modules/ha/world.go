@@ -73,7 +73,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	if len(members) == 0 && len(planned) == 0 {
 		return nil, module.Refusals{{
 			Gate: "high availability of cluster " + w.cluster, Saw: fmt.Sprintf("no node is a member of a cluster %q", w.cluster),
-			Want: "a cluster", Look: "pvecm status", Override: "put cluster_create and node_join before this task",
+			Want: "a cluster", Look: "pvecm status", Fix: "put cluster_create and node_join before this task",
 		}}
 	}
 	if conf := pve.NewestConf(members); conf != nil {
@@ -136,14 +136,14 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 	}
 	return module.Refusals{{
 		Gate: "high availability of cluster " + w.cluster, Saw: saw, Want: "a quorate member whose /etc/pve answers",
-		Look: "pvecm status", Override: "bring absent nodes back",
+		Look: "pvecm status", Fix: "bring offline nodes back",
 	}}
 }
 
 func (w *world) unread(names ...string) string {
 	for _, name := range names {
 		if why, bad := w.Unread[name]; bad {
-			return fmt.Sprintf("the read of %s failed: %s", name, why)
+			return fmt.Sprintf("reading %s failed: %s", name, why)
 		}
 	}
 	return ""
@@ -168,7 +168,7 @@ var (
 func checkSIDs(sids []string) error {
 	for _, sid := range sids {
 		if !sidForm.MatchString(sid) {
-			return fmt.Errorf("%q is no HA resource: write vm:<id> or ct:<id>", sid)
+			return fmt.Errorf("%q is not a valid HA resource: write vm:<id> or ct:<id>", sid)
 		}
 	}
 	return nil
@@ -176,7 +176,7 @@ func checkSIDs(sids []string) error {
 
 func checkID(id string) error {
 	if !idForm.MatchString(id) {
-		return fmt.Errorf("%q is no name for a group or rule: a letter first, then letters, digits, - and _, at least two characters", id)
+		return fmt.Errorf("%q is not a valid name for a group or rule: a letter first, then letters, digits, - and _, at least two characters", id)
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (w *world) releaseKnown(gate string) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: gate, Saw: "no answer from " + strings.Join(w.silent, ", ") + ", so that it is not known whether all nodes run the same release", Want: "the release of every node, which decides between groups and rules",
-		Look: "pveversion", Override: "bring the node back, or remove it from the cluster and the inventory",
+		Look: "pveversion", Fix: "bring the node back, or remove it from the cluster and the inventory",
 	}
 }
 
@@ -197,8 +197,8 @@ func (w *world) checkNodes(gate string, nodes ha.Nodes) *module.Refusal {
 	for _, name := range nodes.Names() {
 		if !slices.Contains(w.nodes, name) {
 			return &module.Refusal{
-				Gate: gate, Saw: fmt.Sprintf("%q is no node of the cluster, which has %s", name, strings.Join(w.nodes, ", ")), Want: "names of its nodes",
-				Look: "pvecm nodes", Override: "mend the names, or join the node first",
+				Gate: gate, Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.nodes, ", ")), Want: "names of its nodes",
+				Look: "pvecm nodes", Fix: "correct the names, or join the node first",
 			}
 		}
 	}

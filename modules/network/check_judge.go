@@ -47,8 +47,8 @@ type report struct {
 
 // problem is something that the check found.
 type problem struct {
-	host, saw, want, look, override string
-	warn                            bool
+	host, saw, want, look, fix, override string
+	warn                                 bool
 }
 
 // headers is what IP and ICMP add to the data of a ping.
@@ -143,8 +143,8 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 		for _, a := range r.sizes {
 			if a.ping.Received == 0 && !silent[a.own.String()+a.peer.String()] {
 				add(problem{
-					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) whole", a.size+headers(a.peer), a.own, a.peer, a.to, a.link), want: "that size on the whole way",
-					look: fmt.Sprintf("ping -M do -s %d -I %s %s", a.size, a.own, a.peer), override: "set the same MTU on the switch ports and interfaces of this network, or mtu in the task",
+					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.size+headers(a.peer), a.own, a.peer, a.to, a.link), want: "that size on the whole path",
+					look: fmt.Sprintf("ping -M do -s %d -I %s %s", a.size, a.own, a.peer), fix: "set the same MTU on the switch ports and interfaces of this network", override: "a lower mtu in the task",
 				})
 			}
 		}
@@ -156,7 +156,7 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.duplex)) {
 			if r.duplex[name] == "half" {
-				add(problem{saw: name + " works in half duplex", want: "full duplex", look: "ethtool " + name, override: "let card and switch agree on speed and duplex by themselves"})
+				add(problem{saw: name + " works in half duplex", want: "full duplex", look: "ethtool " + name, fix: "enable autonegotiation of speed and duplex on the card and the switch"})
 			}
 		}
 	}
@@ -169,17 +169,17 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 	case !a.answered || a.ping.Received == 0:
 		return problem{
 			saw: fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", a.to, a.link, a.peer, a.own, cmp.Or(lastWords(a.said), "nothing")), want: "all nodes reach each other on every link", look: look,
-			override: "check cables, VLANs and firewalls of this network",
+			fix: "check cables, VLANs and firewalls of this network",
 		}, true
 	case lost > args.MaxLoss:
 		return problem{
 			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.ping.Sent-a.ping.Received, a.ping.Sent, a.to, a.link, a.peer), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,
-			override: "find the bad cable, port or load; or max_loss in the task",
+			fix: "find the bad cable, port or load", override: "a higher max_loss in the task",
 		}, true
 	case a.ping.Timed && a.ping.Average >= args.MaxRTT:
 		return problem{
-			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.peer, a.ping.Average), want: "less than " + args.MaxRTT.String() + " there and back", look: look,
-			override: "corosync needs a network with the latency of a LAN; or max_rtt in the task",
+			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.peer, a.ping.Average), want: "less than " + args.MaxRTT.String() + " round trip", look: look,
+			fix: "corosync needs a network with the latency of a LAN", override: "a higher max_rtt in the task",
 		}, true
 	case a.ping.Timed && a.ping.Average >= args.WarnRTT:
 		return problem{saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.peer, a.ping.Average), warn: true}, true
@@ -215,11 +215,11 @@ func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 		look := "corosync-cfgtool -n; corosync-cmapctl -m stats"
 		switch {
 		case parts[4] == "connected" && now == 0 && node != r.host:
-			found = append(found, problem{saw: fmt.Sprintf("corosync is not connected to %s on link %s", node, link), want: "every link connected", look: look, override: "check UDP 5405 to 5412 on this network"})
+			found = append(found, problem{saw: fmt.Sprintf("corosync is not connected to %s on link %s", node, link), want: "every link connected", look: look, fix: "check UDP 5405 to 5412 on this network"})
 		case parts[4] == "down_count" && now > before:
-			found = append(found, problem{saw: fmt.Sprintf("corosync lost %s on link %s %d times while it was watched", node, link, now-before), want: "a link that stays up", look: look, override: "find the bad cable, port or load"})
+			found = append(found, problem{saw: fmt.Sprintf("corosync lost %s on link %s %d times while it was watched", node, link, now-before), want: "a link that stays up", look: look, fix: "find the bad cable, port or load"})
 		case parts[4] == "tx_total_errors" && now > before:
-			found = append(found, problem{saw: fmt.Sprintf("corosync could not send %d packets to %s on link %s while it was watched", now-before, node, link), want: "no errors", look: look, override: "find the bad cable, port or load"})
+			found = append(found, problem{saw: fmt.Sprintf("corosync could not send %d packets to %s on link %s while it was watched", now-before, node, link), want: "no errors", look: look, fix: "find the bad cable, port or load"})
 		}
 	}
 	return found
@@ -245,7 +245,7 @@ func (r report) judgeBonds(args networkCheckArgs) []problem {
 		named[want.Name] = true
 		i := slices.IndexFunc(r.bonds, func(b pve.Bond) bool { return b.Name == want.Name })
 		if i < 0 {
-			found = append(found, problem{saw: "there is no bond " + want.Name, want: "a bond with the mode " + want.Mode, look: "ls /proc/net/bonding", override: "configure it in /etc/network/interfaces"})
+			found = append(found, problem{saw: "there is no bond " + want.Name, want: "a bond with the mode " + want.Mode, look: "ls /proc/net/bonding", fix: "configure it in /etc/network/interfaces"})
 			continue
 		}
 		found = append(found, want.judge(r.bonds[i], args.MinSpeed)...)
@@ -265,8 +265,8 @@ func (r report) judgeBonds(args networkCheckArgs) []problem {
 func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 	var found []problem
 	look := "cat /proc/net/bonding/" + b.Name
-	add := func(saw, wanted, override string) {
-		found = append(found, problem{saw: b.Name + ": " + saw, want: wanted, look: look, override: override})
+	add := func(saw, wanted, fix string) {
+		found = append(found, problem{saw: b.Name + ": " + saw, want: wanted, look: look, fix: fix})
 	}
 	if b.Mode != want.Mode {
 		add("the mode is "+b.Mode, want.Mode, "change bond-mode in /etc/network/interfaces")
@@ -276,15 +276,16 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 	for _, m := range b.Members {
 		names = append(names, m.Name)
 		if !m.Up {
-			add(m.Name+" has no link", "every member up: the bond bears the loss of the others only with all of them", "check its cable and switch port")
+			add(m.Name+" has no link", "every member up, for full redundancy", "check its cable and switch port")
 			continue
 		}
 		aggregators[m.Aggregator] = true
 		if !m.FullDuplex {
-			add(m.Name+" works in half duplex", "full duplex", "let card and switch agree on speed and duplex by themselves")
+			add(m.Name+" works in half duplex", "full duplex", "enable autonegotiation of speed and duplex on the card and the switch")
 		}
 		if m.Speed < minSpeed {
-			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("%d at least", minSpeed), "check its cable and switch port, or min_speed in the task")
+			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("%d at least", minSpeed), "check its cable and switch port")
+			found[len(found)-1].override = "a lower min_speed in the task"
 		}
 	}
 	if b.Mode == "802.3ad" && len(aggregators) > 1 {

@@ -22,11 +22,11 @@ var networkCheckDoc string
 type networkCheckArgs struct {
 	Duration time.Duration `hcl:"duration,optional" default:"10s" min:"1s" max:"10m" doc:"How long the links are measured."`
 	Links    []int         `hcl:"links,optional" each_min:"0" each_max:"7" doc:"The numbers of the links that are measured (default: all of the inventory)." example:"[0, 1]"`
-	MaxRTT   time.Duration `hcl:"max_rtt,optional" default:"5ms" min:"0s" doc:"Average round trip time from which to refuse."`
-	WarnRTT  time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Average round trip time from which to warn."`
-	MaxLoss  float64       `hcl:"max_loss,optional" default:"0" min:"0" max:"100" doc:"How many packets of a hundred may be lost."`
-	MTU      int           `hcl:"mtu,optional" min:"576" max:"65536" doc:"The size of packets that must pass whole (default: that of each interface)."`
-	MinSpeed int           `hcl:"min_speed,optional" min:"0" doc:"The least speed of each card of a bond, in Mbit/s." example:"10000"`
+	MaxRTT   time.Duration `hcl:"max_rtt,optional" default:"5ms" min:"0s" doc:"Average round-trip time that causes a refusal."`
+	WarnRTT  time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Average round-trip time that causes a warning."`
+	MaxLoss  float64       `hcl:"max_loss,optional" default:"0" min:"0" max:"100" doc:"Maximum packet loss in percent."`
+	MTU      int           `hcl:"mtu,optional" min:"576" max:"65536" doc:"The size of packets that must pass unfragmented (default: that of each interface)."`
+	MinSpeed int           `hcl:"min_speed,optional" min:"0" doc:"The minimum speed of each card of a bond, in Mbit/s." example:"10000"`
 	Bonds    []bondArgs    `hcl:"bond,block" doc:"Bonds that every node must have."`
 }
 
@@ -122,7 +122,7 @@ func planCheck(ctx context.Context, t module.Target, args networkCheckArgs) erro
 			t.Warn(p.host, p.saw)
 			continue
 		}
-		refusals = append(refusals, &module.Refusal{Host: p.host, Gate: "network check", Saw: p.saw, Want: p.want, Look: p.look, Override: p.override})
+		refusals = append(refusals, &module.Refusal{Host: p.host, Gate: "network check", Saw: p.saw, Want: p.want, Look: p.look, Fix: p.fix, Override: p.override})
 	}
 	if len(refusals) > 0 {
 		return refusals

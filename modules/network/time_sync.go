@@ -23,8 +23,8 @@ var timeSyncDoc string
 
 type timeSyncArgs struct {
 	Servers   []string      `hcl:"servers,optional" doc:"Time servers that chrony must ask, by name or address; others that it has are kept." example:"[\"192.0.2.53\"]"`
-	MaxOffset time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"How far the clock may be off. Ceph complains from 50 ms on."`
-	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether a clock that is further off is set at once. Programs that run see time jump."`
+	MaxOffset time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset. Ceph warns at 50 ms."`
+	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to step a clock with a larger offset. Running programs see the time jump."`
 	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long the clock may take to be synchronised after something was changed."`
 }
 
@@ -39,21 +39,21 @@ func (a *timeSyncArgs) Validate() error {
 			errs = append(errs, schema.At(at, fmt.Errorf("%q is neither a name nor an address", name)))
 		}
 		if slices.Contains(a.Servers[:i], name) {
-			errs = append(errs, schema.At(at, fmt.Errorf("%q stands there twice", name)))
+			errs = append(errs, schema.At(at, fmt.Errorf("%q is listed twice", name)))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 type timeSyncOut struct {
-	Synced  bool     `hcl:"synced" doc:"Whether chrony trusts its time."`
+	Synced  bool     `hcl:"synced" doc:"Whether chrony is synchronised."`
 	Offset  float64  `hcl:"offset_ms" doc:"How far the clock is off, in milliseconds."`
 	Sources []string `hcl:"sources" doc:"The servers that chrony asks."`
 }
 
 func timeSync() module.Module {
 	return module.Define(module.Spec{
-		Name: "time_sync", Summary: "Keep the clock right: chrony installed, running, with the wanted servers, and close to them", Doc: timeSyncDoc,
+		Name: "time_sync", Summary: "Install and run chrony with the given servers, and check the clock offset", Doc: timeSyncDoc,
 	}, module.Funcs[timeSyncArgs, timeSyncOut]{
 		Probes: func(t module.Target, _ timeSyncArgs) []module.Probe {
 			return []module.Probe{{Host: t.Host().Name, Command: timeProbe()}}
@@ -116,7 +116,7 @@ func readTime(ctx context.Context, t module.Target) (timeState, error) {
 	}
 	r, err := conn.Run(ctx, timeProbe())
 	if err != nil {
-		return timeState{}, fmt.Errorf("%s: look at the clock: %w", t.Host().Name, err)
+		return timeState{}, fmt.Errorf("%s: inspect the clock: %w", t.Host().Name, err)
 	}
 	return parseTime(r.Stdout)
 }
@@ -124,7 +124,7 @@ func readTime(ctx context.Context, t module.Target) (timeState, error) {
 func parseTime(out []byte) (timeState, error) {
 	frames, err := frame.Parse(out)
 	if err != nil {
-		return timeState{}, fmt.Errorf("look at the clock: %w", err)
+		return timeState{}, fmt.Errorf("inspect the clock: %w", err)
 	}
 	s := timeState{
 		installed: pve.ParsePackages(frames["package"].Text)["chrony"] != "",
@@ -199,7 +199,7 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 		if s.installed && !s.folder {
 			return nil, &module.Refusal{
 				Host: host, Gate: "time servers", Saw: "chrony.conf does not read /etc/chrony/sources.d", Want: "the line that Debian's has: sourcedir /etc/chrony/sources.d", Look: "grep sourcedir /etc/chrony/chrony.conf",
-				Override: "add the line, or write the servers into chrony.conf yourself",
+				Fix: "add the line, or write the servers into chrony.conf yourself",
 			}
 		}
 		changes = append(changes, a.fileChange(host, s))
@@ -261,7 +261,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 	r := &module.Refusal{Gate: "time", Want: fmt.Sprintf("a synchronised clock, at most %s off", a.MaxOffset), Look: "chronyc tracking; chronyc sources"}
 	switch {
 	case s.tracking == nil:
-		r.Saw, r.Override = "chrony does not answer", "systemctl status chrony"
+		r.Saw, r.Fix = "chrony does not answer", "systemctl status chrony"
 	case !s.tracking.Synced:
 		var silent []string
 		for _, source := range s.sources {
@@ -269,12 +269,12 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 				silent = append(silent, source.name)
 			}
 		}
-		r.Saw, r.Override = "the clock is not synchronised", "let UDP 123 to the servers through, or name others in servers"
+		r.Saw, r.Fix = "the clock is not synchronised", "let UDP 123 to the servers through, or name others in servers"
 		if len(silent) > 0 {
 			r.Saw += ": no answer from " + strings.Join(silent, ", ")
 		}
 	case s.tracking.Offset.Abs() > a.MaxOffset:
-		r.Saw, r.Override = fmt.Sprintf("the clock is %s off", s.tracking.Offset.Round(time.Microsecond)), "chrony brings it closer little by little; step = true sets it at once"
+		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", s.tracking.Offset.Round(time.Microsecond)), "wait while chrony slews the clock; step = true sets it at once"
 	default:
 		return nil
 	}

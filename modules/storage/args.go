@@ -40,17 +40,17 @@ type storageArgs struct {
 	Domain        string                   `hcl:"domain,optional" doc:"The domain of cifs."`
 	SMBVersion    string                   `hcl:"smbversion,optional" doc:"The version of SMB that cifs speaks."`
 	Password      secret.String            `hcl:"password,optional" doc:"The password of cifs or pbs."`
-	Fingerprint   string                   `hcl:"fingerprint,optional" doc:"The fingerprint of the certificate of pbs, where that is its own."`
+	Fingerprint   string                   `hcl:"fingerprint,optional" doc:"The fingerprint of the certificate of pbs, if it is self-signed."`
 	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The key with which backups on pbs are encrypted: the JSON text of its file."`
 	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring of rbd or the secret of cephfs, for a Ceph cluster that is not this one."`
 	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"What the storage holds (default: what it has; at creation what Proxmox VE takes for the type)." example:"[\"images\", \"iso\"]"`
-	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" doc:"The nodes that may use it (default: as it is; at creation all). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
-	Shared        *bool                    `hcl:"shared,optional" doc:"Whether every node sees the same on a dir or lvm storage. This says so; it does not make it so."`
-	Disable       *bool                    `hcl:"disable,optional" doc:"Whether nobody uses it for the time being."`
+	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" doc:"The nodes that may use it (default: unchanged; at creation all). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
+	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. It does not make the storage shared."`
+	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`
 	PruneBackups  string                   `hcl:"prune_backups,optional" doc:"Which backups are kept." example:"\"keep-last=3,keep-daily=7\""`
 	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Further options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
 	Remove        []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"nodes\"]"`
-	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry is there. What is on the storage stays in any case."`
+	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry should exist. Data on the storage is never deleted."`
 	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"How long it may take until the storage is active on every node that may use it."`
 }
 
@@ -85,7 +85,7 @@ func (a *storageArgs) checkOptions() error {
 	}
 	for option := range a.Options {
 		if _, twice := given[option]; twice {
-			return schema.At("options", fmt.Errorf("%s is given as an attribute of its own too", option))
+			return schema.At("options", fmt.Errorf("%s is also set as a separate attribute", option))
 		}
 		if slices.Contains(secretOptions, option) {
 			return schema.At("options", fmt.Errorf("%s is a secret: use the attribute %s", option, attributeOf(option)))
@@ -95,7 +95,7 @@ func (a *storageArgs) checkOptions() error {
 		return schema.At("username", errors.New("a password needs a user"))
 	}
 	if strings.ContainsAny(a.Password.Reveal(), "\n\r") {
-		return schema.At("password", errors.New("a password has one line"))
+		return schema.At("password", errors.New("a password must be a single line"))
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (a *storageArgs) checkContent() error {
 		return schema.At("content", errors.New(`content is empty: write ["none"] where the type allows it, or disable = true`))
 	}
 	if len(a.Content) > 1 && slices.Contains(a.Content, "none") {
-		return schema.At("content", errors.New("none stands alone"))
+		return schema.At("content", errors.New("none cannot be combined with other content"))
 	}
 	return nil
 }
@@ -122,11 +122,11 @@ func (a *storageArgs) checkRemove() error {
 	for _, option := range a.Remove {
 		switch _, both := wanted[option]; {
 		case both:
-			return schema.At("remove", fmt.Errorf("%s is both wanted and to be removed", option))
+			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", option))
 		case slices.Contains(k.Required, option):
 			return schema.At("remove", fmt.Errorf("a storage of type %s cannot be without %s", a.Type, option))
 		case slices.Contains(k.Fixed, option):
-			return schema.At("remove", fmt.Errorf("%s is fixed when a storage is made", option))
+			return schema.At("remove", fmt.Errorf("%s cannot be changed after the storage is created", option))
 		}
 	}
 	return nil

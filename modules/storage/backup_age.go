@@ -32,7 +32,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	out := ages{covered: storage.Covered(job, w.Guests, w.Pools), now: w.Now}
 	s, there := w.Storage(a.Storage)
 	if !there {
-		return out, fmt.Errorf("storage %s is not there", a.Storage)
+		return out, fmt.Errorf("storage %s does not exist", a.Storage)
 	}
 	host := w.Actor(storage.NodesOf(s, w.Nodes))
 	conn, err := t.Conn(ctx, host)
@@ -45,7 +45,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	_, killed := errors.AsType[*transport.TimeoutError](err)
 	switch {
 	case killed || err == nil && (r.Exit == 124 || r.Exit == 137):
-		return out, fmt.Errorf("%s: storage %s gives no answer (look on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
+		return out, fmt.Errorf("%s: storage %s does not respond (look on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
 	case err != nil:
 		return out, err
 	case r.Exit != 0:
@@ -86,8 +86,8 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 	gate := func(saw string) *module.Refusal {
 		return &module.Refusal{
 			Gate: fmt.Sprintf("backups of job %s are no older than %s", a.ID, a.NewestWithin), Saw: saw, Want: "a backup of every guest that is newer",
-			Look:     "pvesm list " + a.Storage + " --content backup",
-			Override: `make one: vzdump <guest> --storage ` + a.Storage + `; or set on_stale = "warn"`,
+			Look: "pvesm list " + a.Storage + " --content backup",
+			Fix:  `create one: vzdump <guest> --storage ` + a.Storage, Override: `on_stale = "warn"`,
 		}
 	}
 	found, err := w.readAges(ctx, t, a, job)

@@ -30,23 +30,23 @@ type backupJobArgs struct {
 	Storage      string                   `hcl:"storage,optional" doc:"The storage that backups go to." example:"\"pbs\""`
 	Guests       []int                    `hcl:"guests,optional" each_min:"100" doc:"The ids of the guests that are backed up." example:"[100, 101]"`
 	Pool         string                   `hcl:"pool,optional" doc:"The resource pool whose guests are backed up."`
-	All          bool                     `hcl:"all,optional" default:"false" doc:"Back up every guest, but for those in exclude."`
+	All          bool                     `hcl:"all,optional" default:"false" doc:"Back up every guest, except those in exclude."`
 	Exclude      []int                    `hcl:"exclude,optional" each_min:"100" doc:"Guests that are left out, with all." example:"[900]"`
 	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The only node on which it runs (default: every node backs up its own guests)."`
-	Mode         string                   `hcl:"mode,optional" oneof:"snapshot suspend stop" doc:"How a running guest is treated (default: as it is; at creation snapshot)."`
+	Mode         string                   `hcl:"mode,optional" oneof:"snapshot suspend stop" doc:"How a running guest is treated (default: unchanged; at creation snapshot)."`
 	Compress     string                   `hcl:"compress,optional" oneof:"0 1 gzip lzo zstd" doc:"How backups are compressed; backup servers do it themselves."`
 	PruneBackups string                   `hcl:"prune_backups,optional" doc:"Which older backups are kept (default: what the storage says)." example:"\"keep-daily=7,keep-weekly=4\""`
 	Notes        string                   `hcl:"notes,optional" max:"1024" doc:"The notes of each backup; {{guestname}}, {{node}}, {{vmid}} and {{cluster}} are filled in." example:"\"{{guestname}}\""`
 	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" doc:"Whether writes of the guest go to a fast storage first: enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
 	Protected    *bool                    `hcl:"protected,optional" doc:"Whether backups are protected from removal."`
-	RepeatMissed *bool                    `hcl:"repeat_missed,optional" doc:"Whether a run that was missed is made up for."`
-	Enabled      *bool                    `hcl:"enabled,optional" doc:"Whether it runs (default: as it is; at creation yes)."`
+	RepeatMissed *bool                    `hcl:"repeat_missed,optional" doc:"Whether a missed run is repeated."`
+	Enabled      *bool                    `hcl:"enabled,optional" doc:"Whether it runs (default: unchanged; at creation yes)."`
 	Comment      string                   `hcl:"comment,optional" max:"512" doc:"A note."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Further options of vzdump by their names." example:"{ mailnotification = \"failure\" }"`
 	Remove       []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"prune-backups\"]"`
 	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"Every guest of the job must have a backup on the storage that is no older than this. A job that was made or rescheduled more recently than that is given its time." example:"\"26h\""`
-	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"What a guest without such a backup does: stop the run here, or only be told of."`
-	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job is there. Its backups stay in any case."`
+	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"Whether a guest without such a backup stops the run or causes a warning."`
+	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Its backups are never deleted."`
 }
 
 var jobName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)
@@ -54,7 +54,7 @@ var jobName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)
 // Validate checks what needs no cluster.
 func (a *backupJobArgs) Validate() error {
 	if a.ID != "" && !jobName.MatchString(a.ID) {
-		return schema.At("id", fmt.Errorf("%q is no name for a job: letters, digits, dots, - and _, at most 50", a.ID))
+		return schema.At("id", fmt.Errorf("%q is not a valid name for a job: letters, digits, dots, - and _, at most 50", a.ID))
 	}
 	if a.Ensure == "absent" {
 		return nil
@@ -75,13 +75,13 @@ func (a *backupJobArgs) Validate() error {
 	case storage.CheckID(a.Storage) != nil:
 		return schema.At("storage", storage.CheckID(a.Storage))
 	case ways == 0:
-		return schema.At("guests", errors.New("say which guests are backed up: guests, pool, or all = true"))
+		return schema.At("guests", errors.New("specify which guests are backed up: guests, pool, or all = true"))
 	case ways > 1:
 		return schema.At("guests", errors.New("guests, pool and all exclude each other"))
 	case len(a.Exclude) > 0 && len(a.Guests) > 0:
-		return schema.At("exclude", errors.New("guests that are not named need not be excluded"))
+		return schema.At("exclude", errors.New("exclude has no effect with a list of guests"))
 	case strings.ContainsAny(a.Notes+a.Comment, "\n\r"):
-		return schema.At("notes", errors.New(`notes and comment have one line; write \\n for a break in notes`))
+		return schema.At("notes", errors.New(`notes and comment must be a single line; write \\n for a break in notes`))
 	}
 	wanted := a.wanted()
 	if wanted["pool"] != "" && wanted["exclude"] != "" {
@@ -89,7 +89,7 @@ func (a *backupJobArgs) Validate() error {
 	}
 	for _, option := range a.Remove {
 		if _, both := wanted[option]; both {
-			return schema.At("remove", fmt.Errorf("%s is both wanted and to be removed", option))
+			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", option))
 		}
 	}
 	return nil
@@ -153,7 +153,7 @@ type backupJobOut struct {
 
 func backupJob() module.Module {
 	return module.Define(module.Spec{
-		Name: "backup_job", Summary: "Schedule backups, and see to it that each guest has one that is new enough", Doc: backupJobDoc, Scope: module.PerCluster,
+		Name: "backup_job", Summary: "Schedule backups, and check that each guest has a recent one", Doc: backupJobDoc, Scope: module.PerCluster,
 	}, module.Funcs[backupJobArgs, backupJobOut]{
 		Probes: func(t module.Target, _ backupJobArgs) []module.Probe { return probes(t) },
 		Plan:   planBackupJob,
@@ -164,7 +164,7 @@ func backupJob() module.Module {
 // ValidateTask checks the task's name where it is that of the job.
 func (a *backupJobArgs) ValidateTask(name string) error {
 	if a.ID == "" && !jobName.MatchString(name) {
-		return fmt.Errorf("%q is no name for a job: give it one with id", name)
+		return fmt.Errorf("%q is not a valid name for a job: give it one with id", name)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (a *backupJobArgs) named(t module.Target) error {
 		a.ID = t.Task()
 	}
 	if !jobName.MatchString(a.ID) {
-		return fmt.Errorf("%q is no name for a backup job: give it one with id", a.ID)
+		return fmt.Errorf("%q is not a valid name for a backup job: give it one with id", a.ID)
 	}
 	return nil
 }
@@ -239,14 +239,14 @@ func (a *backupJobArgs) choice() string {
 // backupTarget refuses a storage that takes no backups.
 func (w *world) backupTarget(a backupJobArgs) *module.Refusal {
 	s, there := w.Storage(a.Storage)
-	refuse := func(saw, override string) *module.Refusal {
-		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that takes backups", Look: "pvesh get /storage/" + a.Storage, Override: override}
+	refuse := func(saw, fix string) *module.Refusal {
+		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that takes backups", Look: "pvesh get /storage/" + a.Storage, Fix: fix}
 	}
 	switch {
 	case !there && slices.Contains(w.coming, a.Storage):
 		return nil
 	case !there:
-		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or mend the name")
+		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or correct the name")
 	case storage.Rejects(s, "backup"):
 		return refuse(fmt.Sprintf("storage %s holds %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content, or name another storage")
 	case a.Node != "" && !slices.Contains(storage.NodesOf(s, w.Nodes), string(a.Node)):
@@ -261,11 +261,11 @@ func (w *world) warnUncovered(t module.Target, a backupJobArgs) {
 	covered := storage.Covered(wanted, w.Guests, w.Pools)
 	for _, id := range a.Guests {
 		if !slices.Contains(covered, id) {
-			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which is not there", a.ID, id))
+			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
 		}
 	}
 	if _, known := w.Pools[a.Pool]; a.Pool != "" && !known {
-		t.Warn(w.Actors[0], fmt.Sprintf("backup job %s backs up pool %s, which is not there", a.ID, a.Pool))
+		t.Warn(w.Actors[0], fmt.Sprintf("backup job %s backs up pool %s, which does not exist", a.ID, a.Pool))
 	}
 	s, there := w.Storage(a.Storage)
 	if !there {
@@ -300,7 +300,7 @@ func writeBackupJob(ctx context.Context, t module.Target, host string, a backupJ
 			if there {
 				saw = fmt.Sprintf("has %s of job %s as %s, wanted %s", diffs[0].Option, a.ID, orNothing(diffs[0].Have), orNothing(diffs[0].Want))
 			}
-			return fmt.Errorf("%s: pvesh succeeded, and /etc/pve/jobs.cfg %s", host, saw)
+			return fmt.Errorf("%s: pvesh succeeded, but /etc/pve/jobs.cfg %s", host, saw)
 		}
 		argv := []string{"pvesh", "create", "/cluster/backup", "--id", a.ID}
 		set, gone := a.wanted(), []string(nil)
@@ -331,7 +331,7 @@ func writeBackupJob(ctx context.Context, t module.Target, host string, a backupJ
 func jobSince(existed, there bool, planned, now []storage.Difference) string {
 	switch {
 	case existed && !there:
-		return "it is not there any more"
+		return "it no longer exists"
 	case !existed && there:
 		return "there is a job of that name now, with other options"
 	case !existed:
@@ -350,7 +350,7 @@ func removeBackupJob(ctx context.Context, t module.Target, host, id string) erro
 		return err
 	}
 	if _, there := w.backupJob(id); there {
-		return fmt.Errorf("%s: pvesh succeeded, and /etc/pve/jobs.cfg still has job %s", host, id)
+		return fmt.Errorf("%s: pvesh succeeded, but /etc/pve/jobs.cfg still has job %s", host, id)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func TestStorages(t *testing.T) {
 	// What is fixed is refused.
 	refuses(t, target, m, strings.Replace(nas, "/export/pve", "/export/old", 1), "export is /export/pve")
 	refuses(t, target, m, "id = \"nas\"\ntype = \"dir\"\npath = \"/srv\"", "its type is nfs")
-	refuses(t, target, m, nas+`nodes = ["pve9"]`, `"pve9" is no node of the cluster`)
+	refuses(t, target, m, nas+`nodes = ["pve9"]`, `"pve9" is not a node of the cluster`)
 
 	// It is removed unless somebody needs it.
 	target.Must("pve1", "printf 'name: x\\n[snap1]\\nscsi0: nas:102/vm-102-disk-0.raw,size=1G\\n' >/etc/pve/nodes/pve1/qemu-server/102.conf")
@@ -113,7 +113,7 @@ func TestStorageTypes(t *testing.T) {
 	}
 	target.Must("pve1", "pvesm set vg --disable 1")
 	require.Empty(t, target.Converge(m, "id = \"vg\"\ntype = \"lvm\"\nvgname = \"pve\""))
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "storage vg is disabled, so that nobody uses it; disable = false would turn it on")
+	require.Contains(t, strings.Join(target.Warnings(), "\n"), "storage vg is disabled; disable = false enables it")
 	for src, want := range map[string]string{
 		"id = \"gone\"\ntype = \"zfspool\"\npool = \"other\"":                                                                 "no such pool available (look: zpool list; zfs list other)",
 		"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.9\"\nexport = \"/export/nope\"":                                    "reason given by server: No such file or directory",
@@ -136,7 +136,7 @@ func TestStorageThatHangs(t *testing.T) {
 	changes, err := target.Plan(m, nas+"nodes = [\"pve1\", \"pve2\"]")
 	require.NoError(t, err)
 	err = target.Apply(changes)
-	require.ErrorContains(t, err, "storage nas: it gives no answer")
+	require.ErrorContains(t, err, "storage nas: it does not respond")
 	require.ErrorContains(t, err, "look on pve1: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9")
 
 	// Another storage is not held up by it.
@@ -151,7 +151,7 @@ func TestStorageWhoseServerGoesAway(t *testing.T) {
 	changes, err := target.Plan(m, nas+`content = ["iso"]`)
 	require.NoError(t, err)
 	require.ErrorContains(t, target.Apply(changes), "storage nas: it is inactive: storage 'nas' is not online")
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve1: storage nas gives no answer here: looking at /mnt/pve/nas took more than 4 s")
+	require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s")
 }
 
 // A storage that is as wanted in the files and does not work is told of in the plan, which does not wait for it.
@@ -165,7 +165,7 @@ func TestThePlanTellsOfAStorageThatDoesNotWork(t *testing.T) {
 	target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 	require.Empty(t, target.Converge(m, nas+`nodes = ["pve1"]`))
 	told := target.Warnings()
-	require.Equal(t, "pve1: storage nas gives no answer here: looking at /mnt/pve/nas took more than 4 s (look: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
+	require.Equal(t, "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s (look: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
 
 	// The node's other storages are held up by it in pvestatd, which is told once it is known.
 	target.Eventually("pve1", "! grep -q storage-9.0/pve1/files /etc/pve/.rrd")
@@ -205,7 +205,7 @@ func TestAStorageThatOthersChangeMeanwhile(t *testing.T) {
 	target.Must("pve1", "pvesm set nas --content images --delete prune-backups")
 	changes = plan()
 	target.Must("pve1", "pvesm remove nas")
-	require.ErrorContains(t, target.Apply(changes), "it is not there any more")
+	require.ErrorContains(t, target.Apply(changes), "it no longer exists")
 }
 
 // What belongs to the cluster is changed from a node that is in the run.
@@ -288,7 +288,7 @@ func TestReplication(t *testing.T) {
 	t.Parallel()
 	target, m := labTarget(t, 3), replication()
 	job := "guest = 100\ntarget = \"pve2\"\n"
-	refuses(t, target, m, job, "zfs, which is not there")
+	refuses(t, target, m, job, "zfs, which does not exist")
 	target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/zfs", Action: module.Create}}}
 	changes, err := target.Plan(m, job)
 	require.NoError(t, err)
@@ -327,7 +327,7 @@ func TestReplication(t *testing.T) {
 	target.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})
 	target.Eventually("pve2", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 2 ]`)
 	delete(target.Conns, "pve1")
-	refuses(t, target, m, job+"ensure = \"absent\"", "pve1 is not there")
+	refuses(t, target, m, job+"ensure = \"absent\"", "pve1 is unavailable")
 }
 
 func TestReplicationThatFails(t *testing.T) {
@@ -351,7 +351,7 @@ func TestBackupJobs(t *testing.T) {
 	target.Converge(storageModule(), nas+`content = ["backup"]`)
 	require.Equal(t, []string{"add backup job nightly: guests 100,101,555 to nas at 02:30"},
 		target.Converge(m, job+"guests = [100, 101, 555]\nfleecing = { enabled = true, storage = \"local-lvm\" }\nprune_backups = \"keep-daily=7,keep-last=2\""))
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "names guest 555, which is not there")
+	require.Contains(t, strings.Join(target.Warnings(), "\n"), "names guest 555, which does not exist")
 
 	// Another way to choose guests takes the place of the first; what is not named stays.
 	require.Equal(t, []string{"change all, exclude, vmid of backup job nightly"}, target.Converge(m, job+"all = true\nexclude = [101]"))
@@ -389,7 +389,7 @@ func TestBackupJobs(t *testing.T) {
 
 	// Backups that cannot be listed count as none.
 	target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
-	refuses(t, target, m, aged, "storage nas gives no answer")
+	refuses(t, target, m, aged, "storage nas does not respond")
 	require.NoError(t, target.Lab.ClearFault(0))
 	require.Equal(t, []string{"remove backup job nightly; its backups stay"}, target.Converge(m, "id = \"nightly\"\nensure = \"absent\""))
 }

@@ -26,12 +26,12 @@ type replicationArgs struct {
 	Guest    int               `hcl:"guest" min:"100" max:"999999999" doc:"The id of the guest." example:"100"`
 	Target   inventory.NodeRef `hcl:"target" doc:"The node that gets a copy. When the guest itself lives there, the copy is where it came from." example:"cluster.lab.pve2"`
 	Number   *int              `hcl:"number,optional" min:"0" max:"999999999" doc:"The number in the job's name, such as 0 in 100-0 (default: that of the job to this target, else the lowest free one)."`
-	Schedule string            `hcl:"schedule,optional" max:"128" doc:"When it runs, as a calendar event of Proxmox VE (default: as it is; at creation every 15 minutes)." example:"\"*/5\""`
-	Rate     *float64          `hcl:"rate,optional" min:"1" doc:"At most this many megabytes a second."`
+	Schedule string            `hcl:"schedule,optional" max:"128" doc:"When it runs, as a calendar event of Proxmox VE (default: unchanged; at creation every 15 minutes)." example:"\"*/5\""`
+	Rate     *float64          `hcl:"rate,optional" min:"1" doc:"Bandwidth limit in MB/s."`
 	Comment  string            `hcl:"comment,optional" max:"4096" doc:"A note."`
-	Disable  *bool             `hcl:"disable,optional" doc:"Whether it does not run for the time being."`
+	Disable  *bool             `hcl:"disable,optional" doc:"Whether the job is disabled."`
 	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that must not be set." example:"[\"rate\"]"`
-	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job is there. With it goes the copy, for which both nodes must be there."`
+	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing it deletes the replica, which needs both nodes online."`
 	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long the first copy may take, and the removal."`
 }
 
@@ -43,11 +43,11 @@ func (a *replicationArgs) Validate() error {
 	wanted := a.wanted()
 	for _, option := range a.Remove {
 		if _, both := wanted[option]; both {
-			return schema.At("remove", fmt.Errorf("%s is both wanted and to be removed", option))
+			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", option))
 		}
 	}
 	if strings.ContainsAny(a.Comment, "\n\r") {
-		return schema.At("comment", errors.New("a comment has one line"))
+		return schema.At("comment", errors.New("a comment must be a single line"))
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ type replicationOut struct {
 	Target   string `hcl:"target" doc:"The node that has the copy."`
 	LastSync int64  `hcl:"last_sync" doc:"When the copy was last brought up to date, in seconds since 1970; 0 for never."`
 	Failures int    `hcl:"failures" doc:"How often it has failed since then."`
-	Error    string `hcl:"error" doc:"What it said the last time that it failed."`
+	Error    string `hcl:"error" doc:"The error message of its last failure."`
 }
 
 func replication() module.Module {
@@ -105,12 +105,12 @@ type decision struct {
 
 // decide finds the job of an intent. A guest and a node have at most one job with each other, whichever way it leads.
 func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
-	refuse := func(saw, want, look, override string) (decision, *module.Refusal) {
-		return decision{}, &module.Refusal{Gate: a.gate(), Saw: saw, Want: want, Look: look, Override: override}
+	refuse := func(saw, want, look, fix string) (decision, *module.Refusal) {
+		return decision{}, &module.Refusal{Gate: a.gate(), Saw: saw, Want: want, Look: look, Fix: fix}
 	}
 	i := slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
 	if i < 0 {
-		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest of this id", "cat /etc/pve/.vmlist", "make the guest first, or mend the id")
+		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest of this id", "cat /etc/pve/.vmlist", "create the guest first, or correct the id")
 	}
 	d := decision{source: w.Guests[i].Node, target: string(a.Target)}
 	if d.source == d.target {
@@ -127,7 +127,7 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 		d.job, d.exists = w.Jobs[j], true
 	}
 	if !slices.Contains(w.Nodes, d.target) {
-		return refuse(fmt.Sprintf("%s is no node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")), "a node of the cluster", "pvecm nodes", "mend target, or join the node first")
+		return refuse(fmt.Sprintf("%s is not a node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")), "a node of the cluster", "pvecm nodes", "correct target, or join the node first")
 	}
 	if d.exists && a.Number != nil && d.job.ID != a.name(*a.Number) {
 		return refuse(fmt.Sprintf("job %s replicates guest %d to %s already", d.job.ID, a.Guest, d.target), "job "+a.name(*a.Number), "cat /etc/pve/replication.cfg",
@@ -175,8 +175,8 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 	if why != "" {
 		return &module.Refusal{
 			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why), Want: "every disk on ZFS (zfspool), or marked replicate=0",
-			Look:     fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp)[0-9]*:' /etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
-			Override: "move its disks to a storage of type zfspool, or exclude them from replication in the guest's config",
+			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp)[0-9]*:' /etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
+			Fix:  "move its disks to a storage of type zfspool, or exclude them from replication in the guest's config",
 		}
 	}
 	for _, id := range ids {
@@ -188,7 +188,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 			if s.Is("disable") || !slices.Contains(storage.NodesOf(s, w.Nodes), node) {
 				return &module.Refusal{
 					Gate: a.gate(), Saw: fmt.Sprintf("storage %s is not available on %s", id, node), Want: "the same ZFS storage on source and target",
-					Look: "pvesh get /storage/" + id, Override: "let the storage be used on that node, or name another target",
+					Look: "pvesh get /storage/" + id, Fix: "let the storage be used on that node, or name another target",
 				}
 			}
 		}
@@ -232,7 +232,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		change.Apply = func(ctx context.Context, t module.Target) error { return createReplication(ctx, t, a, id) }
 	case d.job.Removing != "":
 		return nil, module.Refusals{{
-			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that stays", Look: "cat /etc/pve/replication.cfg", Override: "wait until the scheduler has removed it, then apply again",
+			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that stays", Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
 		}}
 	case len(d.diffs) > 0:
 		change.Action = module.Update

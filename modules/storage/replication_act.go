@@ -40,7 +40,7 @@ func createReplication(ctx context.Context, t module.Target, a replicationArgs, 
 		return err
 	}
 	if !d.exists || len(d.diffs) > 0 {
-		return fmt.Errorf("%s: pvesr succeeded, and /etc/pve/replication.cfg does not have job %s as wanted", actor, id)
+		return fmt.Errorf("%s: pvesr succeeded, but /etc/pve/replication.cfg does not have job %s as wanted", actor, id)
 	}
 	if d.job.Disabled || !w.View.Online(d.source) {
 		return nil
@@ -61,7 +61,7 @@ func awaitFirstSync(ctx context.Context, t module.Target, a replicationArgs, d d
 			case sync.LastSync > 0:
 				return nil
 			case sync.Failures > 0:
-				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (look: pvesr status; cat /var/log/pve/replicate/%s). Proxmox VE goes on trying: after 5, 10, 15, then every 30 minutes", d.source, d.job.ID, sync.Error, d.job.ID))
+				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (look: pvesr status; cat /var/log/pve/replicate/%s). Proxmox VE retries: after 5, 10, 15, then every 30 minutes", d.source, d.job.ID, sync.Error, d.job.ID))
 			case sync.Running:
 				return errors.New("it is being copied (look: pvesr status)")
 			}
@@ -76,7 +76,7 @@ func updateReplication(ctx context.Context, t module.Target, a replicationArgs, 
 	case err != nil:
 		return err
 	case !d.exists || d.job.ID != id:
-		return changedMeanwhile(a.gate(), "job "+id+" is not there any more", "cat /etc/pve/replication.cfg")
+		return changedMeanwhile(a.gate(), "job "+id+" no longer exists", "cat /etc/pve/replication.cfg")
 	case len(d.diffs) == 0:
 		return nil
 	}
@@ -93,7 +93,7 @@ func updateReplication(ctx context.Context, t module.Target, a replicationArgs, 
 		return err
 	}
 	if len(after.diffs) > 0 {
-		return fmt.Errorf("%s: pvesr succeeded, and %s of job %s is %s, wanted %s", actor, after.diffs[0].Option, id, orNothing(after.diffs[0].Have), orNothing(after.diffs[0].Want))
+		return fmt.Errorf("%s: pvesr succeeded, but %s of job %s is %s, wanted %s", actor, after.diffs[0].Option, id, orNothing(after.diffs[0].Have), orNothing(after.diffs[0].Want))
 	}
 	return nil
 }
@@ -110,8 +110,8 @@ func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.
 	for _, node := range []string{job.Source, job.Target} {
 		if node != "" && !w.View.Online(node) {
 			return nil, module.Refusals{{
-				Gate: "remove replication job " + job.ID, Saw: node + " is not there", Want: "both nodes, which remove the copy together", Look: "pvecm status",
-				Override: "bring the node back; pxrun never takes a job away by force, which leaves the copy behind",
+				Gate: "remove replication job " + job.ID, Saw: node + " is unavailable", Want: "both nodes, which remove the copy together", Look: "pvecm status",
+				Fix: "bring the node back; pxrun never removes a job by force, which leaves the copy behind",
 			}}
 		}
 	}
@@ -143,7 +143,7 @@ func removeReplication(ctx context.Context, t module.Target, a replicationArgs, 
 				return err
 			}
 			if slices.ContainsFunc(w.Jobs, func(j storage.Job) bool { return j.ID == job.ID }) {
-				return fmt.Errorf("it still stands in /etc/pve/replication.cfg: the scheduler on %s removes it (look: pvesr status; systemctl status pvescheduler)", strings.TrimSpace(job.Source))
+				return fmt.Errorf("it is still in /etc/pve/replication.cfg: the scheduler on %s removes it (look: pvesr status; systemctl status pvescheduler)", strings.TrimSpace(job.Source))
 			}
 			return nil
 		},

@@ -23,7 +23,7 @@ const (
 func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, have config.Section, changing bool) {
 	if have.Is("disable") {
 		if a.Disable == nil {
-			t.Warn("", fmt.Sprintf("storage %s is disabled, so that nobody uses it; disable = false would turn it on", have.ID))
+			t.Warn("", fmt.Sprintf("storage %s is disabled; disable = false enables it", have.ID))
 		}
 		return
 	}
@@ -38,7 +38,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 		saw := ""
 		switch {
 		case slices.Contains(hanging, node):
-			saw = fmt.Sprintf("gives no answer here: looking at %s took more than %d s", storage.MountOf(have), storage.HangSeconds)
+			saw = fmt.Sprintf("does not respond here: looking at %s took more than %d s", storage.MountOf(have), storage.HangSeconds)
 		case !changing:
 			saw = w.silent(node, have.ID)
 		}
@@ -63,12 +63,12 @@ func (w *world) silent(node, id string) string {
 	case w.Now.Sub(w.Changed) < settling:
 		return ""
 	case !told && len(rows) == 0:
-		return "may or may not work here: the node has told of none of its storages for five minutes"
+		return "has an unknown state here: the node has not reported any storage for five minutes"
 	case !told:
 		return "has not been active here for five minutes"
 	}
 	if ago := w.Now.Sub(time.Unix(row.Time, 0)); ago > silence {
-		return fmt.Sprintf("was last told of here %s ago, which is every ten seconds where nothing hangs", ago.Round(time.Second))
+		return fmt.Sprintf("was last reported here %s ago; the normal interval is ten seconds", ago.Round(time.Second))
 	}
 	return ""
 }

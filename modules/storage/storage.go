@@ -29,7 +29,7 @@ type storageOut struct {
 
 func storageModule() module.Module {
 	return module.Define(module.Spec{
-		Name: "storage", Summary: "Declare a storage of the cluster, and prove that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
+		Name: "storage", Summary: "Declare a storage of the cluster, and verify that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
 	}, module.Funcs[storageArgs, storageOut]{
 		Probes: func(t module.Target, _ storageArgs) []module.Probe { return probes(t) },
 		Plan:   planStorage,
@@ -153,8 +153,8 @@ func (w *world) checkNodes(a storageArgs) *module.Refusal {
 	for _, name := range a.Nodes {
 		if !slices.Contains(w.Nodes, name) {
 			return &module.Refusal{
-				Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is no node of the cluster, which has %s", name, strings.Join(w.Nodes, ", ")), Want: "names of its nodes",
-				Look: "pvecm nodes", Override: "mend nodes, or join the node first",
+				Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.Nodes, ", ")), Want: "names of its nodes",
+				Look: "pvecm nodes", Fix: "correct nodes, or join the node first",
 			}
 		}
 	}
@@ -245,13 +245,13 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	if len(saw) == 0 {
 		return nil
 	}
-	override := fmt.Sprintf("Proxmox VE cannot change it. Take the entry away with ensure = \"absent\", which leaves the data alone, and add it anew; or use another name than %s", a.ID)
+	fix := fmt.Sprintf("Proxmox VE cannot change it. Remove the entry with ensure = \"absent\", which leaves the data alone, and add it again; or use another name than %s", a.ID)
 	if users := storage.References(w.Drives, a.ID); len(users) > 0 {
 		saw = append(saw, "used by "+nameSome(users))
-		override = "Proxmox VE cannot change it while guests use it: use another name, and move their disks there"
+		fix = "Proxmox VE cannot change it while guests use it: use another name, and move their disks there"
 	}
 	return &module.Refusal{
-		Gate: gateOf(a.ID), Saw: strings.Join(saw, "; "), Want: strings.Join(want, ", "), Look: "pvesh get /storage/" + a.ID, Override: override,
+		Gate: gateOf(a.ID), Saw: strings.Join(saw, "; "), Want: strings.Join(want, ", "), Look: "pvesh get /storage/" + a.ID, Fix: fix,
 	}
 }
 
@@ -278,7 +278,7 @@ func nameSome(users []storage.Reference) string {
 // planRemoval takes an entry away, unless somebody needs it.
 func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]module.Change, error) {
 	if a.ID == "local" {
-		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE brings local back whenever it reads storage.cfg", Want: "another storage", Override: "disable = true, or other content"}}
+		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE brings local back whenever it reads storage.cfg", Want: "another storage", Fix: "set disable = true, or change its content"}}
 	}
 	if !there {
 		return nil, nil
@@ -314,8 +314,8 @@ func (w *world) needed(id string) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: "remove storage " + id, Saw: strings.Join(saw, "; "), Want: "a storage that nobody names", Look: fmt.Sprintf("grep -r %s: /etc/pve/nodes/*/qemu-server /etc/pve/nodes/*/lxc", id),
-		Override: "move the disks, eject the images, change the jobs first",
+		Gate: "remove storage " + id, Saw: strings.Join(saw, "; "), Want: "a storage that nothing refers to", Look: fmt.Sprintf("grep -r %s: /etc/pve/nodes/*/qemu-server /etc/pve/nodes/*/lxc", id),
+		Fix: "move the disks, eject the images, change the jobs first",
 	}
 }
 

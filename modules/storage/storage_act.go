@@ -110,7 +110,7 @@ func (a *storageArgs) secretsForPvesm() map[string]secret.String {
 func run(ctx context.Context, t module.Target, host, name string, a storageArgs, c transport.Command) error {
 	_, err := members.Run(ctx, t, host, name, c)
 	if _, killed := errors.AsType[*transport.TimeoutError](err); killed {
-		err = fmt.Errorf("%w: its server or another storage gives no answer (look: %s)", err, lookAt(a))
+		err = fmt.Errorf("%w: its server or another storage does not respond (look: %s)", err, lookAt(a))
 	}
 	return err
 }
@@ -155,7 +155,7 @@ func update(ctx context.Context, t module.Target, host string, a storageArgs, pl
 		}
 		have, there := w.Storage(a.ID)
 		if !there {
-			return changedMeanwhile(gateOf(a.ID), "it is not there any more", "cat /etc/pve/storage.cfg")
+			return changedMeanwhile(gateOf(a.ID), "it no longer exists", "cat /etc/pve/storage.cfg")
 		}
 		diffs := storage.Compare(have, a.wanted(), a.Remove)
 		if refusal := w.fixed(a, have, diffs); refusal != nil {
@@ -231,7 +231,7 @@ func unplanned(planned, now []storage.Difference) string {
 
 func changedMeanwhile(gate, saw, look string) error {
 	return module.Refusals{{
-		Gate: gate, Saw: saw + ": somebody else has changed it meanwhile", Want: "what the plan was made for", Look: look, Override: "plan and apply again",
+		Gate: gate, Saw: saw + ": somebody else has changed it meanwhile", Want: "what the plan was made for", Look: look, Fix: "plan and apply again",
 	}}
 }
 
@@ -243,10 +243,10 @@ func prove(ctx context.Context, t module.Target, host string, a storageArgs) err
 	}
 	have, there := w.Storage(a.ID)
 	if !there {
-		return fmt.Errorf("%s: pvesm succeeded, and /etc/pve/storage.cfg has no storage %s", host, a.ID)
+		return fmt.Errorf("%s: pvesm succeeded, but /etc/pve/storage.cfg has no storage %s", host, a.ID)
 	}
 	if diffs := storage.Compare(have, a.wanted(), a.Remove); len(diffs) > 0 {
-		return fmt.Errorf("%s: pvesm succeeded, and %s of storage %s is %s, wanted %s", host, diffs[0].Option, a.ID, orNothing(diffs[0].Have), orNothing(diffs[0].Want))
+		return fmt.Errorf("%s: pvesm succeeded, but %s of storage %s is %s, wanted %s", host, diffs[0].Option, a.ID, orNothing(diffs[0].Have), orNothing(diffs[0].Want))
 	}
 	if have.Is("disable") {
 		return nil
@@ -254,7 +254,7 @@ func prove(ctx context.Context, t module.Target, host string, a storageArgs) err
 	var nodes []string
 	for _, node := range storage.NodesOf(have, w.Nodes) {
 		if !w.View.Online(node) {
-			t.Warn(node, fmt.Sprintf("is not there: whether it can use storage %s is not known", a.ID))
+			t.Warn(node, fmt.Sprintf("is unavailable: whether it can use storage %s is not known", a.ID))
 			continue
 		}
 		nodes = append(nodes, node)
@@ -302,7 +302,7 @@ func remove(ctx context.Context, t module.Target, host, id string) error {
 		return err
 	}
 	if _, there := w.Storage(id); there {
-		return fmt.Errorf("%s: pvesm remove succeeded, and /etc/pve/storage.cfg still has storage %s", host, id)
+		return fmt.Errorf("%s: pvesm remove succeeded, but /etc/pve/storage.cfg still has storage %s", host, id)
 	}
 	return nil
 }

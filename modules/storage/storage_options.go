@@ -34,14 +34,14 @@ func (w *world) checkVersions(id, actor string, diffs []storage.Difference) modu
 	for _, d := range diffs {
 		o, listed := versionedOptions[d.Option]
 		f := pve.Feature{Package: "libpve-storage-perl", Since: o.version}
-		want, override := f.Want(), "leave the option out until the upgrade"
+		want, fix := f.Want(), "leave the option out until the upgrade"
 		known := f.In(installed)
 		if o.successor != "" {
-			known, want, override = !known, "an option of this version", "use "+o.successor
+			known, want, fix = !known, "an option of this version", "use "+o.successor
 		}
 		if listed && !known && d.Want != "" && installed[f.Package] != "" {
 			out = append(out, &module.Refusal{
-				Host: actor, Gate: gateOf(id), Saw: fmt.Sprintf("%s has no option %s", f.Saw(installed), d.Option), Want: want, Look: f.Look(), Override: override,
+				Host: actor, Gate: gateOf(id), Saw: fmt.Sprintf("%s has no option %s", f.Saw(installed), d.Option), Want: want, Look: f.Look(), Fix: fix,
 			})
 		}
 	}
@@ -58,7 +58,7 @@ func (w *world) checkChains(have config.Section, diffs []storage.Difference) mod
 		if drive.Storage() == have.ID && strings.HasSuffix(drive.Volume, ".qcow2") {
 			return module.Refusals{{
 				Gate: gateOf(have.ID), Saw: fmt.Sprintf("%s needs %s", drive, volumeChain), Want: "no qcow2 volume on the storage",
-				Look: "pvesm list " + have.ID, Override: "move those disks to another storage first",
+				Look: "pvesm list " + have.ID, Fix: "move those disks to another storage first",
 			}}
 		}
 	}

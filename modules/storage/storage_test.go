@@ -17,16 +17,16 @@ func TestArgumentsAreCheckedWithoutACluster(t *testing.T) {
 		{"storage", "type = \"dir\"\npath = \"/srv\"\ncontent = []", "content is empty"},
 		{"storage", "type = \"pbs\"\nserver = \"a\"\ndatastore = \"b\"\npassword = secret.x", "a password needs a user"},
 		{"storage", "type = \"dir\"\npath = \"/srv\"\noptions = { password = \"x\" }", "password is a secret"},
-		{"storage", "type = \"dir\"\npath = \"/srv\"\nremove = [\"path\"]", "path is both wanted and to be removed"},
-		{"storage", "type = \"dir\"\npath = \"/srv\"\noptions = { path = \"/x\" }", "path is given as an attribute of its own too"},
+		{"storage", "type = \"dir\"\npath = \"/srv\"\nremove = [\"path\"]", "path is both set and listed for removal"},
+		{"storage", "type = \"dir\"\npath = \"/srv\"\noptions = { path = \"/x\" }", "path is also set as a separate attribute"},
 		{"storage", "type = \"dir\"\npath = \"/srv\"\nid = \"9x\"", "a letter first"},
-		{"replication", "guest = 100\ntarget = \"pve2\"\nrate = 5\nremove = [\"rate\"]", "rate is both wanted and to be removed"},
+		{"replication", "guest = 100\ntarget = \"pve2\"\nrate = 5\nremove = [\"rate\"]", "rate is both set and listed for removal"},
 		{"replication", "guest = 99\ntarget = \"pve2\"", "100"},
 		{"backup_job", "storage = \"nas\"\nall = true", "a backup job needs a schedule"},
-		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"", "say which guests are backed up"},
+		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"", "specify which guests are backed up"},
 		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nall = true\nguests = [100]", "exclude each other"},
-		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nguests = [100]\nexclude = [101]", "need not be excluded"},
-		{"backup_job", "id = \"a b\"\nschedule = \"02:30\"\nstorage = \"nas\"\nall = true", "is no name for a job"},
+		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nguests = [100]\nexclude = [101]", "no effect with a list of guests"},
+		{"backup_job", "id = \"a b\"\nschedule = \"02:30\"\nstorage = \"nas\"\nall = true", "is not a valid name for a job"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.want, func(t *testing.T) {

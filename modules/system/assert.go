@@ -15,12 +15,12 @@ var assertDoc string
 
 type assertArgs struct {
 	That    []bool `hcl:"that" doc:"The conditions, all of which must be true." min:"1"`
-	Message string `hcl:"message,optional" doc:"What to tell when one is false: what must hold, and what to do."`
+	Message string `hcl:"message,optional" doc:"The message when one is false: what must hold, and what to do."`
 }
 
 func newAssert() module.Module {
 	return module.Define(module.Spec{
-		Name: "assert", Summary: "Refuse to go on unless conditions hold", Doc: assertDoc,
+		Name: "assert", Summary: "Refuse to continue unless conditions hold", Doc: assertDoc,
 	}, module.Funcs[assertArgs, struct{}]{Plan: planAssert})
 }
 
@@ -44,6 +44,6 @@ func planAssert(_ context.Context, t module.Target, a assertArgs) ([]module.Chan
 	}
 	return nil, &module.Refusal{
 		Host: t.Host().Name, Gate: "an assertion of the runbook", Saw: fmt.Sprintf("%s%s of %d: false", noun, strings.Join(wrong, ", "), len(a.That)),
-		Want: want, Override: "change the runbook, or what it asserts",
+		Want: want, Fix: "change the runbook, or what it asserts",
 	}
 }

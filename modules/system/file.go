@@ -20,14 +20,14 @@ var fileDoc string
 
 type fileArgs struct {
 	Path    string      `hcl:"path" doc:"The absolute path on the host."`
-	State   string      `hcl:"state,optional" doc:"What must be there." default:"file" oneof:"file directory link absent"`
+	State   string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
 	Content secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
 	Source  schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have."`
 	Target  string      `hcl:"target,optional" doc:"What a link points at."`
 	Mode    fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
 	Owner   string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
 	Group   string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
-	Parents bool        `hcl:"parents,optional" doc:"Make missing directories above it." default:"false"`
+	Parents bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
 	Backup  bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
 	Force   bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
 }
@@ -59,7 +59,7 @@ func (a fileArgs) Validate() error {
 	}
 	for at, name := range map[string]string{"owner": a.Owner, "group": a.Group} {
 		if name != "" && !userName.MatchString(name) {
-			wrong(at, "%q is no name of a user or group", name)
+			wrong(at, "%q is not a valid user or group name", name)
 		}
 	}
 	if onPmxcfs(a.Path) {
@@ -67,7 +67,7 @@ func (a fileArgs) Validate() error {
 			wrong("path", "/etc/pve sets modes and owners itself: leave out mode, owner and group")
 		}
 		if a.State == "link" {
-			wrong("state", "/etc/pve has no links of one's own")
+			wrong("state", "/etc/pve does not support creating links")
 		}
 	}
 	return errors.Join(errs...)
@@ -143,12 +143,12 @@ func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, err
 }
 
 // protectedFiles are written by their own procedures only: a careless write splits or stops the cluster.
-var protectedFiles = []struct{ pattern, why, override string }{
-	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and a change of it splits the node off", "none: change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "none: change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/priv/(authkey\.key|authorized_keys|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "the cluster's trust hangs on it", "none: Proxmox keeps it"},
-	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", "none"},
-	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", "none"},
+var protectedFiles = []struct{ pattern, why, fix string }{
+	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and a change of it splits the node off", "change the cluster with cluster_create, node_join and the modules for links"},
+	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "change the cluster with cluster_create, node_join and the modules for links"},
+	{`^/etc/pve/priv/(authkey\.key|authorized_keys|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
+	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", ""},
+	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},
 }
 
 var guestConfig = regexp.MustCompile(`^/etc/pve/(nodes/[^/]+/|local/)?(qemu-server|lxc)(/|$)`)
@@ -157,13 +157,13 @@ var guestConfig = regexp.MustCompile(`^/etc/pve/(nodes/[^/]+/|local/)?(qemu-serv
 func refuseFile(host string, a fileArgs) error {
 	for _, p := range protectedFiles {
 		if regexp.MustCompile(p.pattern).MatchString(a.Path) {
-			return &module.Refusal{Host: host, Gate: "change " + a.Path, Saw: p.why, Want: "another path", Look: "ls -l " + a.Path, Override: p.override}
+			return &module.Refusal{Host: host, Gate: "change " + a.Path, Saw: p.why, Want: "another path", Look: "ls -l " + a.Path, Fix: p.fix}
 		}
 	}
 	if a.State == "absent" && guestConfig.MatchString(a.Path) {
 		return &module.Refusal{
-			Host: host, Gate: "remove " + a.Path, Saw: "it is the configuration of a guest, whose disks would be left behind without a name",
-			Want: "another path", Look: "ls -l " + a.Path, Override: "remove the guest with qm destroy or pct destroy",
+			Host: host, Gate: "remove " + a.Path, Saw: "it is the configuration of a guest, whose disks would be orphaned",
+			Want: "another path", Look: "ls -l " + a.Path, Fix: "remove the guest with qm destroy or pct destroy",
 		}
 	}
 	return nil

@@ -59,7 +59,7 @@ func removal(have state, a fileArgs) (fileWork, error) {
 	case have.kind == "absent":
 		return fileWork{}, nil
 	case have.kind == "directory" && have.full:
-		return fileWork{}, fmt.Errorf("%s is a directory with something in it, and is not removed: empty it first", a.Path)
+		return fileWork{}, fmt.Errorf("%s is a directory that is not empty, and is not removed: empty it first", a.Path)
 	}
 	w := fileWork{action: module.Delete, replace: true}
 	if have.kind == "file" {

@@ -51,11 +51,11 @@ func (a fileArgs) probe() transport.Command {
 func readState(ctx context.Context, t module.Target, c transport.Command) (state, error) {
 	r, err := run(ctx, t, c)
 	if err != nil {
-		return state{}, fmt.Errorf("look at %s: %w", c.Argv[0], err)
+		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
 	s, err := parseState(string(r.Stdout), c.Argv[1] == "yes")
 	if err != nil {
-		return state{}, fmt.Errorf("look at %s: %w", c.Argv[0], err)
+		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
 	return s, nil
 }

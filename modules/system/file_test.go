@@ -134,7 +134,7 @@ func TestFileIsNeverPutInThePlaceOfAnotherKindUnasked(t *testing.T) {
 	grow(t, dir, map[string]string{"x": "755/"})
 	grow(t, filepath.Join(dir, "x"), map[string]string{".hidden": "644 a"})
 	_, err := testkit.TryPlan(t, get(t, "file"), target, fmt.Sprintf("path = %q\nstate = \"absent\"", filepath.Join(dir, "x")))
-	require.ErrorContains(t, err, "is a directory with something in it")
+	require.ErrorContains(t, err, "is a directory that is not empty")
 }
 
 func TestFileMakesParentsOnlyWhenToldTo(t *testing.T) {

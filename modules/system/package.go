@@ -30,10 +30,10 @@ func (a packageArgs) Validate() error {
 	for i, name := range a.Names {
 		at := fmt.Sprintf("names[%d]", i)
 		if !packageName.MatchString(name) {
-			errs = append(errs, schema.At(at, fmt.Errorf("%q is no name of a Debian package", name)))
+			errs = append(errs, schema.At(at, fmt.Errorf("%q is not a valid Debian package name", name)))
 		}
 		if slices.Contains(a.Names[:i], name) {
-			errs = append(errs, schema.At(at, fmt.Errorf("%q stands there twice", name)))
+			errs = append(errs, schema.At(at, fmt.Errorf("%q is listed twice", name)))
 		}
 	}
 	return errors.Join(errs...)
@@ -41,7 +41,7 @@ func (a packageArgs) Validate() error {
 
 func newPackage() module.Module {
 	return module.Define(module.Spec{
-		Name: "package", Summary: "Keep Debian packages installed or away", Doc: packageDoc, Risk: module.RiskDisruptive,
+		Name: "package", Summary: "Install or remove Debian packages", Doc: packageDoc, Risk: module.RiskDisruptive,
 	}, module.Funcs[packageArgs, packageResult]{
 		Probes: func(t module.Target, a packageArgs) []module.Probe { return probesOf(t, a.request().Probe()) },
 		Plan: func(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {

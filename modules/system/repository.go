@@ -39,9 +39,9 @@ func (a repositoryArgs) Validate() error {
 	case a.PVE == "" && a.Ceph == "":
 		return errors.New("give pve, ceph or both")
 	case a.Ceph == "" && a.CephRelease != "":
-		return schema.At("ceph_release", errors.New("it belongs to ceph"))
+		return schema.At("ceph_release", errors.New("it requires ceph"))
 	case strings.Trim(a.CephRelease, "abcdefghijklmnopqrstuvwxyz") != "":
-		return schema.At("ceph_release", fmt.Errorf("%q is no name of a release", a.CephRelease))
+		return schema.At("ceph_release", fmt.Errorf("%q is not a valid release name", a.CephRelease))
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ type repositoryOut struct {
 
 func newRepository() module.Module {
 	return module.Define(module.Spec{
-		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and prove that they can be read", Doc: repositoryDoc,
+		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and verify that they can be read", Doc: repositoryDoc,
 	}, module.Funcs[repositoryArgs, repositoryOut]{
 		Probes: func(t module.Target, _ repositoryArgs) []module.Probe { return probesOf(t, repositoryProbe()) },
 		Plan:   planRepository,
@@ -88,7 +88,7 @@ type repositoryState struct {
 func readRepositories(ctx context.Context, t module.Target) (repositoryState, error) {
 	r, err := run(ctx, t, repositoryProbe())
 	if err != nil {
-		return repositoryState{}, fmt.Errorf("look at the repositories: %w", err)
+		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
 	}
 	return parseRepositories(r.Stdout)
 }
@@ -96,11 +96,11 @@ func readRepositories(ctx context.Context, t module.Target) (repositoryState, er
 func parseRepositories(out []byte) (repositoryState, error) {
 	frames, err := frame.Parse(out)
 	if err != nil {
-		return repositoryState{}, fmt.Errorf("look at the repositories: %w", err)
+		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
 	}
 	for _, name := range []string{"os", "files", "stale"} {
 		if frames[name].RC != 0 {
-			return repositoryState{}, fmt.Errorf("look at the repositories: the read of %q failed: %s", name, oneLine(string(frames[name].Text)))
+			return repositoryState{}, fmt.Errorf("inspect the repositories: reading %q failed: %s", name, oneLine(string(frames[name].Text)))
 		}
 	}
 	s := repositoryState{
@@ -159,8 +159,10 @@ func (a repositoryArgs) wishes(s repositoryState) []pve.RepoWish {
 // refuse is about what would end in a broken or half-way upgraded node.
 func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	var out module.Refusals
-	add := func(saw, want, look, override string) {
-		out = append(out, &module.Refusal{Host: host, Gate: "choose the repositories", Saw: saw, Want: want, Look: look, Override: override})
+	add := func(saw, want, look, fix string) *module.Refusal {
+		refusal := &module.Refusal{Host: host, Gate: "choose the repositories", Saw: saw, Want: want, Look: look, Fix: fix}
+		out = append(out, refusal)
+		return refusal
 	}
 	major := pve.Major(s.packages["pve-manager"])
 	want := map[int]string{8: "bookworm", 9: "trixie"}[major]
@@ -174,7 +176,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	}
 	for _, e := range s.sources {
 		if suite := e.WrongSuite(s.codename); suite != "" && !slices.ContainsFunc(a.Repos, e.At) {
-			add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite), "the suites of "+s.codename+" only: any other crosses releases at the next upgrade", "cat "+e.File, "change or switch off that entry, or name it in allow_repositories; a change of release is a matter of its own")
+			add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite), "the suites of "+s.codename+" only: any other crosses releases at the next upgrade", "cat "+e.File, "change or disable that entry; a release upgrade is a separate procedure").Override = "name it in allow_repositories"
 		}
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }
@@ -182,11 +184,11 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 		add("the subscription is "+s.subscription, "an active one: without it the enterprise repositories answer 401 and apt-get update fails", "pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
 	}
 	if offered := ceph.Offered(major); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
-		add(fmt.Sprintf("ceph_release is %q", a.CephRelease), fmt.Sprintf("one that Proxmox VE %d has: %s", major, strings.Join(offered, ", ")), "", "mend ceph_release")
+		add(fmt.Sprintf("ceph_release is %q", a.CephRelease), fmt.Sprintf("one that Proxmox VE %d has: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
 	}
 	for _, name := range cephDaemons {
 		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && have != "" && have != a.CephRelease {
-			add(fmt.Sprintf("%s %s is installed, which is %s", name, s.packages[name], have), "the repository of the release that is installed", "dpkg-query -W ceph-mon ceph-osd", "a new release of Ceph is an upgrade of its own")
+			add(fmt.Sprintf("%s %s is installed, which is %s", name, s.packages[name], have), "the repository of the release that is installed", "dpkg-query -W ceph-mon ceph-osd", "set ceph_release to the installed release; a Ceph release upgrade is a separate procedure")
 			break
 		}
 	}

@@ -20,7 +20,7 @@ var serviceDoc string
 
 type serviceArgs struct {
 	Name    string `hcl:"name" doc:"The systemd unit; .service is added to a bare name." example:"chrony"`
-	State   string `hcl:"state,optional" doc:"What it must be; restarted and reloaded are done on every run." oneof:"started stopped restarted reloaded"`
+	State   string `hcl:"state,optional" doc:"The desired state; restarted and reloaded act on every run." oneof:"started stopped restarted reloaded"`
 	Enabled *bool  `hcl:"enabled,optional" doc:"Whether it starts with the host; left alone when not given."`
 }
 
@@ -30,7 +30,7 @@ var unitName = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)
 func (a serviceArgs) Validate() error {
 	var errs []error
 	if !unitName.MatchString(a.Name) {
-		errs = append(errs, schema.At("name", fmt.Errorf("%q is no name of a unit", a.Name)))
+		errs = append(errs, schema.At("name", fmt.Errorf("%q is not a valid unit name", a.Name)))
 	}
 	if a.State == "" && a.Enabled == nil {
 		errs = append(errs, errors.New("give state, enabled or both"))
@@ -226,7 +226,7 @@ func (a serviceArgs) systemctl(ctx context.Context, t module.Target, verb string
 		return nil
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: a.unit() + " has come to rest", Timeout: limit(ctx, settleLimit),
+		Name: a.unit() + " has reached a stable state", Timeout: limit(ctx, settleLimit),
 		Check: func(ctx context.Context) error {
 			r, err := run(ctx, t, a.show())
 			if err != nil {

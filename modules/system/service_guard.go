@@ -75,7 +75,7 @@ func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r tra
 	if verb != "restart" && (slices.Contains(loginUnits, id) || slices.Contains(loginUnits, a.bare())) {
 		return &module.Refusal{
 			Host: host, Gate: verb + " " + a.unit(), Saw: "pxrun reaches the host through it", Want: "a host that can still be reached",
-			Look: "systemctl status " + a.unit(), Override: "none",
+			Look: "systemctl status " + a.unit(),
 		}
 	}
 	if !a.guarded() || verb == "disable" {
@@ -84,21 +84,21 @@ func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r tra
 	now := parseActivity(string(r.Stdout))
 	switch {
 	case r.Exit != 0:
-		return a.no(host, verb, "the state of HA could not be read", "pve-ha-lrm without active services, read without doubt", "ha-manager status", "look why the node does not answer")
+		return a.no(host, verb, "the state of HA could not be read", "pve-ha-lrm without active services, read without doubt", "ha-manager status", "check why the node does not answer")
 	case !now.pve && !now.cluster:
 		return nil
 	case now.watchdog || now.lrm == "active":
 		return a.no(host, verb, "HA guards services on this node, so it would reset itself", "no active HA services on the node", "ha-manager status",
 			"move the services away first: task \"drain\", or ha-manager crm-command node-maintenance enable "+host)
 	case now.lrm == "":
-		return a.no(host, verb, "the status of the local resource manager could not be read", "pve-ha-lrm that says it is idle", "ha-manager status", "none while it is not known")
+		return a.no(host, verb, "the status of the local resource manager could not be read", "pve-ha-lrm that says it is idle", "ha-manager status", "retry when the state can be read")
 	case a.bare() == "corosync" && now.cluster:
 		return a.no(host, verb, "the node is a member of a cluster, and other hosts of the run may do the same at this moment", "one node after the other, each verified",
-			"corosync-quorumtool -s", "a command task in a rolling block with max_unavailable = 1")
+			"corosync-quorumtool -s", "use a command task in a rolling block with max_unavailable = 1")
 	}
 	return nil
 }
 
-func (a serviceArgs) no(host, verb, saw, want, look, override string) error {
-	return &module.Refusal{Host: host, Gate: verb + " " + a.unit(), Saw: saw, Want: want, Look: look, Override: override}
+func (a serviceArgs) no(host, verb, saw, want, look, fix string) error {
+	return &module.Refusal{Host: host, Gate: verb + " " + a.unit(), Saw: saw, Want: want, Look: look, Fix: fix}
 }

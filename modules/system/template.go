@@ -22,7 +22,7 @@ type templateArgs struct {
 	Mode    fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
 	Owner   string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
 	Group   string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
-	Parents bool        `hcl:"parents,optional" doc:"Make missing directories above it." default:"false"`
+	Parents bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
 	Backup  bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten beside it, with the ending .pxrun~." default:"false"`
 	Force   bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
 }
@@ -37,7 +37,7 @@ func (a templateArgs) file() fileArgs {
 
 func newTemplate() module.Module {
 	return module.Define(module.Spec{
-		Name: "template", Summary: "Keep a file as a local template gives it", Doc: templateDoc,
+		Name: "template", Summary: "Render a local template to a file on the host", Doc: templateDoc,
 	}, module.Funcs[templateArgs, fileResult]{
 		Probes: func(t module.Target, a templateArgs) []module.Probe { return probesOf(t, a.file().probe()) },
 		Plan:   planTemplate,

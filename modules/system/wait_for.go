@@ -19,13 +19,13 @@ import (
 var waitForDoc string
 
 type waitForArgs struct {
-	Port    int           `hcl:"port,optional" doc:"A TCP port that must take connections, seen from the host." min:"1" max:"65535"`
+	Port    int           `hcl:"port,optional" doc:"A TCP port that must accept connections, seen from the host." min:"1" max:"65535"`
 	Address string        `hcl:"address,optional" doc:"The address or name that the port is on." default:"127.0.0.1"`
 	Path    string        `hcl:"path,optional" doc:"A path on the host that must exist."`
 	Service string        `hcl:"service,optional" doc:"A systemd unit that must be active."`
 	Command string        `hcl:"command,optional" doc:"Shell text that changes nothing and must succeed."`
 	Gone    bool          `hcl:"gone,optional" doc:"Wait for the opposite: none of them may hold any more." default:"false"`
-	Every   time.Duration `hcl:"every,optional" doc:"The longest pause between two looks." default:"2s" min:"100ms"`
+	Every   time.Duration `hcl:"every,optional" doc:"The maximum interval between checks." default:"2s" min:"100ms"`
 }
 
 // Validate checks what the tags can't say.
@@ -38,7 +38,7 @@ func (a waitForArgs) Validate() error {
 		errs = append(errs, schema.At("path", errors.New("it must be an absolute path")))
 	}
 	if a.Service != "" && !unitName.MatchString(a.Service) {
-		errs = append(errs, schema.At("service", fmt.Errorf("%q is no name of a unit", a.Service)))
+		errs = append(errs, schema.At("service", fmt.Errorf("%q is not a valid unit name", a.Service)))
 	}
 	if strings.HasPrefix(a.Address, "-") || a.Address == "" {
 		errs = append(errs, schema.At("address", errors.New("it must be an address or a name")))
@@ -51,7 +51,7 @@ const waitLimit = 5 * time.Minute
 
 func newWaitFor() module.Module {
 	return module.Define(module.Spec{
-		Name: "wait_for", Summary: "Wait until a port, path, service or command is as wanted", Doc: waitForDoc,
+		Name: "wait_for", Summary: "Wait until a port, path, service or command meets a condition", Doc: waitForDoc,
 	}, module.Funcs[waitForArgs, struct{}]{
 		Probes: func(t module.Target, a waitForArgs) []module.Probe { return probesOf(t, reads(a.looks())...) },
 		Plan:   planWaitFor,

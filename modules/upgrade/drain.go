@@ -23,28 +23,28 @@ import (
 var drainDoc string
 
 type drainArgs struct {
-	Policy     string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"What is done with machines that cannot move live: copy their disks, shut them down for the time, leave them running until the node goes down, or refuse."`
-	Containers string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"The same for containers, none of which can move live."`
-	Tags       map[string]string `hcl:"tagged,optional" doc:"What is done with the guests that have a tag, whether they could move live or not: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
-	Guests     map[string]string `hcl:"guests,optional" doc:"The same by the guest's id; it goes before tags." example:"{ \"104\" = \"shutdown\" }"`
-	BringHome  string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release brings back: none, all that were moved, or those from nodes that are fuller. Guests under HA come back by themselves."`
+	Policy     string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"Policy for VMs that cannot migrate live: copy their disks, shut them down temporarily, leave them running until the node goes down, or refuse."`
+	Containers string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"Policy for containers, which never migrate live."`
+	Tags       map[string]string `hcl:"tagged,optional" doc:"Policy by guest tag, also for guests that could migrate live: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
+	Guests     map[string]string `hcl:"guests,optional" doc:"Policy by guest ID; takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
+	BringHome  string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release migrates back: none, all that were moved, or those on fuller nodes. HA guests return automatically."`
 
 	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory that stays free on every node: bytes with a unit, or a percentage of the node's." example:"\"10%\""`
 	Overcommit bool               `hcl:"overcommit,optional" doc:"Let nodes take guests with more configured memory than they have."`
-	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"How many guests may be on their way at once from the node, and half as many to each other node. 0 is the datacenter's max_workers."`
-	Bwlimit    int                `hcl:"bwlimit,optional" min:"0" doc:"The most KiB a second for each guest; 0 is the datacenter's limit."`
+	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations from the node; half as many to each target. 0 uses the datacenter's max_workers."`
+	Bwlimit    int                `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes that go first." example:"[cluster.lab.pve3]"`
-	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Let the node on which pxrun's own machine runs go too, last."`
+	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Include the node that hosts pxrun's own machine; it goes last."`
 
-	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. One that does not is left running, and the node is not begun."`
+	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. One that does not is left running, and work on the node does not start."`
 	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to move."`
-	Lock     time.Duration      `hcl:"lock_timeout,optional" default:"30m" min:"0s" doc:"How long to wait for guests that are locked, by a backup say."`
-	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"What is done with a machine whose move reaches move_timeout, since it writes memory faster than the network carries: the move is ended, and the machine is left where it is, or shut down."`
-	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"How often a move is tried."`
-	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"For how long gates that may open by themselves are read again before the node is refused."`
-	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may go although somebody else has them in maintenance." example:"[cluster.lab.pve5]"`
-	Accept   []string           `hcl:"ceph_accept,optional" doc:"Health checks of Ceph that do not count." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Gates that do not count: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+	Lock     time.Duration      `hcl:"lock_timeout,optional" default:"30m" min:"0s" doc:"How long to wait for locked guests, for example during a backup."`
+	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"What to do when a VM reaches move_timeout because it dirties memory faster than the network transfers it: the migration is cancelled, and the VM stays or is shut down."`
+	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
+	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason before the node is refused."`
+	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may be drained although someone else put them in maintenance." example:"[cluster.lab.pve5]"`
+	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 }
 
 var guestPolicies = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
@@ -54,7 +54,7 @@ func (a *drainArgs) Validate() error {
 	var errs []error
 	check := func(path, policy string) {
 		if !slices.Contains(guestPolicies, policy) {
-			errs = append(errs, schema.At(path, fmt.Errorf("%q is no policy: there is %s", policy, strings.Join(guestPolicies, ", "))))
+			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestPolicies, ", "))))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(a.Tags)) {
@@ -80,7 +80,7 @@ func reserveOf(text string) (rolling.Reserve, error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
 		n, err := strconv.Atoi(percent)
 		if err != nil || n < 0 || n > 90 {
-			return rolling.Reserve{}, fmt.Errorf("%q is no share of a node's memory: write 0%% to 90%%", text)
+			return rolling.Reserve{}, fmt.Errorf("invalid memory percentage %q: use 0%% to 90%%", text)
 		}
 		return rolling.Reserve{Percent: n}, nil
 	}
@@ -105,7 +105,7 @@ func (a drainArgs) policies() rolling.Policies {
 }
 
 type drainOut struct {
-	Empty bool     `hcl:"empty" doc:"Whether no guest runs on the node but those that may stay."`
+	Empty bool     `hcl:"empty" doc:"Whether only guests that may stay still run on the node."`
 	Left  []string `hcl:"left" doc:"The guests that run on it and may stay until it goes down."`
 }
 
@@ -119,7 +119,7 @@ type drainer struct {
 func drain(ownBootID, ownMachine func() string) module.Module {
 	d := drainer{ownBootID, ownMachine}
 	return module.DefineRoller(module.Spec{
-		Name: "drain", Summary: "Take a node out of service and empty it of running guests, each proved to have arrived", Doc: drainDoc,
+		Name: "drain", Summary: "Take a node out of service, migrate its running guests and verify that each arrived", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
 	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)
 }
@@ -142,7 +142,7 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 		return []module.Change{{
 			ID: node + "/drain", Host: node, Action: module.Run, Summary: "empty " + node + " of its running guests",
 			Predicted: "where they go is listed below; it is read again when its turn comes",
-			Apply:     func(context.Context, module.Target) error { return errors.New("this was a forecast") },
+			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	}
 	changes, waited, err := d.decide(ctx, t, args)
@@ -175,7 +175,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, err
 	}
 	if !slices.Contains(w.Names(), node) {
-		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "it is no member of the cluster", Want: "a member", Look: "pvecm nodes"}}
+		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "it is not a member of the cluster", Want: "a member", Look: "pvecm nodes"}}
 	}
 	e := emptying{node: node, args: args, w: w, old: old, closed: closed, workers: workersOf(w, args)}
 	if refusals := e.taken(); len(refusals) > 0 {
@@ -243,15 +243,11 @@ func blocksOf(plans []rolling.Plan) []rolling.Block {
 func refusalsOf(gate string, blocks []rolling.Block) module.Refusals {
 	var out module.Refusals
 	for _, b := range blocks {
-		override := b.Override
-		if override == "" {
-			override = "none"
-		}
 		saw := b.Saw
 		if b.Guest != "" {
 			saw = b.Guest + ": " + saw
 		}
-		out = append(out, &module.Refusal{Host: b.Node, Gate: gate + " (" + string(b.Gate) + ")", Saw: saw, Want: b.Want, Look: b.Look, Override: override})
+		out = append(out, &module.Refusal{Host: b.Node, Gate: gate + " (" + string(b.Gate) + ")", Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Override: b.Override})
 	}
 	return out
 }

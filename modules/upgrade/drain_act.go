@@ -117,7 +117,7 @@ func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Gue
 		}
 		return nil
 	}
-	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("nothing holds %s any more", which), Check: locked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second})
+	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s is unlocked", which), Check: locked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second})
 }
 
 // stall deals with a machine whose move was ended since it would not have ended by itself.
@@ -125,7 +125,7 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 	if m.args.OnStall != "shutdown" {
 		return fmt.Errorf("%w\n  next: give it more time (move_timeout), another policy (guests = { \"%d\" = \"shutdown\" }), or on_stall = \"shutdown\"", stalled, m.guest.ID)
 	}
-	t.Warn(m.node, fmt.Sprintf("%s writes memory faster than the network carries: it is shut down instead (on_stall)", m.guest))
+	t.Warn(m.node, fmt.Sprintf("%s dirties memory faster than the network transfers it: shutting it down instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		case failed != nil:
 			return failed
 		case runs && err != nil:
-			return module.Fatal(fmt.Errorf("%w; it still runs, and is never stopped hard\n  look: %s status %d: it was asked to shut down, and may yet do so; start it then\n  next: shut it down by hand, or give it another policy", err, g.Kind.Tool(), g.ID))
+			return module.Fatal(fmt.Errorf("%w; it still runs, and pxrun never forces a stop\n  look: %s status %d: it was asked to shut down, and may yet do so; start it then\n  next: shut it down by hand, or give it another policy", err, g.Kind.Tool(), g.ID))
 		case runs:
 			return errors.New(g.String() + " still runs")
 		}

@@ -148,7 +148,7 @@ func (f *evacuation) maintenance(ctx context.Context, t module.Target, what stri
 // thaw lets services go on that were frozen when the node's LRM ended. The HA manager does that only once the LRM is active, which it is not in
 // maintenance: such a service would stay on the node for good. So a maintenance that is in place is ended, and begun anew.
 func (f *evacuation) thaw(ctx context.Context, t module.Target, s *ha.State) error {
-	t.Log(f.node, "its maintenance is ended for a moment: "+strings.Join(f.frozenOn(s), ", ")+" cannot leave otherwise, frozen since its LRM ended")
+	t.Log(f.node, "ending maintenance briefly: "+strings.Join(f.frozenOn(s), ", ")+" cannot leave otherwise, frozen since its LRM ended")
 	if err := f.maintenance(ctx, t, "disable"); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (f *evacuation) read(ctx context.Context, t module.Target) (*ha.State, erro
 		return nil, err
 	}
 	if !s.Quorate {
-		return nil, fmt.Errorf("%s has no quorum: what it remembers is old", f.actor)
+		return nil, fmt.Errorf("%s has no quorum: its data is stale", f.actor)
 	}
 	for _, name := range []string{"manager", "lrm", "guests"} {
 		if why := s.Unread[name]; why != "" {
@@ -194,7 +194,7 @@ func (f *evacuation) read(ctx context.Context, t module.Target) (*ha.State, erro
 		}
 	}
 	if s.Manager == nil {
-		return nil, errors.New("no HA master has written yet (look: ha-manager status)")
+		return nil, errors.New("no HA master has written a status yet (look: ha-manager status)")
 	}
 	return s, nil
 }
@@ -214,12 +214,12 @@ func (f *evacuation) entered(s *ha.State) error {
 	case pendingMaintenance(s, f.node):
 		return errors.New("the command still waits for the HA master (look: ha-manager status)")
 	case !slices.Contains(s.Manager.Maintenance, f.node) && s.Manager.Nodes[f.node] != "maintenance":
-		return fmt.Errorf("the HA master took the command and does nothing: it has %s as %s (look: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
+		return fmt.Errorf("the HA master accepted the command but has not acted: it reports %s as %s (look: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
 	case s.Manager.Nodes[f.node] == "maintenance":
 		return nil
 	case len(s.Manager.Services) > 0 || lrm.Mode != "maintenance":
 		// That its agent has the mode already is not enough: before the manager has it, no guest is taken away.
-		return fmt.Errorf("maintenance is asked for, and the HA manager has %s as %s, its agent in mode %s (look: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
+		return fmt.Errorf("maintenance was requested, but the HA manager reports %s as %s, its agent in mode %s (look: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
 	}
 	return nil
 }
@@ -264,7 +264,7 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 	const look = "(look: systemctl status pve-ha-lrm on %s)"
 	now := nodeTime(ctx, t, f.node)
 	if now == 0 {
-		return fmt.Errorf("whether its LRM lives is not known: the node does not tell its time "+look, f.node)
+		return fmt.Errorf("the state of its LRM is unknown: the node's clock could not be read "+look, f.node)
 	}
 	switch age := time.UnixMilli(now).Sub(s.LRMs[f.node].Time); {
 	case age > lrmFresh:

@@ -72,7 +72,7 @@ func TestHAGuestIsNeverStoppedHard(t *testing.T) {
 				before := haResources(tgt)
 				tgt.Fault(lab.Fault{Kind: "guest-deaf", Value: "100"})
 				changes := planDrain(t, tgt, "guests = { 100 = \"shutdown\" }\nshutdown_timeout = \"90s\"")
-				require.ErrorContains(t, tgt.Apply(changes), "it still runs, and is never stopped hard")
+				require.ErrorContains(t, tgt.Apply(changes), "it still runs, and pxrun never forces a stop")
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 
 				_, err := tgt.Plan(drainModule(), `containers = "restart_container"`)

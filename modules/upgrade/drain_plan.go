@@ -165,8 +165,8 @@ func (e emptying) taken() module.Refusals {
 		return nil
 	}
 	return module.Refusals{{
-		Host: e.node, Gate: "drain " + e.node, Saw: "it is in maintenance, and not by pxrun: somebody may be at work on it", Want: "a node that nobody else works on",
-		Look: "ha-manager status", Override: fmt.Sprintf("ha-manager crm-command node-maintenance disable %s; or tolerate = [%q]", e.node, e.node),
+		Host: e.node, Gate: "drain " + e.node, Saw: "it is in maintenance, and not by pxrun: someone may be working on it", Want: "a node that nobody else works on",
+		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node, Override: fmt.Sprintf("tolerate = [%q]", e.node),
 	}}
 }
 

@@ -69,7 +69,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		c.Why, c.Next, c.Refusals = c.Refusals.Error(), nil, nil
 	}
 	if len(c.Next) == 0 && c.Why == "" {
-		c.Why = "no node may go: " + strings.Join(p.Summary(), " ")
+		c.Why = "no node can start: " + strings.Join(p.Summary(), " ")
 	}
 	return c, nil
 }
@@ -265,7 +265,7 @@ func workOf(h module.RollHost) rolling.Work {
 
 // showingOf is a proof for people and programs.
 func showingOf(p rolling.Proof) *module.Showing {
-	s := &module.Showing{Title: "Course of the run", Lead: p.Summary(), Notes: slices.Concat(p.Warnings, p.MayChange), Data: p}
+	s := &module.Showing{Title: "Rollout plan", Lead: p.Summary(), Notes: slices.Concat(p.Warnings, p.MayChange), Data: p}
 	for _, t := range p.Tables() {
 		table := module.Table{Title: t.Title, Rows: t.Rows, Marks: t.Marks}
 		for _, c := range t.Columns {

@@ -32,7 +32,7 @@ type guestsRunningOut struct {
 
 func guestsRunning() module.Module {
 	return lossReporter{module.Define(module.Spec{
-		Name: "guests_running", Summary: "See that the guests run that ran when the run began, and start those again that it had stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
+		Name: "guests_running", Summary: "Check that the guests running at the start of the run still run; restart those that the run stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
 		Plan: func(ctx context.Context, t module.Target, args guestsRunningArgs) ([]module.Change, error) {
@@ -123,7 +123,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		case err != nil:
 			lost.saw += " (its node's tasks cannot be read)"
 		case byHand:
-			t.Log(g.Node, d.saw+": somebody has stopped it")
+			t.Log(g.Node, d.saw+": stopped outside this run")
 			continue
 		case c.ran.ours[g.SID()]:
 			lost.cause = "the run had stopped or moved it"

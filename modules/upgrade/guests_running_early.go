@@ -19,7 +19,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	}
 	w, err := look(ctx, t, "", nil)
 	if err != nil {
-		t.Warn("", "whether all guests still run is not known: the cluster cannot be read (look: pxrun status)")
+		t.Warn("", "cannot verify that all guests still run: the cluster cannot be read (look: pxrun status)")
 		return
 	}
 	histories := historiesOf(t)

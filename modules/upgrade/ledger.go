@@ -122,7 +122,7 @@ func readLedgers(ctx context.Context, t module.Target, node string) (open, close
 		return nil, nil, nil
 	}
 	if err := json.Unmarshal(r.Stdout, &l); err != nil {
-		return nil, nil, fmt.Errorf("%s: %s makes no sense: %w\n  look: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  look: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
 	}
 	return &l, nil, nil
 }
@@ -158,13 +158,13 @@ func writeLedger(ctx context.Context, t module.Target, l ledger) error {
 	if err != nil {
 		return err
 	}
-	return runOn(ctx, t, l.Node, "write down what runs where", transport.Command{
+	return runOn(ctx, t, l.Node, "record the guest placement", transport.Command{
 		Script: withBaseline(writeLedgerScript), Argv: []string{ledgerFile, l.claim()}, Stdin: append(data, '\n'), Mutates: true, Timeout: 30 * time.Second,
 	})
 }
 
 func dropLedger(ctx context.Context, t module.Target, node string) error {
-	return runOn(ctx, t, node, "forget what ran where", transport.Command{Script: dropLedgerScript, Mutates: true, Timeout: 30 * time.Second})
+	return runOn(ctx, t, node, "remove the record of the guest placement", transport.Command{Script: dropLedgerScript, Mutates: true, Timeout: 30 * time.Second})
 }
 
 // ranFile is the ledger of a node that is in service again, for the look at all guests when the run is through.

@@ -21,14 +21,14 @@ import (
 var nodeHealthyDoc string
 
 type nodeHealthyArgs struct {
-	Within    time.Duration      `hcl:"within,optional" default:"20m" min:"5s" doc:"How long the node may take until all is well but Ceph's placement groups."`
+	Within    time.Duration      `hcl:"within,optional" default:"20m" min:"5s" doc:"How long the node may take to pass all checks except Ceph's placement groups."`
 	Ceph      time.Duration      `hcl:"ceph_within,optional" default:"60m" min:"5s" doc:"How long Ceph may take until all placement groups are active and clean."`
-	Stalled   time.Duration      `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long placement groups may be unclean without any of their numbers getting better: groups that are not clean, objects that lack copies or are misplaced. Where nothing gets better the wait ends then."`
-	MaxOffset time.Duration      `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"How far the node's clock may be off. Ceph complains from 50 ms on."`
+	Stalled   time.Duration      `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long to wait for unclean placement groups without progress: no fewer unclean groups, degraded objects or misplaced objects."`
+	MaxOffset time.Duration      `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset of the node. Ceph warns at 50 ms."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down." example:"[cluster.lab.pve5]"`
 	Failed    []string           `hcl:"allow_failed,optional" doc:"Units that may have failed, with * for any part of a name." example:"[\"zfs-import@*.service\"]"`
-	Inactive  bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Let storages stay inactive that were so before the drain."`
-	Ignore    []string           `hcl:"ignore,optional" doc:"Checks that do not count: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, ceph, osds, pgs." example:"[\"storages\"]"`
+	Inactive  bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
+	Ignore    []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, ceph, osds, pgs." example:"[\"storages\"]"`
 }
 
 // checkKernel is the check whether the node runs what the restart was for.
@@ -40,25 +40,25 @@ func (a *nodeHealthyArgs) Validate() error {
 	known := append([]string{checkKernel}, gates.WellChecks...)
 	for i, name := range a.Ignore {
 		if !slices.Contains(known, name) || name == gates.WellAnswers {
-			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("%q is no check that can be ignored: those are %s", name, strings.Join(slices.DeleteFunc(known, func(k string) bool { return k == gates.WellAnswers }), ", "))))
+			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("check %q cannot be ignored: use one of %s", name, strings.Join(slices.DeleteFunc(known, func(k string) bool { return k == gates.WellAnswers }), ", "))))
 		}
 	}
 	for i, pattern := range a.Failed {
 		if _, err := path.Match(pattern, ""); err != nil {
-			errs = append(errs, schema.At(fmt.Sprintf("allow_failed[%d]", i), fmt.Errorf("%q is no pattern", pattern)))
+			errs = append(errs, schema.At(fmt.Sprintf("allow_failed[%d]", i), fmt.Errorf("%q is not a valid pattern", pattern)))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 type nodeHealthyOut struct {
-	Healthy  bool     `hcl:"healthy" doc:"Whether nothing is wrong with the node."`
-	Problems []string `hcl:"problems" doc:"What is wrong, each with the name of its check."`
+	Healthy  bool     `hcl:"healthy" doc:"Whether the node passed all checks."`
+	Problems []string `hcl:"problems" doc:"The problems found, each with the name of its check."`
 }
 
 func nodeHealthy() module.Module {
 	return module.Define(module.Spec{
-		Name: "node_healthy", Summary: "See that a node is a whole member of its cluster again, and wait until it is", Doc: nodeHealthyDoc, Serves: true,
+		Name: "node_healthy", Summary: "Wait until a node is a healthy member of its cluster again", Doc: nodeHealthyDoc, Serves: true,
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {

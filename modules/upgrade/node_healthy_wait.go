@@ -51,12 +51,12 @@ func (w *waiting) note(now *lacks) {
 }
 
 func (l lacks) String() string {
-	return fmt.Sprintf("%d placement groups not clean, %d objects lack copies, %d are misplaced", l.groups, l.degraded, l.misplaced)
+	return fmt.Sprintf("%d placement groups not clean, %d objects degraded, %d misplaced", l.groups, l.degraded, l.misplaced)
 }
 
 // within waits until the verdicts that count are all good, for so long.
 func (w *waiting) within(ctx context.Context, limit time.Duration, counts func(gates.Verdict) bool) error {
-	bad, err := w.until(ctx, "all is well with "+w.host, limit, counts)
+	bad, err := w.until(ctx, "health checks pass on "+w.host, limit, counts)
 	if err != nil || len(bad) == 0 {
 		return err
 	}
@@ -70,7 +70,7 @@ func (w *waiting) whole(ctx context.Context) error {
 	for left := w.args.Ceph; ; {
 		window := min(left, w.args.Stalled)
 		w.better = false
-		bad, err := w.until(ctx, "Ceph is whole again", window, func(gates.Verdict) bool { return true })
+		bad, err := w.until(ctx, "Ceph has recovered", window, func(gates.Verdict) bool { return true })
 		if err != nil || len(bad) == 0 {
 			return err
 		}
@@ -78,7 +78,7 @@ func (w *waiting) whole(ctx context.Context) error {
 			return w.refusals(bad, w.args.Ceph, "")
 		}
 		if !w.better && w.least != nil {
-			return w.refusals(bad, w.args.Ceph, fmt.Sprintf("; nothing has got better for %s (%s)", window, *w.least))
+			return w.refusals(bad, w.args.Ceph, fmt.Sprintf("; no progress for %s (%s)", window, *w.least))
 		}
 	}
 }
@@ -128,12 +128,13 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 				argument = "ceph_stalled"
 			}
 		}
-		override := fmt.Sprintf("mend it and resume; or a longer %s; or ignore = [%q]", argument, v.Gate)
-		if v.Override != "" {
-			override = v.Override + "; then resume; or ignore = [\"" + v.Gate + "\"]"
+		fix := "resolve the cause, then resume; or set a longer " + argument
+		if v.Fix != "" {
+			fix = v.Fix + "; then resume"
 		}
+		override := strings.TrimPrefix(fmt.Sprintf("%s; or ignore = [%q]", v.Override, v.Gate), "; or ")
 		out = append(out, &module.Refusal{
-			Host: w.host, Gate: fmt.Sprintf("%s is well within %s: %s", w.host, limit, v.Gate), Saw: saw, Want: v.Want, Look: v.Look, Override: override,
+			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, limit, v.Gate), Saw: saw, Want: v.Want, Look: v.Look, Fix: fix, Override: override,
 		})
 	}
 	return out

@@ -128,7 +128,7 @@ func (f filling) unsetNoout(set []string) module.Change {
 			}
 			// Without its note, an undo that is still registered takes nothing away. A node that is away by now keeps the note until then.
 			if f.l.NooutFrom != "" {
-				_ = runOn(ctx, t, f.l.NooutFrom, "forget noout", transport.Command{Script: forgetNooutScript, Argv: f.l.NooutHosts, Mutates: true, Timeout: 30 * time.Second})
+				_ = runOn(ctx, t, f.l.NooutFrom, "remove the record of noout", transport.Command{Script: forgetNooutScript, Argv: f.l.NooutHosts, Mutates: true, Timeout: 30 * time.Second})
 			}
 			return nil
 		},

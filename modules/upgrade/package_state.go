@@ -43,7 +43,7 @@ func readPackagesOf(ctx context.Context, t module.Target, host string) (packages
 func refused(host, gate string, list packages.Objections) module.Refusals {
 	out := make(module.Refusals, len(list))
 	for i, o := range list {
-		out[i] = &module.Refusal{Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Override: o.Override}
+		out[i] = &module.Refusal{Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix, Override: o.Override}
 	}
 	return out
 }
@@ -88,7 +88,7 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 			return &module.Refusal{
 				Host: host, Gate: gate, Saw: "401 Unauthorized from " + strings.Join(uris, ", ") + ": the node has no valid subscription for it",
 				Want: "repositories that answer", Look: "apt-get update; pvesubscription get",
-				Override: "none; enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
+				Fix: "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
 			}
 		}
 		return fmt.Errorf("refresh the package lists: %w", err)
@@ -102,7 +102,7 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 	}
 	return &module.Refusal{
 		Host: host, Gate: gate, Saw: "apt-get update says: " + strings.Join(lost, "; "), Want: "every enabled repository read",
-		Look: "apt-get update", Override: "none; switch a repository off that is gone for good, or wait until it answers",
+		Look: "apt-get update", Fix: "disable the repository if it no longer exists, or wait until it responds",
 	}
 }
 
@@ -115,7 +115,8 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 	return module.Refusals{{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "repositories that answer", Look: "pvesubscription get",
-		Override: "enter a subscription, or enable repositories that need none with the module repository: " + free(uris) + "; if a proxy logs in, name them in allow_repositories",
+		Fix:      "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
+		Override: "if a proxy supplies the credentials, name them in allow_repositories",
 	}}
 }
 

@@ -15,14 +15,14 @@ import (
 var downloadDoc string
 
 type downloadArgs struct {
-	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"How old the package lists may be before they are fetched anew. Lists from before the last change of the repositories always are."`
+	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
 	Repos       []string      `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"How many MiB have to stay free at / beside what is downloaded."`
+	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 }
 
 type downloadOut struct {
 	Pending  map[string]string `hcl:"pending" doc:"The packages that an upgrade would install, with their new versions."`
-	Download int               `hcl:"download" doc:"How many MiB would still have to be fetched for it."`
+	Download int               `hcl:"download" doc:"MiB still to download."`
 }
 
 func packagesDownload() module.Module {
@@ -114,7 +114,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		}
 	}
 	if s.Interrupted {
-		t.Warn(host, "dpkg was interrupted, and apt fetches nothing until that is mended; the module upgrade does so")
+		t.Warn(host, "dpkg was interrupted, and apt downloads nothing until that is repaired; the upgrade module repairs it")
 		return nil
 	}
 	if rs := refused(host, gate, append(s.Objections(a.limits()).Only("sources", "dpkg", "space"), anotherRelease(s)...)); len(rs) > 0 {

@@ -23,13 +23,13 @@ var rebootDoc string
 
 type rebootArgs struct {
 	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never" doc:"When to restart: auto, when there is a reason such as a newer kernel; always; never."`
-	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take from the command to a new start that answers. Servers may need 15 minutes for their self-test."`
+	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again after the reboot command. Servers may need 15 minutes for their self-test."`
 	Guests   []string       `hcl:"guests,optional" doc:"Guests that may still run on the node; they are shut down with it, and start again if they are set to. Any other running guest is a refusal." example:"[\"ct:200\"]"`
-	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Keep the kernel that runs now as the one for every start but this, until the new one has come up."`
-	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"For how long gates that may open by themselves, such as a backup that runs, are read again before the restart is refused."`
+	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Boot the new kernel once, and keep the running kernel as the default until the new one is up."`
+	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason, such as a running backup, before the restart is refused."`
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Accept   []string       `hcl:"ceph_accept,optional" doc:"Health checks of Ceph that do not count." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Ignore   []string       `hcl:"ignore,optional" doc:"Gates that do not count: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Ignore   []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 }
 
 var guestID = regexp.MustCompile(`^(vm|ct):[1-9][0-9]*$`)
@@ -39,7 +39,7 @@ func (a *rebootArgs) Validate() error {
 	var errs []error
 	for i, g := range a.Guests {
 		if !guestID.MatchString(g) {
-			errs = append(errs, schema.At(fmt.Sprintf("guests[%d]", i), fmt.Errorf("%q is no guest: write vm:100 or ct:100", g)))
+			errs = append(errs, schema.At(fmt.Sprintf("guests[%d]", i), fmt.Errorf("%q is not a valid guest: write vm:100 or ct:100", g)))
 		}
 	}
 	if err := gates.CheckIgnore(a.Ignore); err != nil {
@@ -49,12 +49,12 @@ func (a *rebootArgs) Validate() error {
 }
 
 type rebootOut struct {
-	Kernel     string   `hcl:"kernel" doc:"The kernel that runs."`
-	NextKernel string   `hcl:"next_kernel" doc:"The kernel that the next start takes."`
-	BootID     string   `hcl:"boot_id" doc:"The identity of the running system: another one after each start."`
+	Kernel     string   `hcl:"kernel" doc:"The running kernel."`
+	NextKernel string   `hcl:"next_kernel" doc:"The kernel of the next boot."`
+	BootID     string   `hcl:"boot_id" doc:"The boot ID, which changes with each boot."`
 	Required   bool     `hcl:"required" doc:"Whether there is a reason to restart."`
 	Reasons    []string `hcl:"reasons" doc:"The reasons."`
-	Signals    []string `hcl:"signals" doc:"What speaks for a restart and alone decides nothing."`
+	Signals    []string `hcl:"signals" doc:"Hints that suggest a restart but do not trigger one."`
 }
 
 // rebooter is the module with what it knows of the machine that pxrun runs on.
@@ -66,7 +66,7 @@ type rebooter struct {
 func reboot(ownBootID func() string) module.Module {
 	r := rebooter{ownBootID}
 	return module.Define(module.Spec{
-		Name: "reboot", Summary: "Restart a node once if there is a reason, when the cluster bears it, and see it come back", Doc: rebootDoc, Risk: module.RiskDisruptive,
+		Name: "reboot", Summary: "Restart a node once if needed and if the cluster tolerates it, and wait for it to return", Doc: rebootDoc, Risk: module.RiskDisruptive,
 	}, module.Funcs[rebootArgs, rebootOut]{
 		Probes: func(t module.Target, _ rebootArgs) []module.Probe {
 			host := t.Host().Name
@@ -102,7 +102,7 @@ func readStart(ctx context.Context, t module.Target, host string) (start, error)
 	}
 	results, err := conn.Batch(ctx, []transport.Command{packages.BootProbe(), notesProbe})
 	if err != nil {
-		return start{}, fmt.Errorf("%s: look at its kernels: %w", host, err)
+		return start{}, fmt.Errorf("%s: inspect its kernels: %w", host, err)
 	}
 	boot, err := packages.ReadBoot(results[0].Stdout)
 	if err != nil {
@@ -110,7 +110,7 @@ func readStart(ctx context.Context, t module.Target, host string) (start, error)
 	}
 	s := start{Boot: boot}
 	if err := results[1].Err(notesProbe); err != nil {
-		return start{}, fmt.Errorf("%s: read the notes of pxrun: %w", host, err)
+		return start{}, fmt.Errorf("%s: read pxrun's restart records: %w", host, err)
 	}
 	s.sent, s.pinned = parseNotes(results[1].Out())
 	return s, nil
@@ -123,7 +123,7 @@ func (r rebooter) own(host string, s start) *module.Refusal {
 	}
 	return &module.Refusal{
 		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it", Want: "pxrun on another machine, where it can wait for the node and go on",
-		Look: "hostname", Override: "none: run pxrun elsewhere, or restart this node by hand when it is empty",
+		Look: "hostname", Fix: "run pxrun elsewhere, or restart this node by hand when it is empty",
 	}
 }
 
@@ -200,7 +200,7 @@ func alone(t module.Target, host string) module.Refusals {
 	}
 	return module.Refusals{{
 		Host: host, Gate: "restart " + host, Saw: "the task is for " + strings.Join(others, ", ") + " too, and works on all of its hosts at once",
-		Want: "one node of a cluster at a time", Override: `put the task into a rolling block, or name one host: hosts = ["` + host + `"]`,
+		Want: "one node of a cluster at a time", Fix: `put the task into a rolling block, or name one host: hosts = ["` + host + `"]`,
 	}}
 }
 
@@ -225,7 +225,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		}
 		return decision{}, &module.Refusal{
 			Saw: fmt.Sprintf("it came back on kernel %s instead of %s, which was to be started with this one as its fallback", s.Running, p.New), Want: "kernel " + p.New,
-			Look: "journalctl -b -1 -e; proxmox-boot-tool kernel list", Override: "find out why it did not come up; then take the pin back with pxrun release, after which the next start takes the newest kernel again",
+			Look: "journalctl -b -1 -e; proxmox-boot-tool kernel list", Fix: "find out why it did not boot; then remove the pin with pxrun release, so that the next boot uses the newest kernel",
 		}
 	}
 	needed, reasons := s.Reboot(args.Mode)
@@ -234,7 +234,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 	case restarted && s.sent.Expect != "" && s.sent.Expect != s.Running:
 		return decision{}, &module.Refusal{
 			Saw:  fmt.Sprintf("this run has restarted it, and it came back on kernel %s instead of %s", s.Running, s.sent.Expect),
-			Want: "kernel " + s.sent.Expect, Look: "uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status", Override: bootLoaderHelp,
+			Want: "kernel " + s.sent.Expect, Look: "uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status", Fix: bootLoaderHelp,
 		}
 	case restarted && args.Mode == packages.RebootAlways:
 		needed = len(s.Reasons()) > 0
@@ -244,7 +244,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		return decision{}, nil
 	case coming == "" && s.Doubt() != "":
 		return decision{}, &module.Refusal{
-			Saw: s.Doubt(), Want: "a next start that is known", Look: "proxmox-boot-tool kernel list; ls /boot", Override: "mend it: update-initramfs -u -k <kernel>; or, if a pin names it, proxmox-boot-tool kernel unpin",
+			Saw: s.Doubt(), Want: "a known kernel for the next boot", Look: "proxmox-boot-tool kernel list; ls /boot", Fix: "update-initramfs -u -k <kernel>; or, if a pin names it, proxmox-boot-tool kernel unpin",
 		}
 	}
 	d := decision{restart: true, reasons: packages.Texts(reasons), predicted: coming}
@@ -255,7 +255,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 }
 
 // bootLoaderHelp is what to do about a boot loader that does not know the kernel.
-const bootLoaderHelp = "let the boot loader know it (proxmox-boot-tool refresh, or update-grub) and restart the node by hand, which has no guests; then pxrun resume"
+const bootLoaderHelp = "update the boot loader (proxmox-boot-tool refresh, or update-grub) and restart the drained node manually; then pxrun resume"
 
 func changesOf(host string, s start, args rebootArgs, d decision) []module.Change {
 	var changes []module.Change

@@ -40,7 +40,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs)
 	if err := send(ctx, t, host, s, expect, o.Stay); err != nil {
 		return err
 	}
-	t.Log(host, "it restarts")
+	t.Log(host, "restarting")
 	took, err := waitForStart(ctx, t, host, s.BootID, args.Return)
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func askStart(ctx context.Context, t module.Target, host string) (id string, sin
 	}
 	f := strings.Fields(r.Out())
 	if len(f) == 0 {
-		return "", 0, errors.New("it says nothing")
+		return "", 0, errors.New("no output")
 	}
 	if len(f) == 3 {
 		now, errNow := seconds(f[1])
@@ -216,7 +216,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	if !w.down {
 		fmt.Fprintf(&b, "%s was told to restart and has not gone down within %s", host, limit)
 		b.WriteString("\n  look: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
-		b.WriteString("\n  next: end what holds it up; it restarts by itself then")
+		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
 		return errors.New(b.String())
 	}
 	fmt.Fprintf(&b, "%s has not come back within %s (return_within)", host, limit)
@@ -224,9 +224,9 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	for _, line := range seenByOthers(ctx, t, host) {
 		b.WriteString("\n  saw: " + line)
 	}
-	b.WriteString("\n  look: its console, or its management controller (fence_device tells the state of the power)")
+	b.WriteString("\n  look: its console, or its management controller (fence_device reports the power state)")
 	b.WriteString("\n  next: switch the power off and on if it hangs; in the boot menu, choose the kernel that ran before if the new one does not come up. Then: pxrun resume, or pxrun release " + host)
-	b.WriteString("\n  left: what this run has set for the node (maintenance, noout, pins of kernels, stopped guests) stays until then: pxrun status")
+	b.WriteString("\n  left: what this run has set for the node (maintenance, noout, kernel pins, stopped guests) stays until then: pxrun status")
 	return errors.New(b.String())
 }
 

@@ -95,7 +95,7 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	case s.BootID == sent.BootID:
 		v.OK, v.Saw = false, "it has not restarted since this run told it to"
 	case sent.Expect != "" && s.Kernel != sent.Expect:
-		v.OK, v.Override = false, bootLoaderHelp
+		v.OK, v.Fix = false, bootLoaderHelp
 	}
 	return v, true
 }
@@ -147,7 +147,7 @@ func pinKernels(ctx context.Context, t module.Target, host, bootID, old, next st
 }
 
 func unpinKernels(ctx context.Context, t module.Target, host string) error {
-	return runOn(ctx, t, host, "take the pins of kernels back", transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout})
+	return runOn(ctx, t, host, "remove the kernel pins", transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout})
 }
 
 // runOn runs a command on a host and tells what it printed last if it fails.

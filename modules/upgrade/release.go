@@ -21,22 +21,22 @@ import (
 var releaseDoc string
 
 type releaseArgs struct {
-	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"How many guests may come home at once. 0 is the datacenter's max_workers."`
+	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations back to the node. 0 uses the datacenter's max_workers."`
 	Start    time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest that was stopped may take to start."`
-	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to come home."`
-	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it comes home."`
+	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to migrate back."`
+	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped in the end although they ran before." example:"[\"104\"]"`
-	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for guests under HA that come back by themselves. One that does not is a warning."`
+	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. One that does not return causes a warning."`
 }
 
 type releaseOut struct {
-	InService bool     `hcl:"in_service" doc:"Whether nothing of drain is left on the node."`
+	InService bool     `hcl:"in_service" doc:"Whether all temporary changes of drain are reverted."`
 	Home      []string `hcl:"home" doc:"The guests that run on the node."`
 }
 
 func release() module.Module {
 	return module.Define(module.Spec{
-		Name: "release", Summary: "Give a node back that drain has taken out of service: Ceph, HA, its stopped guests, and those that come home", Doc: releaseDoc,
+		Name: "release", Summary: "Return a drained node to service: Ceph, HA, stopped guests, and guests that migrate back", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
 	}, module.Funcs[releaseArgs, releaseOut]{Plan: planRelease, Read: readRelease})
 }
@@ -54,7 +54,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 		return []module.Change{{
 			ID: node + "/release", Host: node, Action: module.Update, Summary: "give " + node + " back, and start the guests that were stopped for it",
 			Predicted: "it takes back what drain will have set",
-			Apply:     func(context.Context, module.Target) error { return errors.New("this was a forecast") },
+			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	case l == nil:
 		return nil, nil
@@ -67,8 +67,8 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	f := filling{node: node, args: args, w: w, l: *l, away: away, stopped: map[string]bool{}, going: map[string]bool{}}
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "release " + node, Saw: "the node is not there: the cluster does not see it, or it does not answer", Want: "a node that is back and well",
-			Look: "pvecm status; cat /etc/pve/.members", Override: "bring it back; then pxrun resume",
+			Host: node, Gate: "release " + node, Saw: "the node is unavailable: the cluster does not see it, or it does not answer", Want: "a node that is online and healthy",
+			Look: "pvecm status; cat /etc/pve/.members", Fix: "bring it back; then pxrun resume",
 		}}
 	}
 	if refusals := f.unknown(); len(refusals) > 0 {
@@ -106,8 +106,8 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 		return nil
 	}
 	return module.Refusals{{
-		Host: f.node, Gate: "release " + f.node, Saw: still[i].String() + " is moving away still, as a run that was cut off has asked for", Want: "moves that have ended",
-		Look: "pvenode task list --source active", Override: "none: run it again when that has ended, or pxrun release, which waits for it",
+		Host: f.node, Gate: "release " + f.node, Saw: still[i].String() + " is still migrating away, as requested by an interrupted run", Want: "no migration in progress",
+		Look: "pvenode task list --source active", Fix: "run it again when that has ended, or pxrun release, which waits for it",
 	}}
 }
 
@@ -115,7 +115,7 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 func (f filling) unknown() module.Refusals {
 	var out module.Refusals
 	no := func(saw, want, look string) {
-		out = append(out, &module.Refusal{Host: f.node, Gate: "release " + f.node, Saw: saw, Want: want, Look: look, Override: "none: run it again when it answers"})
+		out = append(out, &module.Refusal{Host: f.node, Gate: "release " + f.node, Saw: saw, Want: want, Look: look, Fix: "run it again when it answers"})
 	}
 	if f.l.Noout && f.w.ceph == nil {
 		no("noout was set for its OSDs, and Ceph does not say whether it still is: "+cmp.Or(f.w.silence, "it is not configured any more"), "an answer from Ceph", "ceph -s; ceph osd dump | grep flags")
@@ -126,7 +126,7 @@ func (f filling) unknown() module.Refusals {
 			why = "the HA manager has written no status"
 		}
 		if why != "" {
-			no("it was put into maintenance, and whether it still is cannot be told: "+why, "the status of the HA manager", "ha-manager status; cat /etc/pve/ha/manager_status")
+			no("it was put into maintenance, and whether it still is cannot be determined: "+why, "the status of the HA manager", "ha-manager status; cat /etc/pve/ha/manager_status")
 		}
 	}
 	return out

@@ -37,7 +37,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 		lrm := s.LRMs[f.node]
 		switch {
 		case slices.Contains(s.Manager.Maintenance, f.node) || s.Manager.Nodes[f.node] != "online":
-			return fmt.Errorf("the HA manager has it as %s (look: ha-manager status)", s.Manager.Nodes[f.node])
+			return fmt.Errorf("the HA manager reports it as %s (look: ha-manager status)", s.Manager.Nodes[f.node])
 		case lrm.Mode != "active":
 			return fmt.Errorf("its LRM is in mode %s (look: systemctl status pve-ha-lrm)", lrm.Mode)
 		}
@@ -107,7 +107,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 	case ctx.Err() != nil:
 		return err
 	case len(waiting)+len(staying) > 0:
-		t.Warn(f.node, "the HA manager has not brought back all guests, which its rules may want: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (look: ha-manager status)")
+		t.Warn(f.node, "the HA manager has not brought back all guests, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (look: ha-manager status)")
 		return nil
 	}
 	return err

@@ -46,9 +46,9 @@ func (l ledger) dead(site *guest.Site) []deadGuest {
 		}
 		switch {
 		case state == "error":
-			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("%s is in state error on %s%s: the HA manager has given it up", g, g.Node, locked), lasting: true})
+			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("%s is in state error on %s%s: the HA manager has stopped retrying", g, g.Node, locked), lasting: true})
 		case !known:
-			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("whether %s runs on %s cannot be told", g, g.Node), helped: true})
+			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("whether %s runs on %s cannot be determined", g, g.Node), helped: true})
 		case !runs:
 			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("%s does not run on %s%s", g, g.Node, locked), helped: g.ByHA()})
 		}
@@ -135,14 +135,14 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	if g.ByHA() {
 		look = "ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm"
 		if refused[0].lasting {
-			cure = fmt.Sprintf("mend the cause: ha-manager set %s --state disabled, and --state started when it is stopped", g.SID())
+			cure = fmt.Sprintf("fix the cause: ha-manager set %s --state disabled, and --state started when it is stopped", g.SID())
 		}
 	}
 	if g.Lock != "" {
-		cure = fmt.Sprintf("if nothing is at work on it any more, take the lock away (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
+		cure = fmt.Sprintf("if no task is running on it, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
 	return module.Refusals{{
 		Host: f.node, Gate: "release " + f.node + " (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
-		Override: fmt.Sprintf("%s, then pxrun resume; or, if it is meant to be stopped, may_stop = [%q]", cure, strconv.Itoa(g.ID)),
+		Fix: cure + ", then pxrun resume", Override: fmt.Sprintf("may_stop = [%q]", strconv.Itoa(g.ID)),
 	}}
 }

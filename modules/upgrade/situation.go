@@ -72,7 +72,7 @@ func look(ctx context.Context, t module.Target, avoid string, away []string) (*w
 		return w, nil
 	}
 	return nil, module.Refusals{{
-		Host: avoid, Gate: "look at the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Override: "bring absent nodes back",
+		Host: avoid, Gate: "look at the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
 	}}
 }
 
@@ -117,7 +117,7 @@ func (w *world) noActor() string {
 			failed = append(failed, s.Err)
 		}
 	}
-	return errors.Join(append(failed, errors.New("no node that answers is quorate and tells all of its guests"))...).Error()
+	return errors.Join(append(failed, errors.New("no reachable node is quorate and lists all of its guests"))...).Error()
 }
 
 // askCeph reads Ceph's state from the first of some nodes that has a way to it. It reports whether others need not be asked.
@@ -139,7 +139,7 @@ func (w *world) askCeph(ctx context.Context, t module.Target, nodes []string) bo
 		case !c.Answers:
 			w.silence = c.Silence
 			if why := c.Unread["conf"]; why != "" {
-				w.silence = "whether there is any cannot be told: " + why
+				w.silence = "cannot determine whether Ceph is configured: " + why
 			}
 			if !strings.Contains(c.Silence, "no connection") {
 				return true

@@ -129,8 +129,8 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 		return context.Cause(ctx)
 	}
 	return module.Refusals{{
-		Host: node, Gate: "drain " + node, Saw: "Ceph does not answer: " + why, Want: "an answer from Ceph: what is not known counts as no",
-		Look: "ceph -s; ceph health detail", Override: "none: bring its monitors back",
+		Host: node, Gate: "drain " + node, Saw: "Ceph does not answer: " + why, Want: "an answer from Ceph: an unknown state is not safe",
+		Look: "ceph -s; ceph health detail", Fix: "bring its monitors back",
 	}}
 }
 
@@ -185,6 +185,6 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 		c.Stop = append(c.Stop, answer)
 	}
 	if !ended {
-		c.Unknown = "Ceph did not answer all questions"
+		c.Unknown = "Ceph did not answer all queries"
 	}
 }

@@ -21,14 +21,14 @@ import (
 var upgradeDoc string
 
 type upgradeArgs struct {
-	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"How old the package lists may be before they are fetched anew. Lists from before the last change of the repositories always are."`
+	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
 	Hold        []string           `hcl:"hold,optional" doc:"Packages that are kept at their version: they are put on hold and stay so." example:"[\"pve-qemu-kvm\"]"`
-	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. What makes a Proxmox VE node is never removed." example:"[\"libfoo1\"]"`
+	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"How many MiB have to be free at /, beside what is still to be downloaded."`
+	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the pending download."`
 	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"Gates that do not count: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
 }
 
 var debianName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
@@ -42,13 +42,13 @@ func (a *upgradeArgs) Validate() error {
 	for field, names := range map[string][]string{"hold": a.Hold, "allow_removals": a.Removals} {
 		for i, name := range names {
 			if !debianName.MatchString(name) {
-				errs = append(errs, schema.At(fmt.Sprintf("%s[%d]", field, i), fmt.Errorf("%q is no name of a Debian package", name)))
+				errs = append(errs, schema.At(fmt.Sprintf("%s[%d]", field, i), fmt.Errorf("%q is not a valid Debian package name", name)))
 			}
 		}
 	}
 	for i, name := range a.Ignore {
 		if !slices.Contains(ignorable, name) {
-			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("%q is none of %s", name, strings.Join(ignorable, ", "))))
+			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("%q is not one of %s", name, strings.Join(ignorable, ", "))))
 		}
 	}
 	return errors.Join(errs...)
@@ -59,14 +59,14 @@ type upgradeOut struct {
 	RebootReasons  []string          `hcl:"reboot_reasons" doc:"The reasons: a newer kernel, microcode, libraries that corosync or pmxcfs still use."`
 	Upgraded       map[string]string `hcl:"upgraded" doc:"The packages that this run has installed or upgraded, with their new versions."`
 	KeptFiles      []string          `hcl:"kept_files" doc:"Configuration files that a package wanted to replace in this run, and that were kept."`
-	Pending        int               `hcl:"pending" doc:"How many packages could be upgraded still."`
-	Kernel         string            `hcl:"kernel" doc:"The kernel that runs."`
-	NextKernel     string            `hcl:"next_kernel" doc:"The kernel that the next start takes."`
+	Pending        int               `hcl:"pending" doc:"Number of packages that can still be upgraded."`
+	Kernel         string            `hcl:"kernel" doc:"The running kernel."`
+	NextKernel     string            `hcl:"next_kernel" doc:"The kernel of the next boot."`
 }
 
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
-		Name: "upgrade", Summary: "Upgrade all packages of a host, and tell whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
+		Name: "upgrade", Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planUpgrade,
@@ -145,7 +145,7 @@ func together(t module.Target, host string) module.Refusals {
 	}
 	return module.Refusals{{
 		Host: host, Gate: "upgrade " + host, Saw: "the task would upgrade " + strings.Join(nodes, ", ") + " at once", Want: "one node of a cluster at a time",
-		Look: "the hosts of the task", Override: "none; put the task into a rolling block, or name one node in hosts",
+		Look: "the hosts of the task", Fix: "put the task into a rolling block, or name one node in hosts",
 	}}
 }
 

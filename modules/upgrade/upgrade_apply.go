@@ -135,7 +135,7 @@ func backAgain(ctx context.Context, t module.Target, was bool) error {
 		return nil
 	}
 	host := t.Host().Name
-	return t.WaitFor(ctx, module.Condition{Name: "/etc/pve takes changes again on " + host, Timeout: pmxcfsPatience, Check: func(ctx context.Context) error {
+	return t.WaitFor(ctx, module.Condition{Name: "/etc/pve is writable again on " + host, Timeout: pmxcfsPatience, Check: func(ctx context.Context) error {
 		switch now, err := pmxcfsWritable(ctx, t); {
 		case err != nil:
 			return err
@@ -193,7 +193,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		drained, err := readLedger(ctx, t, host)
 		others.Wait()
 		if err != nil {
-			return module.Refusals{{Host: host, Gate: gate, Saw: "what drain has written down cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile, Override: "none"}}
+			return module.Refusals{{Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile}}
 		}
 		if drained != nil && drained.Run == t.Run() {
 			o.Empty, o.Stay = true, drained.staying()
@@ -211,7 +211,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		}
 		// For a drained node that is no way on: drain and reboot have the same gate, without an override.
 		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" && !o.Empty {
-			v.Override = strings.TrimPrefix(v.Override+`; or ignore = ["quorum"]: corosync is away on this node for some seconds only`, "; ")
+			v.Override = `ignore = ["quorum"]: corosync stops on this node for only a few seconds`
 		}
 		t.Record(host, v.Reading)
 		mine = append(mine, v)
@@ -287,13 +287,13 @@ func proved(r transport.Result, after packages.State, missing []string) error {
 	}
 	var failed []error
 	if len(after.Unfinished) > 0 {
-		failed = append(failed, fmt.Errorf("apt-get succeeded, and dpkg has not finished with %s%s", names(after.Unfinished), nextStep(after, "")))
+		failed = append(failed, fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", names(after.Unfinished), nextStep(after, "")))
 	}
 	if len(missing) > 0 {
-		failed = append(failed, fmt.Errorf("apt-get succeeded, and not every package has its new version: %s", strings.Join(missing, "; ")))
+		failed = append(failed, fmt.Errorf("apt-get succeeded, but not every package has its new version: %s", strings.Join(missing, "; ")))
 	}
 	if doubt := after.Boot.Doubt(); doubt != "" && after.IsNode() {
-		failed = append(failed, fmt.Errorf("the node could not be started again: %s; look with ls /boot; proxmox-boot-tool kernel list", doubt))
+		failed = append(failed, fmt.Errorf("the node would not boot again: %s; look with ls /boot; proxmox-boot-tool kernel list", doubt))
 	}
 	return errors.Join(failed...)
 }
@@ -311,13 +311,13 @@ func nextStep(after packages.State, out string) string {
 	var b strings.Builder
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "No space left on device") {
-			fmt.Fprintf(&b, "\n  saw: %s\n  look: df -h / /boot; make room, then run again", strings.TrimSpace(line))
+			fmt.Fprintf(&b, "\n  saw: %s\n  look: df -h / /boot; free up space, then run again", strings.TrimSpace(line))
 			break
 		}
 	}
 	switch {
 	case len(after.Unfinished) > 0 || after.Interrupted:
-		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  look: dpkg --audit; the output is in %s\n  next: mend the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  look: dpkg --audit; the output is in %s\n  next: fix the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
 	default:
 		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
 	}
@@ -417,7 +417,7 @@ func configure(ctx context.Context, t module.Target) error {
 	var r transport.Result
 	for attempt := range configureAttempts {
 		if attempt > 0 {
-			t.Log(host, "another program is at work on packages, waiting")
+			t.Log(host, "another package manager is running, waiting")
 			if err := t.Sleep(ctx, configurePause); err != nil {
 				return err
 			}
@@ -438,8 +438,8 @@ func configure(ctx context.Context, t module.Target) error {
 		if err == nil {
 			err = errors.New("dpkg --configure -a succeeded")
 		}
-		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  look: dpkg --audit\n  next: mend it yourself; what apt-get -f install would remove is for a person to judge", err, names(after.Unfinished), apt.Failures(r))
+		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  look: dpkg --audit\n  next: repair the packages manually; review what apt-get -f install would remove", err, names(after.Unfinished), apt.Failures(r))
 	}
-	t.Log(host, "dpkg has finished what it had begun")
+	t.Log(host, "dpkg has finished the interrupted installation")
 	return nil
 }

@@ -72,7 +72,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 			return n, fmt.Errorf("%s: %w", h.Name, err)
 		}
 		if known := gates.ParseBaseline(r[1].Stdout).Problems(); len(known) > 0 && !module.Performing(t) {
-			t.Warn(h.Name, strings.Join(known, "; ")+": what is already so when a node is drained does not keep it out of service afterwards")
+			t.Warn(h.Name, strings.Join(known, "; ")+": a problem that exists before the drain does not keep the node out of service afterwards")
 		}
 		return n, nil
 	})
@@ -206,6 +206,7 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 	return module.Refusals{{
 		Host: node, Gate: checkGate, Saw: "it would end up with " + strings.Join(saw, ", "), Want: "the same versions on all nodes: guests cannot migrate to older ones",
 		Look:     "apt-cache policy " + names[0],
-		Override: fmt.Sprintf(`give all nodes the same repositories and pins, then apt-get update; or allow_different = ["%s"]`, strings.Join(names, `", "`)),
+		Fix:      "give all nodes the same repositories and pins, then apt-get update",
+		Override: fmt.Sprintf(`allow_different = ["%s"]`, strings.Join(names, `", "`)),
 	}}
 }

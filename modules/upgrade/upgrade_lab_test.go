@@ -122,10 +122,10 @@ func TestRefusedUpgrades(t *testing.T) {
 			"9.1.8", "rm /etc/apt/sources.list.d/pve-enterprise.sources", lab.Fault{}, "", "no repository of Proxmox VE is enabled", "repository",
 		},
 		"the next major release in the repositories": {
-			"9.1.8", "", lab.Fault{Kind: "apt-major"}, "", "the repositories offer pve-manager 10.0.3, and 9.1.8 is installed", "no minor upgrade",
+			"9.1.8", "", lab.Fault{Kind: "apt-major"}, "", "the repositories offer pve-manager 10.0.3, and 9.1.8 is installed", "not a minor upgrade",
 		},
 		"the removal of proxmox-ve": {
-			"9.1.8", "", lab.Fault{Kind: "apt-removes"}, `allow_removals = ["proxmox-ve"]`, "apt would remove proxmox-ve", "Proxmox VE left whole",
+			"9.1.8", "", lab.Fault{Kind: "apt-removes"}, `allow_removals = ["proxmox-ve"]`, "apt would remove proxmox-ve", "no Proxmox VE package removed",
 		},
 		"the removal of another package": {
 			"9.1.8", "", lab.Fault{Kind: "apt-removes", Value: "rsync"}, "", "apt would remove rsync", `allow_removals = ["rsync"]`,
@@ -249,7 +249,7 @@ func TestALockThatIsGivenBackIsWaitedFor(t *testing.T) {
 	tgt.Fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1", Value: "120s"})
 	tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
 	tgt.Converge(upgradePackages(), "")
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "another program is at work on packages: unattended-upgr (process ")
+	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "another package manager is running: unattended-upgr (process ")
 }
 
 func TestSlowMirror(t *testing.T) {
@@ -334,7 +334,7 @@ func TestUnattendedUpgradesAreWarnedOf(t *testing.T) {
 	tgt.Must("pve1", `apt-get install -y -q unattended-upgrades >/dev/null; mkdir -p /etc/apt/apt.conf.d; echo 'APT::Periodic::Unattended-Upgrade "1";' >/etc/apt/apt.conf.d/20auto-upgrades`)
 	_, err := tgt.Plan(upgradePackages(), "")
 	require.NoError(t, err)
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "unattended-upgrades is switched on")
+	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "unattended-upgrades is enabled")
 }
 
 func TestPlainHostsAreUpgradedToo(t *testing.T) {

@@ -79,7 +79,7 @@ func (n *Node) unreadDisks() string {
 // missing says what the node has in place of a disk that is not there.
 func (n *Node) missing(m *OSDMap, byID string) Match {
 	if device, ok := n.Links[byID]; ok {
-		return Match{Found: Missing, Saw: fmt.Sprintf("%s is %s, which is no whole disk", byID, device), Look: "lsblk"}
+		return Match{Found: Missing, Saw: fmt.Sprintf("%s is %s, which is not a whole disk", byID, device), Look: "lsblk"}
 	}
 	saw := fmt.Sprintf("the node has no %s", byID)
 	if o, ok := n.lastOn(m, byID); ok {

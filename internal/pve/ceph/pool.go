@@ -118,15 +118,15 @@ var sizeForm = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)\s*([KMGT])?(?:i?B)?$`)
 func ParseSize(text string) (int64, error) {
 	m := sizeForm.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
-		return 0, fmt.Errorf("%q is no size: write 100G, 512M or 2T", text)
+		return 0, fmt.Errorf("invalid size %q: use 100G, 512M or 2T", text)
 	}
 	n, err := strconv.ParseFloat(m[1], 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is no size: %w", text, err)
+		return 0, fmt.Errorf("invalid size %q: %w", text, err)
 	}
 	n *= float64(int64(1) << (10 * (strings.Index("KMGT", m[2]) + len(m[2]))))
 	if n > math.MaxInt64/2 {
-		return 0, fmt.Errorf("%q is more than there is", text)
+		return 0, fmt.Errorf("size %q is too large", text)
 	}
 	return int64(n), nil
 }

@@ -80,11 +80,11 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 func MonAdvice(n int) string {
 	switch {
 	case n == 1:
-		return "one monitor: when its node is away, so is all storage; three are the usual number"
+		return "one monitor: when its node is down, so is all storage; three are the usual number"
 	case n == 2:
-		return "two monitors: when either node is away, so is all storage, which is worse than with one; use three"
+		return "two monitors: when either node is down, so is all storage, which is worse than with one; use three"
 	case n%2 == 0:
-		return fmt.Sprintf("%d monitors bear no more failures than %d: use an odd number", n, n-1)
+		return fmt.Sprintf("%d monitors tolerate no more failures than %d: use an odd number", n, n-1)
 	}
 	return ""
 }
@@ -103,7 +103,7 @@ func PoolAdvice(name string, size, minSize, places int, rule Rule) []string {
 		out = append(out, fmt.Sprintf("pool %s takes writes with one copy (min_size 1): a failure at that time loses data; use min_size 2", name))
 	}
 	if size > 1 && minSize > size-max(1, rule.Per) {
-		out = append(out, fmt.Sprintf("pool %s stops when a single %s is away: %d of its %d copies must be there (min_size)", name, domain, minSize, size))
+		out = append(out, fmt.Sprintf("pool %s stops when a single %s is down: %d of its %d copies must be available (min_size)", name, domain, minSize, size))
 	}
 	switch {
 	case places >= size:

@@ -63,7 +63,7 @@ func TestAdvice(t *testing.T) {
 		{3, 2, 5, nil},
 		{3, 2, 2, []string{"never becomes clean"}},
 		{2, 1, 3, []string{"keeps two copies", "min_size 1"}},
-		{2, 2, 3, []string{"keeps two copies", "stops when a single host is away"}},
+		{2, 2, 3, []string{"keeps two copies", "stops when a single host is down"}},
 		{1, 1, 1, []string{"single copy"}},
 	}
 	for _, tt := range tests {
@@ -114,7 +114,7 @@ func TestComparePool(t *testing.T) {
 func TestPoolAdviceOnSeveralSites(t *testing.T) {
 	sites := ceph.Rule{Domain: "datacenter", Per: 2}
 	require.Empty(t, ceph.PoolAdvice("vm", 4, 2, 4, sites))
-	require.Equal(t, []string{"pool vm stops when a single datacenter is away: 3 of its 4 copies must be there (min_size)"}, ceph.PoolAdvice("vm", 4, 3, 4, sites))
+	require.Equal(t, []string{"pool vm stops when a single datacenter is down: 3 of its 4 copies must be available (min_size)"}, ceph.PoolAdvice("vm", 4, 3, 4, sites))
 	require.Equal(t, []string{"pool vm keeps 4 copies on 2 hosts of each datacenter, and there are places for 3: it never becomes clean"}, ceph.PoolAdvice("vm", 4, 2, 3, sites))
 	require.Empty(t, ceph.PoolAdvice("vm", 3, 2, 3, ceph.Rule{Domain: "datacenter"}))
 }

@@ -30,7 +30,7 @@ func CheckSchedule(text string) error {
 	for _, word := range words {
 		kind := scheduleKind(word)
 		if kind < step {
-			return fmt.Errorf("schedule %q: %q stands in the wrong place; days come first, then a date, then a time", text, word)
+			return fmt.Errorf("schedule %q: %q is in the wrong place; days come first, then a date, then a time", text, word)
 		}
 		if err := checks[kind](word); err != nil {
 			return fmt.Errorf("schedule %q: %w", text, err)
@@ -79,7 +79,7 @@ func checkDate(word string) error {
 	parts := strings.Split(word, "-")
 	limits := []limit{{"year", 1970, 2200}, {"month", 1, 12}, {"day", 1, 31}}
 	if len(parts) > 3 {
-		return fmt.Errorf("%q is no date: write MONTH-DAY or YEAR-MONTH-DAY", word)
+		return fmt.Errorf("%q is not a valid date: write MONTH-DAY or YEAR-MONTH-DAY", word)
 	}
 	return checkParts(parts, limits[3-len(parts):])
 }
@@ -92,7 +92,7 @@ func checkTime(word string) error {
 	case 2, 3:
 		return checkParts(parts, []limit{{"hour", 0, 23}, {"minute", 0, 59}, {"second", 0, 59}}[:len(parts)])
 	}
-	return fmt.Errorf("%q is no time: write HOUR:MINUTE", word)
+	return fmt.Errorf("%q is not a valid time: write HOUR:MINUTE", word)
 }
 
 type limit struct {
@@ -115,7 +115,7 @@ func checkParts(parts []string, limits []limit) error {
 func (l limit) check(text string) error {
 	value, step, stepped := strings.Cut(text, "/")
 	if n, err := strconv.Atoi(step); stepped && (err != nil || n < 1 || n > l.max) {
-		return fmt.Errorf("%q is no step for the %s", text, l.name)
+		return fmt.Errorf("%q is not a valid step for the %s", text, l.name)
 	}
 	if value == "*" {
 		return nil
@@ -135,10 +135,10 @@ func (l limit) check(text string) error {
 func (l limit) number(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || text[0] == '+' {
-		return 0, fmt.Errorf("%q is no %s", text, l.name)
+		return 0, fmt.Errorf("%q is not a valid %s", text, l.name)
 	}
 	if n < l.min || n > l.max {
-		return 0, fmt.Errorf("%d is no %s: it must lie between %d and %d", n, l.name, l.min, l.max)
+		return 0, fmt.Errorf("%d is not a valid %s: it must be between %d and %d", n, l.name, l.min, l.max)
 	}
 	return n, nil
 }

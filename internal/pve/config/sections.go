@@ -45,14 +45,14 @@ func ParseSections(text []byte) (sections []Section, ignored []string) {
 		case open == nil:
 			header := sectionHeader.FindStringSubmatch(line)
 			if header == nil {
-				ignored = append(ignored, fmt.Sprintf("line %d is in no section: %s", number, strings.TrimSpace(line)))
+				ignored = append(ignored, fmt.Sprintf("line %d is outside any section: %s", number, strings.TrimSpace(line)))
 				continue
 			}
 			open = &Section{Type: header[1], ID: header[2], Values: map[string]string{}}
 		default:
 			pair := sectionValue.FindStringSubmatch(line)
 			if pair == nil {
-				ignored = append(ignored, fmt.Sprintf("line %d is no option of %s %q: %s", number, open.Type, open.ID, strings.TrimSpace(line)))
+				ignored = append(ignored, fmt.Sprintf("line %d is not a valid option of %s %q: %s", number, open.Type, open.ID, strings.TrimSpace(line)))
 				continue
 			}
 			if _, twice := open.Values[pair[1]]; twice {

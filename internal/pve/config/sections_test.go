@@ -46,12 +46,12 @@ func TestSections(t *testing.T) {
 		}, nil},
 		{"only an empty line ends a section", "dir: a\n\tpath /a\n\t \ndir: b\n\tshared 1\n", []Section{
 			{"dir", "a", map[string]string{"path": "/a", "shared": "1"}},
-		}, []string{`line 3 is no option of dir "a": `, `line 4 is no option of dir "a": dir: b`}},
+		}, []string{`line 3 is not a valid option of dir "a": `, `line 4 is not a valid option of dir "a": dir: b`}},
 		{"the first value counts, and the last section", "dir: a\n\tpath /1\n\tpath /2\n\ndir: b\n\ndir: a\n\tpath /3\n", []Section{
 			{"dir", "b", map[string]string{}},
 			{"dir", "a", map[string]string{"path": "/3"}},
 		}, []string{`line 3 gives path of dir "a" a second time`}},
-		{"a lost line", "\tpath /a\n", nil, []string{"line 1 is in no section: path /a"}},
+		{"a lost line", "\tpath /a\n", nil, []string{"line 1 is outside any section: path /a"}},
 		{"nothing", "", nil, nil},
 	}
 	for _, test := range tests {

@@ -136,19 +136,19 @@ func Parse(out []byte) (map[string]Answer, error) {
 		line, rest, _ := bytes.Cut(body, []byte("\n"))
 		name, isMarker := strings.CutPrefix(string(line), marker)
 		if !isMarker {
-			return frames, fmt.Errorf("snapshot is cut or disturbed at %q", firstLine(line))
+			return frames, fmt.Errorf("snapshot is truncated or corrupt at %q", firstLine(line))
 		}
 		if name == "end" {
 			return frames, nil
 		}
 		text, after, found := bytes.Cut(rest, []byte("\n"+marker+"rc "))
 		if !found {
-			return frames, fmt.Errorf("snapshot is cut in %q", name)
+			return frames, fmt.Errorf("snapshot is truncated in %q", name)
 		}
 		status, next, found := bytes.Cut(after, []byte("\n"))
 		rc, convErr := strconv.Atoi(string(status))
 		if !found || convErr != nil {
-			return frames, fmt.Errorf("snapshot is cut after %q", name)
+			return frames, fmt.Errorf("snapshot is truncated after %q", name)
 		}
 		if _, known := frames[name]; !known { // the first answer stands: those after a time limit are for all of a group
 			frames[name] = Answer{Text: text, RC: rc}

@@ -263,7 +263,7 @@ func ParseBytes(text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 || n > 1<<(62-shift) {
-		return 0, fmt.Errorf("%q is no amount of memory: write 512MiB, 4GiB or bytes", text)
+		return 0, fmt.Errorf("invalid memory size %q: use 512MiB, 4GiB or bytes", text)
 	}
 	return n << shift, nil
 }

@@ -232,7 +232,7 @@ func (s *Site) Names() []string {
 func (s *Site) Missing(names ...string) string {
 	for _, name := range names {
 		if why, bad := s.Unread[name]; bad {
-			return fmt.Sprintf("the read of %s failed: %s", name, why)
+			return fmt.Sprintf("reading %s failed: %s", name, why)
 		}
 	}
 	return ""

@@ -55,8 +55,8 @@ const (
 // Reason is why a guest cannot move, or (as a note) what is to be known about it.
 type Reason struct {
 	Code Code
-	// Saw is what is the case, Want what would have to be, Look how to see for oneself, Override how to go on.
-	Saw, Want, Look, Override string
+	// Saw is what is the case, Want what would have to be, Look how to see for oneself, Fix the remedy, Override the argument that permits it.
+	Saw, Want, Look, Fix, Override string
 }
 
 func (r Reason) String() string { return r.Saw }
@@ -160,8 +160,9 @@ type decision struct {
 	running bool
 }
 
-func (d *decision) no(code Code, saw, want, look, override string) {
-	d.m.Reasons = append(d.m.Reasons, Reason{code, saw, want, look, override})
+func (d *decision) no(code Code, saw, want, look, fix string) *Reason {
+	d.m.Reasons = append(d.m.Reasons, Reason{Code: code, Saw: saw, Want: want, Look: look, Fix: fix})
+	return &d.m.Reasons[len(d.m.Reasons)-1]
 }
 
 func (d *decision) note(code Code, saw string) {
@@ -186,43 +187,43 @@ func (d *decision) way() Way {
 func lockHolder(lock string) string {
 	switch lock {
 	case "backup":
-		return "a backup (vzdump) is running, or one was cut off"
+		return "a backup (vzdump) is running, or one was interrupted"
 	case "snapshot", "snapshot-delete", "rollback":
 		return "a snapshot is being made, removed or rolled back to"
 	case "migrate":
-		return "another migration is at work, or one was cut off"
+		return "another migration is running, or one was interrupted"
 	case "clone", "create", "disk", "fstrim", "mounted", "destroyed":
-		return "a task of that name is at work, or one was cut off"
+		return "a task of that name is running, or one was interrupted"
 	case "suspending", "suspended":
 		return "the guest is suspended to disk"
 	}
-	return "somebody holds it"
+	return "the holder is unknown"
 }
 
 func (d *decision) identity() {
 	if d.g.Template {
-		d.no(IsTemplate, "it is a template", "a guest that can run: others are cloned from templates, which stay", d.show(), "leave it out")
+		d.no(IsTemplate, "it is a template", "a guest that can run; templates are not moved", d.show(), "leave it out")
 	}
 	if d.g.Lock != "" && !(d.o.Mine && d.g.Lock == "migrate") {
 		d.no(IsLocked, fmt.Sprintf("it is locked (%s): %s", d.g.Lock, lockHolder(d.g.Lock)), "no lock",
 			fmt.Sprintf("pvesh get /nodes/%s/tasks --vmid %d --source active; %s", d.g.Node, d.g.ID, d.show()),
-			fmt.Sprintf("wait for the task; pxrun never takes a lock away. If nothing is at work any more: %s unlock %d", d.g.Kind.Tool(), d.g.ID))
+			fmt.Sprintf("wait for the task; pxrun never removes a lock. If no task is running: %s unlock %d", d.g.Kind.Tool(), d.g.ID))
 	}
 	if d.running && d.g.Kind == CT && !d.o.Restart {
-		d.no(NeedsRestart, "it is a running container: containers cannot move live", "leave to shut it down, move it and start it again", fmt.Sprintf("pct status %d", d.g.ID), "restart = true")
+		d.no(NeedsRestart, "it is a running container: containers cannot move live", "permission to shut it down, move it and start it again", fmt.Sprintf("pct status %d", d.g.ID), "").Override = "restart = true"
 	}
 	if d.running && d.g.Kind == VM && d.g.Clipboard {
-		d.note(ClipboardNotLive, "its clipboard is VNC's: with machine versions older than 10.1 it does not move live")
+		d.note(ClipboardNotLive, "it uses the VNC clipboard: with machine versions older than 10.1 it does not move live")
 	}
 }
 
 func (d *decision) target() {
 	switch {
 	case !d.member(d.to):
-		d.no(NoTarget, fmt.Sprintf("%s is no node of the cluster, which has %s", d.to, strings.Join(d.s.Names(), ", ")), "a node of it", "pvecm nodes", "")
+		d.no(NoTarget, fmt.Sprintf("%s is not a node of the cluster, which has %s", d.to, strings.Join(d.s.Names(), ", ")), "a node of the cluster", "pvecm nodes", "")
 		return
 	case !d.online(d.to):
-		d.no(NoTarget, d.to+" is offline", "a node that is there", "pvecm status", "bring it back, or name another target")
+		d.no(NoTarget, d.to+" is offline", "a node that is online", "pvecm status", "bring it back, or name another target")
 		return
 	}
 	if d.s.HA == nil || d.s.HA.Manager == nil || d.released(d.to) {
@@ -232,7 +233,7 @@ func (d *decision) target() {
 	if slices.Contains(d.s.HA.Manager.Maintenance, d.to) || status == "maintenance" {
 		d.no(NoTarget, d.to+" is in maintenance", "a node that takes guests", "ha-manager status", "ha-manager crm-command node-maintenance disable "+d.to+", or another target")
 	} else if d.g.ByHA() && status != "" && status != "online" {
-		d.no(NoTarget, fmt.Sprintf("the HA manager has %s as %s", d.to, status), "online", "ha-manager status", "")
+		d.no(NoTarget, fmt.Sprintf("the HA manager reports %s as %s", d.to, status), "online", "ha-manager status", "")
 	}
 }
 
@@ -250,10 +251,10 @@ func (d *decision) managed() {
 	case !d.g.Managed.Known:
 		d.no(StateUnknown, "the CRM does not have it yet", "a known service", look, "")
 	case service.State == "error":
-		d.no(InHAError, "the HA manager has it in state error: it does nothing with it", "a service that is mended", look,
-			fmt.Sprintf("mend the cause, then ha-manager set %s --state disabled, and started again", d.g.SID()))
+		d.no(InHAError, "the HA manager has it in state error: it does nothing with it", "a service without an error", look,
+			fmt.Sprintf("fix the cause, then ha-manager set %s --state disabled, and started again", d.g.SID()))
 	case service.State != "started" && service.State != "stopped":
-		d.no(StateUnknown, fmt.Sprintf("the HA manager is at work on it: state %s on %s", service.State, service.Node), "started or stopped", look, "wait until it is done")
+		d.no(StateUnknown, fmt.Sprintf("the HA manager is busy with it: state %s on %s", service.State, service.Node), "started or stopped", look, "wait until it is done")
 	}
 }
 
@@ -261,8 +262,8 @@ func (d *decision) devices() {
 	// Encrypted memory binds a VM to its node only while it runs (qemu-server 9.2.6, check_non_migratable_resources).
 	if slices.ContainsFunc(d.g.Devices, func(key string) bool { return d.running || key != "amd-sev" && key != "intel-tdx" }) {
 		saw := "it uses devices of its node: " + strings.Join(d.g.Devices, ", ")
-		override := "stop it where it is, or take the devices out of its config"
-		d.no(LocalDevice, saw, "no local devices", d.show(), override)
+		fix := "stop it, or remove the devices from its config"
+		d.no(LocalDevice, saw, "no local devices", d.show(), fix)
 	}
 	for _, device := range d.g.Mapped {
 		nodes := d.s.Mappings[device.Mapping]

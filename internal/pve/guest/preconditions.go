@@ -128,20 +128,20 @@ func (m *Move) Add(p Preconditions, o Options) {
 	look := "pvesh get /nodes/$(hostname)/qemu/<id>/migrate"
 	if p.Refused != "" {
 		if !m.Has(IsLocked) {
-			m.Reasons = append(m.Reasons, Reason{MoveRefused, "Proxmox VE says: " + p.Refused, "its consent", look, ""})
+			m.Reasons = append(m.Reasons, Reason{Code: MoveRefused, Saw: "Proxmox VE says: " + p.Refused, Want: "a successful migration precondition check", Look: look})
 		}
 		m.Way = Nowhere
 		return
 	}
 	if p.Running && len(p.LocalResources) > 0 && !m.Has(LocalDevice) {
 		m.Reasons = append(m.Reasons, Reason{
-			LocalDevice, "Proxmox VE says that it does not move while it runs: " + strings.Join(p.LocalResources, ", "), "nothing that keeps it on its node", look, "stop it where it is, or change its config",
+			Code: LocalDevice, Saw: "Proxmox VE says that it does not move while it runs: " + strings.Join(p.LocalResources, ", "), Want: "nothing that keeps it on its node", Look: look, Fix: "stop it where it is, or change its config",
 		})
 		m.Way = Nowhere
 	}
 	if len(p.LocalMedia) > 0 && !m.Has(LocalMedium) {
 		m.Reasons = append(m.Reasons, Reason{
-			LocalMedium, "Proxmox VE says that it uses local media: " + strings.Join(p.LocalMedia, ", "), "no medium, or one on a shared storage", look, "remove them from its drives, snapshots and pending changes",
+			Code: LocalMedium, Saw: "Proxmox VE says that it uses local media: " + strings.Join(p.LocalMedia, ", "), Want: "no medium, or one on a shared storage", Look: look, Fix: "remove them from its drives, snapshots and pending changes",
 		})
 		m.Way = Nowhere
 	}
@@ -149,7 +149,7 @@ func (m *Move) Add(p Preconditions, o Options) {
 		if strings.HasPrefix(why, "storage ") && (len(o.Storages) > 0 || m.Has(StorageMissing)) || strings.HasPrefix(why, "the mapped") && m.Has(MappingMissing) {
 			continue
 		}
-		m.Reasons = append(m.Reasons, Reason{PreconditionsSaid, "Proxmox VE says of " + m.Target + ": " + why, "a node that it allows", look, "name another target"})
+		m.Reasons = append(m.Reasons, Reason{Code: PreconditionsSaid, Saw: "Proxmox VE says of " + m.Target + ": " + why, Want: "a node that it allows", Look: look, Fix: "name another target"})
 		m.Way = Nowhere
 	}
 }

@@ -95,7 +95,7 @@ func (d *decision) stored(v Volume) {
 		return
 	}
 	if held := d.content(to); len(held) > 0 && !slices.Contains(held, content) && !v.Unused {
-		d.no(StorageContent, fmt.Sprintf("storage %s does not take content %s, which %s is", name, content, v.File), "a storage that does", "cat /etc/pve/storage.cfg", "another target_storage")
+		d.no(StorageContent, fmt.Sprintf("storage %s does not take content %s, which %s is", name, content, v.File), "a storage that does", "cat /etc/pve/storage.cfg", "set another target_storage")
 	}
 	if shared {
 		return
@@ -109,11 +109,11 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 	s, there := d.section(name)
 	switch {
 	case !there:
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s does not exist", name, volume), "a storage of that name", look, "target_storage")
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s does not exist", name, volume), "a storage of that name", look, "set target_storage")
 	case s.Is("disable"):
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled one", look, "target_storage")
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled one", look, "set target_storage")
 	case !d.there(s, node):
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node), "a storage of both nodes", look, "target_storage, or another target")
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node), "a storage of both nodes", look, "set target_storage, or name another target")
 	default:
 		return s, true
 	}
@@ -133,7 +133,7 @@ func (d *decision) local(v Volume, from config.Section) {
 		d.no(HasClones, v.File+" is a linked clone on a local storage", "a full copy", d.show(), "move the disk to another storage first: move_disk")
 	case v.CloudInit, v.Key == "vmstate": // these have no snapshots of their own
 	case v.Snapshot != "" && live && !replicated:
-		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which does not travel while the machine runs", v.File, v.Snapshot), "no snapshots", fmt.Sprintf("qm listsnapshot %d", d.g.ID), "remove the snapshot, or stop the machine")
+		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which cannot be migrated while the VM runs", v.File, v.Snapshot), "no snapshots", fmt.Sprintf("qm listsnapshot %d", d.g.ID), "remove the snapshot, or stop the machine")
 	case v.Snapshot != "" && !carries:
 		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which storage %s cannot send", v.File, v.Snapshot, v.Storage), "no snapshots", fmt.Sprintf("%s listsnapshot %d", d.g.Kind.Tool(), d.g.ID), "remove the snapshot")
 	case strings.HasPrefix(v.Name(), "base-") && d.hasClones(v):
@@ -143,7 +143,7 @@ func (d *decision) local(v Volume, from config.Section) {
 		d.no(ForeignVolume, fmt.Sprintf("%s belongs to guest %s", v.File, owner[1]), "volumes of its own", d.show(), "")
 	}
 	if !d.o.LocalDisks && !v.CloudInit && (live && !v.Unused && !v.Detached || d.g.ByHA()) {
-		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage), "leave to copy it over the network", d.show(), "with_local_disks = true")
+		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage), "permission to copy it over the network", d.show(), "").Override = "with_local_disks = true"
 	}
 	d.m.Copied = append(d.m.Copied, v)
 }
@@ -167,7 +167,7 @@ func (d *decision) replication() {
 	look := "cat /etc/pve/replication.cfg"
 	for _, j := range d.g.Jobs {
 		if j.Removed {
-			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "a job that is gone or stays", look, "wait until pvescheduler has removed it")
+			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "no pending removal of the job", look, "wait until pvescheduler has removed it")
 		}
 	}
 	to := slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to })
@@ -192,12 +192,12 @@ func (d *decision) hardware() {
 	}
 	for _, bridge := range d.g.Bridges {
 		if !slices.Contains(to.Interfaces, bridge) {
-			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards", "ip link show "+bridge, "make the bridge, or name another target")
+			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards", "ip link show "+bridge, "create the bridge, or name another target")
 		}
 	}
 	if free := to.Memory - to.Kept - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
 		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(to.Memory-to.Kept), FormatBytes(d.g.Memory-max(free, 0))),
-			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm", "overcommit = true")
+			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm", "free memory there, or name another target").Override = "overcommit = true"
 	}
 	from := d.s.Nodes[d.g.Node]
 	if d.g.Kind != VM || from == nil || from.Err != nil {
@@ -210,9 +210,9 @@ func (d *decision) hardware() {
 			"the same or a newer version", "pveversion -v", "upgrade "+d.to+" first, or stop the machine: live migrations go to newer versions only")
 	}
 	if why := d.processor(from, to); why != "" {
-		d.no(CPUDiffers, why, "processors that can run it", d.show()+"; lscpu", "another target, or a portable cpu type, from its next start")
+		d.no(CPUDiffers, why, "processors that can run it", d.show()+"; lscpu", "name another target, or give it a portable cpu type and restart it")
 	} else if from.Vendor != to.Vendor {
-		d.note(CPUDiffers, fmt.Sprintf("%s has processors of another maker: some machines hang after such a move", d.to))
+		d.note(CPUDiffers, fmt.Sprintf("%s has CPUs of another vendor: some VMs hang after such a migration", d.to))
 	}
 }
 

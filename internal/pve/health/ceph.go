@@ -66,6 +66,6 @@ func (r *Report) ceph(n Node, all Snapshot) {
 		r.add(pve.Finding{Severity: pve.Warning, Check: "ceph", Follows: why.monitors, Saw: fmt.Sprintf("%d of %d monitors are in quorum", c.InQuorum, c.Mons), Look: "ceph quorum_status", Remedy: "start the monitor that is missing"})
 	}
 	if saw := s.Serving(); saw != "" {
-		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring OSDs back: data of the others cannot be reached"})
+		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable"})
 	}
 }

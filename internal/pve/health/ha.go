@@ -17,7 +17,7 @@ const stale = 30 * time.Second
 // highAvailability judges what the HA manager does.
 func (r *Report) highAvailability(s *ha.State, members []pve.NodeState) {
 	for _, name := range slices.Sorted(maps.Keys(s.Unread)) {
-		r.add(pve.Finding{Severity: pve.Critical, Node: s.From, Check: "ha", Saw: fmt.Sprintf("the read of %s failed: %s", name, s.Unread[name]), Look: "ls -l /etc/pve/ha", Remedy: "systemctl status pve-cluster"})
+		r.add(pve.Finding{Severity: pve.Critical, Node: s.From, Check: "ha", Saw: fmt.Sprintf("reading %s failed: %s", name, s.Unread[name]), Look: "ls -l /etc/pve/ha", Remedy: "systemctl status pve-cluster"})
 	}
 	if len(s.Resources) == 0 && s.Manager == nil {
 		return
@@ -83,10 +83,10 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 		}
 	}
 	remedies := map[string]string{
-		"error":    "mend the cause; ha-manager set <sid> --state disabled, wait until it is stopped, then --state started",
+		"error":    "fix the cause; ha-manager set <sid> --state disabled, wait until it is stopped, then --state started",
 		"fence":    "the node is being fenced: its guests start elsewhere in two or three minutes",
-		"recovery": "no node may take them: look at rules and at the nodes that are left",
-		"freeze":   "they go on when their node's HA services are back",
+		"recovery": "no node can take them: check the HA rules and the remaining nodes",
+		"freeze":   "they continue when their node's HA services are back",
 	}
 	for _, state := range slices.Sorted(maps.Keys(bad)) {
 		slices.Sort(bad[state])
@@ -117,12 +117,12 @@ func (r *Report) haLeftovers(s *ha.State) {
 	for _, node := range s.Manager.Maintenance {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: node, Check: "maintenance", Follows: "service " + node, Saw: node + " is in maintenance: no HA guest runs there", Look: "ha-manager status",
-			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if nobody works on it",
+			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on it",
 		})
 	}
 	if s.Manager.Disarmed != "" {
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "maintenance", Saw: "HA is disarmed (" + s.Manager.Disarmed + "): no guest is recovered", Look: "ha-manager status", Remedy: "ha-manager crm-command arm-ha, if nobody works on the network",
+			Severity: pve.Warning, Check: "maintenance", Saw: "HA is disarmed (" + s.Manager.Disarmed + "): no guest is recovered", Look: "ha-manager status", Remedy: "ha-manager crm-command arm-ha, if no one is working on the network",
 		})
 	}
 }

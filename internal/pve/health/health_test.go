@@ -139,10 +139,10 @@ func TestFindings(t *testing.T) {
 		"full root":        {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 96 4 96% /\n" }, "critical disk pve1: / is 96 % full, 4 B free"},
 		"filling root":     {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 86 14 86% /\n" }, "warning disk pve1: / is 86 % full"},
 		"small boot":       {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 500000000 400000000 100000000 80% /boot\n" }, "warning disk pve1: /boot is 80 % full"},
-		"another kernel":   {func(_, b map[string]string) { b["h_kernels"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs 6.17.2-1-pve, and the next boot takes 6.17.4-1-pve"},
+		"another kernel":   {func(_, b map[string]string) { b["h_kernels"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs 6.17.2-1-pve, and the next boot uses 6.17.4-1-pve"},
 		"failed unit":      {func(_, b map[string]string) { b["h_failed"] = "● backup.service loaded failed failed x\n" }, "warning units pve2: failed: backup.service"},
-		"old certificate":  {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov 25 12:00:00 2026 GMT\n" }, "warning certificate pve2: the API's certificate ends on 2026-11-25"},
-		"dead certificate": {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov  1 12:00:00 2026 GMT\n" }, "critical certificate pve2: the API's certificate ended on 2026-11-01"},
+		"old certificate":  {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov 25 12:00:00 2026 GMT\n" }, "warning certificate pve2: the API certificate expires on 2026-11-25"},
+		"dead certificate": {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov  1 12:00:00 2026 GMT\n" }, "critical certificate pve2: the API certificate expired on 2026-11-01"},
 		"replication": {func(a, _ map[string]string) {
 			a["h_replication"] = `{"100":{"local/pve2":{"fail_count":3,"error":"no route"}}}`
 		}, "warning replication pve1: replication of guest 100 to local/pve2 has failed 3 times: no route"},
@@ -167,7 +167,7 @@ func TestFindings(t *testing.T) {
 		"disarmed": {func(a, _ map[string]string) {
 			a["ha_manager"] = strings.Replace(a["ha_manager"], `{"master`, `{"disarm":{"mode":"freeze"},"master`, 1)
 		}, "warning maintenance : HA is disarmed (freeze)"},
-		"unreadable manager": {func(a, _ map[string]string) { a["ha_manager"] = "{" }, "critical ha pve1: the read of manager failed"},
+		"unreadable manager": {func(a, _ map[string]string) { a["ha_manager"] = "{" }, "critical ha pve1: reading manager failed"},
 		"locked guest":       {func(a, _ map[string]string) { a["h_locks"] = "pve1/qemu-server/100.conf:lock: backup\n" }, "info guests : locked: 100 (backup)"},
 		"storage away": {func(a, _ map[string]string) {
 			a["h_storage"] += "\nnfs: nas\n\tpath /mnt/pve/nas\n\tserver 10.0.0.9\n\texport /x\n\tnodes pve2\n"
@@ -180,7 +180,7 @@ func TestFindings(t *testing.T) {
 		}, "critical storage : local is 97 % full"},
 		"no statistics": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.Replace(a["h_rrd"], "pve-node-9.0/pve2:1::2\n", "", 1)
-		}, "warning statistics pve2: it has told nothing"},
+		}, "warning statistics pve2: it has not reported its load"},
 		"too much memory": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.Replace(a["h_rrd"], ":4294967296:", ":42949672960:", 1)
 		}, "warning memory pve1: its running guests may use 40.0 GiB, and 8.0 GiB is free"},

@@ -22,22 +22,22 @@ func (r *Report) jobs(n Node) {
 	}
 	r.Jobs[n.Host] = list
 	for _, j := range list {
-		f := pve.Finding{Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit, Remedy: "pxrun resume " + j.Run + " follows it, if no run does"}
+		f := pve.Finding{Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit, Remedy: "pxrun resume " + j.Run + " reattaches to it, if no run is attached"}
 		what := j.Name
 		if what == "" {
 			what = j.Unit
 		}
 		switch j.State {
 		case "running":
-			f.Saw = fmt.Sprintf("the job %q of run %s is at work", what, j.Run)
+			f.Saw = fmt.Sprintf("the job %q of run %s is running", what, j.Run)
 		case "done":
-			f.Saw = fmt.Sprintf("the job %q of run %s has ended with exit %d, and no run has taken its result", what, j.Run, j.Exit)
+			f.Saw = fmt.Sprintf("the job %q of run %s has ended with exit %d, and no run has collected its result", what, j.Run, j.Exit)
 			f.Look = "tail /run/pxrun/" + j.Unit + "/out"
-			f.Remedy = "pxrun resume " + j.Run + " takes it; pxrun release " + n.Host + " clears it away; so does a restart of the node"
+			f.Remedy = "pxrun resume " + j.Run + " collects it; pxrun release " + n.Host + " removes it; so does a restart of the node"
 		default:
 			f.Saw = fmt.Sprintf("the job %q of run %s was killed", what, j.Run)
 			f.Look = "journalctl -u " + j.Unit
-			f.Remedy = "pxrun resume " + j.Run + " starts it anew; a restart of the node clears it away"
+			f.Remedy = "pxrun resume " + j.Run + " starts it again; a restart of the node removes it"
 		}
 		r.add(f)
 	}

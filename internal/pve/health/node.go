@@ -116,7 +116,7 @@ func (r *Report) kernel(n Node, l *Load) {
 	}
 	l.PendingKernel = next
 	r.add(pve.Finding{
-		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: fmt.Sprintf("runs %s, and the next boot takes %s", n.Kernel, next), Look: "uname -r; proxmox-boot-tool kernel list",
+		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next), Look: "uname -r; proxmox-boot-tool kernel list",
 		Remedy: "restart the node when it is empty",
 	})
 }
@@ -163,7 +163,7 @@ func (r *Report) failedUnits(n Node) {
 	if len(failed) > 0 {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "units", Saw: "failed: " + strings.Join(failed, ", "), Look: "systemctl status " + failed[0],
-			Remedy: "mend the cause, then systemctl restart, or systemctl reset-failed",
+			Remedy: "fix the cause, then systemctl restart, or systemctl reset-failed",
 		})
 	}
 }
@@ -180,11 +180,11 @@ func (r *Report) certificate(n Node) {
 	}
 	if left := end.Sub(n.Time); left < certWarning {
 		f := pve.Finding{
-			Severity: pve.Warning, Node: n.Host, Check: "certificate", Saw: fmt.Sprintf("the API's certificate ends on %s", end.Format(time.DateOnly)),
+			Severity: pve.Warning, Node: n.Host, Check: "certificate", Saw: fmt.Sprintf("the API certificate expires on %s", end.Format(time.DateOnly)),
 			Look: "openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem", Remedy: "pvecm updatecerts --force 1; systemctl reload pveproxy",
 		}
 		if left < 0 {
-			f.Severity, f.Saw = pve.Critical, fmt.Sprintf("the API's certificate ended on %s", end.Format(time.DateOnly))
+			f.Severity, f.Saw = pve.Critical, fmt.Sprintf("the API certificate expired on %s", end.Format(time.DateOnly))
 		}
 		r.add(f)
 	}
@@ -208,7 +208,7 @@ func (r *Report) replication(n Node) {
 			if state := guests[guest][target]; state.FailCount > 0 {
 				r.add(pve.Finding{
 					Severity: pve.Warning, Node: n.Host, Check: "replication", Saw: fmt.Sprintf("replication of guest %s to %s has failed %d times: %s", guest, target, state.FailCount, state.Error),
-					Look: "pvesr status", Remedy: "mend the cause; the next run follows by itself",
+					Look: "pvesr status", Remedy: "fix the cause; replication retries automatically",
 				})
 			}
 		}

@@ -29,14 +29,14 @@ func (r *Report) outOfService(n Node, work atWork) {
 		Guests []struct{} `json:"guests"`
 	}
 	if err := json.Unmarshal([]byte(text), &written); err != nil {
-		f.Saw = "a run has taken it out of service, and what it wrote down makes no sense: " + err.Error()
+		f.Saw = "a run has taken it out of service, and its record cannot be parsed: " + err.Error()
 		r.add(f)
 		return
 	}
-	f.Saw = fmt.Sprintf("run %s has taken it out of service at %s and has not given it back; guests that ran on it: %d", written.Run, time.Unix(written.Since, 0).UTC().Format("2006-01-02 15:04 MST"), len(written.Guests))
+	f.Saw = fmt.Sprintf("run %s has taken it out of service at %s and has not released it; guests that ran on it: %d", written.Run, time.Unix(written.Since, 0).UTC().Format("2006-01-02 15:04 MST"), len(written.Guests))
 	if work.on(written.Run) {
-		f.Saw = fmt.Sprintf("run %s has it out of service since %s, and is at work; guests that ran on it: %d", written.Run, time.Unix(written.Since, 0).UTC().Format("2006-01-02 15:04 MST"), len(written.Guests))
-		f.Remedy = "wait: the run gives it back"
+		f.Saw = fmt.Sprintf("run %s has had it out of service since %s and is still running; guests that ran on it: %d", written.Run, time.Unix(written.Since, 0).UTC().Format("2006-01-02 15:04 MST"), len(written.Guests))
+		f.Remedy = "wait: the run returns it to service"
 	}
 	r.add(f)
 }

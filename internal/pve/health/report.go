@@ -118,7 +118,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.statistics(source, rrd, members)
 	} else if r.Formed {
 		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "pmxcfs", Saw: "no node that answers has /etc/pve: high availability, storages and guests could not be judged",
+			Severity: pve.Critical, Check: "pmxcfs", Saw: "no node that answers has /etc/pve: high availability, storages and guests could not be checked",
 			Look: "systemctl status pve-cluster", Remedy: "bring pve-cluster back on a node",
 		})
 	}
@@ -138,8 +138,8 @@ func (r *Report) stale(source Node) {
 	}
 	r.add(pve.Finding{
 		Severity: pve.Warning, Node: source.Host, Check: "stale", Follows: follows,
-		Saw:  "what is shown of HA, storages and guests is what " + source.Host + " remembers from before quorum was lost",
-		Look: "pvecm status", Remedy: "bring quorum back and look again",
+		Saw:  "the HA, storage and guest data is what " + source.Host + " had before quorum was lost",
+		Look: "pvecm status", Remedy: "restore quorum and check again",
 	})
 }
 

@@ -35,7 +35,7 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 	if r.Guests.Locked = len(locked); len(locked) > 0 {
 		r.add(pve.Finding{
 			Severity: pve.Info, Check: "guests", Saw: "locked: " + few(locked), Look: "grep ^lock: /etc/pve/nodes/*/*/*.conf",
-			Remedy: "a task works on them; qm unlock only when it is known to be dead",
+			Remedy: "wait for the task that holds the lock; use qm unlock only if that task is known to be dead",
 		})
 	}
 }
@@ -76,7 +76,7 @@ func (r *Report) storage(s Storage, follows string) {
 	if len(s.Missing) > 0 {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "storage", Follows: follows, Saw: fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, few(s.Missing)),
-			Look: "pvesm status --storage " + s.ID, Remedy: "check the server and the way to it, or disable the storage",
+			Look: "pvesm status --storage " + s.ID, Remedy: "check the server and the network path to it, or disable the storage",
 		})
 	}
 	if s.Total == 0 {
@@ -102,7 +102,7 @@ func (r *Report) statistics(n Node, loads rrd, members []pve.NodeState) {
 	for _, m := range members {
 		if m.Writable && !loads.nodes[m.Hostname] && !loads.young[m.Hostname] {
 			r.add(pve.Finding{
-				Severity: pve.Warning, Node: m.Host, Check: "statistics", Saw: "it has told nothing of its load for five minutes", Look: "systemctl status pvestatd", Remedy: "systemctl restart pvestatd; a storage that hangs stops it",
+				Severity: pve.Warning, Node: m.Host, Check: "statistics", Saw: "it has not reported its load for five minutes", Look: "systemctl status pvestatd", Remedy: "systemctl restart pvestatd; a storage that hangs stops it",
 			})
 		}
 	}
@@ -136,7 +136,7 @@ func (r *Report) memory(loads rrd, s Snapshot) {
 		if _, here := free[n.Hostname]; here && needs[n.Hostname] > elsewhere {
 			r.add(pve.Finding{
 				Severity: pve.Warning, Node: n.Host, Check: "memory", Saw: fmt.Sprintf("its running guests may use %s, and %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
-				Look: "pvesh get /cluster/resources --type node", Remedy: "without more memory elsewhere the node cannot be emptied, and a failure is not borne",
+				Look: "pvesh get /cluster/resources --type node", Remedy: "add memory to other nodes: otherwise this node cannot be drained and its failure cannot be tolerated",
 			})
 		}
 	}

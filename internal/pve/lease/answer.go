@@ -45,10 +45,10 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		case "held":
 			return said, l.conflict(host, file, left, strings.Join(lines[i+1:], ""))
 		case "busy":
-			return said, fmt.Errorf("%s: the guard of %s stays taken: another run is at work there, or one was killed; a left-over guard expires within two minutes", host, file)
+			return said, fmt.Errorf("%s: the guard of %s is still held: another run is active there, or one was killed; a left-over guard expires within two minutes", host, file)
 		case "away":
 			if place == "local" {
-				return said, fmt.Errorf("%s: %s cannot be written, or its folder is not of the user that pxrun works as (look: ls -ld %s; df %s; if it is of a user who has no business there, remove it as root: rm -r %s)", host, file, l.cfg.Local, l.cfg.Local, l.cfg.Local)
+				return said, fmt.Errorf("%s: %s cannot be written, or its folder is not owned by pxrun's user (look: ls -ld %s; df %s; if an unexpected user owns it, remove it as root: rm -r %s)", host, file, l.cfg.Local, l.cfg.Local, l.cfg.Local)
 			}
 		case "later":
 			said.later = true

@@ -111,7 +111,7 @@ func TestALeaseThatWasAwayIsLost(t *testing.T) {
 			clock.pass(time.Minute)
 			err = l.Confirm(t.Context(), "pve1")
 			isLost(t, err)
-			require.ErrorContains(t, err, "others may have been at work since")
+			require.ErrorContains(t, err, "other runs may have made changes since")
 			isLost(t, l.Confirm(t.Context(), "pve1"))
 		})
 	}

@@ -116,9 +116,9 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	defer h.note(host, said) // after a loss is known: Fence trusts a fresh proof
 	switch {
 	case was.cluster && said.cluster == "new":
-		return h.lose(lapsed, fmt.Errorf("%s: the lease of the cluster was not there any more: it had run out or was removed, and others may have been at work since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the lease of the cluster is gone: it expired or was removed, and other runs may have made changes since", host))
 	case !was.at.IsZero() && said.local == "new" && said.boot == was.boot:
-		return h.lose(lapsed, fmt.Errorf("%s: its lease was not there any more: it had run out or was removed, and others may have been at work since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: its lease is gone: it expired or was removed, and other runs may have made changes since", host))
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func New(cfg Config) *Locker {
 // Acquire takes the lease on all hosts or on none; those without a cluster are all asked at once.
 func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory.Cluster, hosts []inventory.Host, connect engine.Connect) (engine.Lease, error) {
 	if o.Run == "" || strings.ContainsAny(o.Run+o.Holder, "\"\\\n/ ") {
-		return nil, fmt.Errorf("lease: %q is no id of a run", o.Run)
+		return nil, fmt.Errorf("lease: %q is not a valid run ID", o.Run)
 	}
 	owner, err := json.Marshal(o)
 	if err != nil {

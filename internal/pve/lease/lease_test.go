@@ -176,7 +176,7 @@ func TestFolderOfSomebodyElseIsNotUsed(t *testing.T) {
 	require.NoError(t, os.Symlink(w.path("precious"), w.path("theirs", "lease.json.run1")))
 	require.NoError(t, os.Symlink(w.path("theirs"), w.path("lock-pve1")))
 	_, err := w.acquire("run1", "pve1")
-	require.ErrorContains(t, err, "its folder is not of the user that pxrun works as")
+	require.ErrorContains(t, err, "its folder is not owned by pxrun's user")
 	require.ErrorContains(t, err, "look: ls -ld /run/lock/pxrun")
 	kept, err := os.ReadFile(w.path("precious"))
 	require.NoError(t, err)
@@ -187,7 +187,7 @@ func TestFolderOfSomebodyElseIsNotUsed(t *testing.T) {
 		require.NoError(t, os.Mkdir(w.path("lock-pve1"), 0o755))
 		require.NoError(t, os.Chown(w.path("lock-pve1"), 65534, 65534))
 		_, err = w.acquire("run1", "pve1")
-		require.ErrorContains(t, err, "its folder is not of the user that pxrun works as")
+		require.ErrorContains(t, err, "its folder is not owned by pxrun's user")
 	}
 }
 
@@ -259,6 +259,6 @@ func TestBadRunID(t *testing.T) {
 	w := newWorld(t, "pve1")
 	for _, run := range []string{"", "a b", "a\"b", "../x"} {
 		_, err := w.acquire(run, "pve1")
-		require.ErrorContains(t, err, "no id of a run")
+		require.ErrorContains(t, err, "not a valid run ID")
 	}
 }

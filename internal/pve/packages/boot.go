@@ -78,7 +78,7 @@ func BootProbe() transport.Command {
 func ReadBoot(out []byte) (Boot, error) {
 	frames, err := frame.Parse(out)
 	if err != nil {
-		return Boot{}, fmt.Errorf("look at the kernels: %w", err)
+		return Boot{}, fmt.Errorf("inspect the kernels: %w", err)
 	}
 	return ParseBoot(frames)
 }
@@ -92,13 +92,13 @@ func ParseBoot(frames map[string]frame.Answer) (Boot, error) {
 			continue // an extra
 		}
 		if !there || a.RC != 0 {
-			return b, fmt.Errorf("look at the kernels: the read %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
+			return b, fmt.Errorf("inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	text := func(name string) string { return string(frames[name].Text) }
 	id := strings.Fields(text("boot_kernel"))
 	if len(id) != 2 {
-		return b, fmt.Errorf("look at the kernels: which one runs is not understood: %q", strings.TrimSpace(text("boot_kernel")))
+		return b, fmt.Errorf("inspect the kernels: cannot parse the running version: %q", strings.TrimSpace(text("boot_kernel")))
 	}
 	b.Running, b.BootID = id[0], id[1]
 	for line := range strings.Lines(text("boot_pins")) {

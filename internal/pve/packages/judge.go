@@ -23,8 +23,8 @@ type Limits struct {
 // Objection is why an upgrade must not begin.
 type Objection struct {
 	// About is sources, dpkg, release, removals, holds, space or kernel.
-	About                     string
-	Saw, Want, Look, Override string
+	About                          string
+	Saw, Want, Look, Fix, Override string
 }
 
 // Objections are all that is said against an upgrade.
@@ -72,7 +72,7 @@ func (s State) kernel() Objections {
 	}
 	return Objections{{
 		About: "kernel", Saw: doubt, Want: "a kernel that the node can boot", Look: "ls /boot; proxmox-boot-tool kernel list",
-		Override: "none; mount /boot, reinstall the kernel's package, or remove the pin with proxmox-boot-tool kernel unpin",
+		Fix: "mount /boot, reinstall the kernel's package, or remove the pin with proxmox-boot-tool kernel unpin",
 	}}
 }
 
@@ -84,7 +84,7 @@ func (s State) debianJump() Objections {
 	}
 	return Objections{{
 		About: "release", Saw: fmt.Sprintf("the repositories offer another Debian release: base-files %s, and %s is installed", c.To, c.From), Want: "Debian " + s.OS.Codename,
-		Look: "apt-cache policy base-files", Override: "none; disable that repository, then apt-get update",
+		Look: "apt-cache policy base-files", Fix: "disable that repository, then apt-get update",
 	}}
 }
 
@@ -94,8 +94,8 @@ func (s State) sources(l Limits) Objections {
 	major := pve.Major(s.Installed["pve-manager"])
 	if want := codenames[major]; s.IsNode() && want != s.OS.Codename {
 		out = append(out, Objection{
-			About: "sources", Saw: fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename), Want: "a release of Proxmox VE that pxrun knows (8, 9) on the Debian that belongs to it",
-			Look: "cat /etc/os-release; pveversion", Override: "none",
+			About: "sources", Saw: fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename), Want: "a supported Proxmox VE release (8, 9) on its matching Debian release",
+			Look: "cat /etc/os-release; pveversion", Fix: "make the releases of Debian and Proxmox VE match",
 		})
 	}
 	ours := false
@@ -104,7 +104,8 @@ func (s State) sources(l Limits) Objections {
 			out = append(out, Objection{
 				About: "sources", Saw: fmt.Sprintf("%s has suite %s (%s), and this host is Debian %s", e.File, suite, e.Address(), s.OS.Codename),
 				Want: "repositories of the installed release only", Look: "apt-cache policy; grep -r . " + e.File,
-				Override: fmt.Sprintf("allow_repositories = [%q] if it is meant; a new release is no minor upgrade. %s", e.Address(), majorPath(major)),
+				Fix:      "disable that repository: a new release is not a minor upgrade. " + majorPath(major),
+				Override: fmt.Sprintf("allow_repositories = [%q]", e.Address()),
 			})
 		}
 		ours = ours || slices.Contains(e.Types, "deb") && (e.Product() == "pve" || l.accepts(e))
@@ -112,7 +113,7 @@ func (s State) sources(l Limits) Objections {
 	if s.IsNode() && !ours {
 		out = append(out, Objection{
 			About: "sources", Saw: "no repository of Proxmox VE is enabled", Want: "one: without it an upgrade keeps Proxmox VE back, or removes parts of it",
-			Look: "apt-get update; apt-cache policy pve-manager", Override: `enable one with the module repository: pve = "no-subscription"; or name your own in allow_repositories`,
+			Look: "apt-get update; apt-cache policy pve-manager", Fix: `enable one with the module repository: pve = "no-subscription"`, Override: "name your own in allow_repositories",
 		})
 	}
 	return out
@@ -136,12 +137,12 @@ func (s State) dpkg() Objections {
 	}
 	if len(lost) > 0 {
 		out = append(out, Objection{
-			About: "dpkg", Saw: "dpkg left packages that it cannot finish by configuring them: " + strings.Join(lost, ", "), Want: "packages that are whole",
-			Look: "dpkg --audit", Override: "mend them yourself, most often with apt-get -f install, after reading what it would remove",
+			About: "dpkg", Saw: "dpkg left packages that it cannot finish by configuring them: " + strings.Join(lost, ", "), Want: "fully installed packages",
+			Look: "dpkg --audit", Fix: "repair them manually, usually with apt-get -f install, after reviewing what it would remove",
 		})
 	}
 	if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
-		out = append(out, Objection{About: "dpkg", Saw: "apt cannot say what it would do: " + s.Unknown, Want: "a simulated upgrade without an error", Look: simulate, Override: "none"})
+		out = append(out, Objection{About: "dpkg", Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulated upgrade without an error", Look: simulate, Fix: "resolve the error that apt reports"})
 	}
 	return out
 }
@@ -163,9 +164,9 @@ func (s State) jumps() Objections {
 		switch from, next := pve.Major(withoutEpoch(have)), pve.Major(withoutEpoch(to)); {
 		case release && from != next && from > 0:
 			kind := 0
-			override := "none: a new release is no minor upgrade. " + majorPath(from)
+			fix := "disable the repository that offers it: a new release is not a minor upgrade. " + majorPath(from)
 			if strings.HasPrefix(name, "ceph-") {
-				kind, override = 1, "none: Ceph's next release has a procedure of its own. Point the repository at the installed release (module repository, ceph_release)"
+				kind, fix = 1, "Ceph's next release has a procedure of its own. Point the repository at the installed release (module repository, ceph_release)"
 			}
 			if told[kind] {
 				continue
@@ -173,11 +174,11 @@ func (s State) jumps() Objections {
 			told[kind] = true
 			out = append(out, Objection{
 				About: "release", Saw: fmt.Sprintf("the repositories offer %s %s, and %s is installed", name, to, have), Want: fmt.Sprintf("%s %d.x", name, from),
-				Look: "apt-cache policy " + name, Override: override,
+				Look: "apt-cache policy " + name, Fix: fix,
 			})
 		case compare(to, have) < 0:
 			if c, ok := s.Upgrade.Find(name); ok {
-				out = append(out, Objection{About: "release", Saw: fmt.Sprintf("apt would take %s back from %s to %s", name, have, c.To), Want: "no older version", Look: simulate, Override: "none; see the pins in /etc/apt/preferences.d"})
+				out = append(out, Objection{About: "release", Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade", Look: simulate, Fix: "see the pins in /etc/apt/preferences.d"})
 			}
 		}
 	}
@@ -218,13 +219,13 @@ func (s State) removals(l Limits) Objections {
 	var out Objections
 	if len(vital) > 0 {
 		out = append(out, Objection{
-			About: "removals", Saw: "apt would remove " + strings.Join(vital, ", "), Want: "Proxmox VE left whole", Look: simulate,
-			Override: "none; most often the repositories are wrong or incomplete, or another package conflicts: see which with apt-get -s install pve-manager",
+			About: "removals", Saw: "apt would remove " + strings.Join(vital, ", "), Want: "no Proxmox VE package removed", Look: simulate,
+			Fix: "most often the repositories are wrong or incomplete, or another package conflicts: see which with apt-get -s install pve-manager",
 		})
 	}
 	if len(others) > 0 {
 		out = append(out, Objection{
-			About: "removals", Saw: "apt would remove " + strings.Join(others, ", "), Want: "no removal that nobody asked for", Look: simulate,
+			About: "removals", Saw: "apt would remove " + strings.Join(others, ", "), Want: "no unapproved removals", Look: simulate,
 			Override: fmt.Sprintf(`allow_removals = ["%s"]`, strings.Join(others, `", "`)),
 		})
 	}
@@ -243,7 +244,7 @@ func (s State) holds(l Limits) Objections {
 	}
 	return Objections{{
 		About: "holds", Saw: "on hold: " + strings.Join(wrong, ", "), Want: "no part of Proxmox VE on hold: the others would be upgraded past it",
-		Look: "apt-mark showhold", Override: fmt.Sprintf(`apt-mark unhold %s, or hold = ["%s"] if it is meant`, strings.Join(wrong, " "), strings.Join(wrong, `", "`)),
+		Look: "apt-mark showhold", Fix: "apt-mark unhold " + strings.Join(wrong, " "), Override: fmt.Sprintf(`hold = ["%s"]`, strings.Join(wrong, `", "`)),
 	}}
 }
 
@@ -256,18 +257,18 @@ func (s State) space(l Limits) Objections {
 		need += s.Download()
 	} else if a, ok := s.Free[archives]; ok && a.Free < s.Download() {
 		out = append(out, Objection{
-			About: "space", Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the packages that are to be fetched", Look: "df -h " + archives, Override: "make room: apt-get clean",
+			About: "space", Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the packages that are to be fetched", Look: "df -h " + archives, Fix: "free up space: apt-get clean",
 		})
 	}
 	if root.Free < need {
 		out = append(out, Objection{
-			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Override: "make room (apt-get clean, old logs), or min_free_root",
+			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)", Override: "a lower min_free_root",
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
-			Override: "remove a kernel that is neither running nor the newest (apt-get purge its package), or min_free_boot",
+			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: "a lower min_free_boot",
 		})
 	}
 	return out
@@ -298,7 +299,7 @@ func Bytes(n int64) string {
 func (s State) Warnings(l Limits) []string {
 	out := s.espWarnings()
 	if s.Unattended {
-		out = append(out, "unattended-upgrades is switched on: it upgrades this node by itself, whatever the rest of the cluster does; switch it off on cluster nodes (apt-get remove unattended-upgrades)")
+		out = append(out, "unattended-upgrades is enabled: it upgrades this node regardless of the rest of the cluster; disable it on cluster nodes (apt-get remove unattended-upgrades)")
 	}
 	var held []string
 	for _, name := range s.Held {
@@ -317,7 +318,7 @@ func (s State) Warnings(l Limits) []string {
 		out = append(out, text)
 	}
 	if len(s.Busy) > 0 {
-		out = append(out, "another program is at work on packages: "+strings.Join(s.Busy, ", ")+"; pxrun waits for it")
+		out = append(out, "another package manager is running: "+strings.Join(s.Busy, ", ")+"; pxrun waits for it")
 	}
 	if s.Installed["ceph-osd"]+s.Installed["ceph-mon"] != "" && !slices.ContainsFunc(s.enabled(), pve.Source.IsCeph) {
 		out = append(out, "Ceph is installed and no repository of Ceph is enabled: it stays as it is")

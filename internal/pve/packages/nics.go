@@ -56,6 +56,6 @@ func (s State) nicWarning() string {
 	if len(s.Loose) == 0 || !s.newKernel() {
 		return ""
 	}
-	return "a new kernel comes, and nothing pins the names of " + strings.Join(s.Loose, ", ") + " to their cards: if it names them otherwise, the node comes back without its network " +
+	return "a new kernel will be installed, and nothing pins the names of " + strings.Join(s.Loose, ", ") + " to their cards: if it renames them, the node comes back without its network " +
 		"(look: ls /etc/systemd/network /usr/local/lib/systemd/network; pin them with pve-network-interface-pinning, or a .link file each)"
 }

@@ -104,14 +104,14 @@ func TestObjections(t *testing.T) {
 	}{
 		"none":                       {func(*State) {}, nil},
 		"another Debian":             {func(s *State) { s.OS.Codename = "bookworm" }, []string{`Proxmox VE 9.1.8 on Debian "bookworm"`, "has suite trixie"}},
-		"an unknown release":         {func(s *State) { s.Installed["pve-manager"] = "12.0.1" }, []string{"a release of Proxmox VE that pxrun knows"}},
+		"an unknown release":         {func(s *State) { s.Installed["pve-manager"] = "12.0.1" }, []string{"a supported Proxmox VE release"}},
 		"the testing suite":          {func(s *State) { s.Files["/etc/apt/sources.list"] = "deb http://deb.debian.org/debian testing main\n" }, []string{"has suite testing"}},
 		"somebody else's suite":      {func(s *State) { s.Files["/etc/apt/sources.list"] = "deb http://repo.example.com/x stable main\n" }, nil},
 		"a suite that is off":        {func(s *State) { s.Files["/etc/apt/sources.list"] = "# deb http://deb.debian.org/debian testing main\n" }, nil},
 		"no repository":              {func(s *State) { delete(s.Files, "/etc/apt/sources.list.d/pve.sources") }, []string{"no repository of Proxmox VE is enabled"}},
 		"the next release":           {func(s *State) { s.Policies["pve-manager"] = Policy{"9.1.8", "10.0.1"}; s.Upgrade.Installs = nil }, []string{"offer pve-manager 10.0.1"}},
 		"the next Ceph":              {func(s *State) { s.Policies["ceph-mon"] = Policy{"", "20.2.0-pve1"} }, []string{"offer ceph-mon 20.2.0-pve1"}},
-		"an older version":           {func(s *State) { s.Upgrade.Installs[0].To = "9.1.7" }, []string{"take pve-manager back from 9.1.8 to 9.1.7"}},
+		"an older version":           {func(s *State) { s.Upgrade.Installs[0].To = "9.1.7" }, []string{"downgrade pve-manager from 9.1.8 to 9.1.7"}},
 		"an epoch is no release":     {func(s *State) { s.Policies["ceph-mon"] = Policy{"", "1:19.2.3-pve4"} }, nil},
 		"removal of a key package":   {func(s *State) { s.Upgrade.Removes = []Change{{Name: "corosync"}} }, []string{"apt would remove corosync"}},
 		"removal of this kernel":     {func(s *State) { s.Upgrade.Removes = []Change{{Name: "proxmox-kernel-6.17.2-1-pve-signed"}} }, []string{"apt would remove proxmox-kernel-6.17.2-1-pve-signed"}},
@@ -125,7 +125,7 @@ func TestObjections(t *testing.T) {
 		"pinned to a missing kernel": {func(s *State) { s.Boot.Pin = "6.8.12-1-pve" }, []string{"which is not in /boot"}},
 		"half installed":             {func(s *State) { s.Unfinished = []Broken{{"libc6", "half-installed"}} }, []string{"libc6 (half-installed)"}},
 		"half configured":            {func(s *State) { s.Unfinished = []Broken{{"libc6", "half-configured"}}; s.Unknown = "unmet" }, nil},
-		"apt does not know":          {func(s *State) { s.Unknown = "held broken packages" }, []string{"apt cannot say what it would do: held broken packages"}},
+		"apt does not know":          {func(s *State) { s.Unknown = "held broken packages" }, []string{"apt cannot simulate the upgrade: held broken packages"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := node()
@@ -135,8 +135,8 @@ func TestObjections(t *testing.T) {
 				require.NotEmpty(t, o.About)
 				require.NotEmpty(t, o.Want)
 				require.NotEmpty(t, o.Look)
-				require.NotEmpty(t, o.Override)
-				said = append(said, o.Saw+" | "+o.Want+" | "+o.Override)
+				require.NotEmpty(t, o.Fix+o.Override)
+				said = append(said, o.Saw+" | "+o.Want+" | "+o.Fix+" | "+o.Override)
 			}
 			if c.wants == nil {
 				require.Empty(t, said)

@@ -124,7 +124,7 @@ func Probe() transport.Command {
 func Read(out []byte) (State, error) {
 	frames, err := frame.Parse(out)
 	if err != nil {
-		return State{}, fmt.Errorf("look at the packages: %w", err)
+		return State{}, fmt.Errorf("inspect the packages: %w", err)
 	}
 	return Parse(frames)
 }
@@ -140,7 +140,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 			continue // judged below, or an extra
 		}
 		if !there || a.RC != 0 {
-			return s, fmt.Errorf("look at the packages: the read %q failed: %s", r.Name, complaint(string(a.Text)))
+			return s, fmt.Errorf("inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))
 		}
 	}
 	var err error
@@ -156,7 +156,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)
 	if err != nil {
-		return s, fmt.Errorf("look at the packages: the age of the lists is not understood: %q", text("age"))
+		return s, fmt.Errorf("inspect the packages: the age of the lists cannot be parsed: %q", text("age"))
 	}
 	s.ListAge = time.Duration(min(max(seconds, 0), 1<<31)) * time.Second
 	if s.listsMissing() {
@@ -170,7 +170,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	// dpkg --audit says by its exit status, in some versions, that there is something to tell.
 	s.Unfinished = ParseAudit(text("audit"))
 	if a := frames["audit"]; a.RC != 0 && len(s.Unfinished) == 0 {
-		return s, fmt.Errorf("look at the packages: dpkg --audit failed: %s", lastLine(string(a.Text)))
+		return s, fmt.Errorf("inspect the packages: dpkg --audit failed: %s", lastLine(string(a.Text)))
 	}
 	s.Interrupted = strings.TrimSpace(text("interrupted")) == "yes"
 	s.Held = strings.Fields(text("held"))
@@ -248,7 +248,7 @@ func parseDF(text string) (map[string]Space, error) {
 		free[at] = Space{Mount: strings.Join(f[5:], " "), Free: number(f[3])}
 	}
 	if _, ok := free["/"]; !ok {
-		return free, errors.New("look at the packages: how much room there is was not understood")
+		return free, errors.New("inspect the packages: cannot parse the free space")
 	}
 	return free, nil
 }

@@ -47,11 +47,11 @@ func (c *candidates) good(m *sim, at, top int) bool {
 func (c *candidates) reason(top int, criterion string) string {
 	switch {
 	case c.most >= 0:
-		return "with those that it must stay together with"
+		return "with the guests of its positive affinity"
 	case !c.bound:
 		return criterion
 	case top < 0:
-		return "no node of its affinity is there, and the affinity is not strict"
+		return "no node of its affinity is available, and the affinity is not strict"
 	}
 	return fmt.Sprintf("of the nodes of its affinity with priority %d", top)
 }
@@ -63,7 +63,7 @@ func (c *candidates) nowhere(some bool) string {
 	case !some:
 		return "its node affinity is strict and leaves it no node that is online"
 	case len(c.avoid) > 0:
-		return "services that it must be apart from are on every node that is left"
+		return "every remaining node runs a service that it must be apart from"
 	}
 	return "no node is left"
 }

@@ -140,7 +140,7 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 	if short, storage := m.full(to, move); short > 0 {
 		move.Reasons = append(move.Reasons, guest.Reason{
 			Code: guest.StorageMissing, Saw: "storage " + storage + " of " + m.places[to].name + " is " + guest.FormatBytes(short) + " short of what would be copied to it",
-			Want: "room for its disks", Look: "pvesm status --storage " + storage, Override: "make room, or " + shutIt,
+			Want: "space for its disks", Look: "pvesm status --storage " + storage, Fix: "free up space", Override: shutIt,
 		})
 		move.Way = guest.Nowhere
 	}

@@ -85,31 +85,31 @@ func (m *sim) sort(i int) leaving {
 	case !r.running:
 		p.Fate, p.Policy, p.Why = Stays, "", "it does not run"
 		if r.ByHA() && r.Managed.State == "started" {
-			p.Notes = append(p.Notes, "the HA manager is to start it, and moves it when it does")
+			p.Notes = append(p.Notes, "the HA manager will start it, and moves it then")
 		}
 		return l
 	}
 	if r.Lock != "" {
 		p.Locked = r.Lock
-		p.Notes = append(p.Notes, "it is locked now ("+r.Lock+"): that is waited for")
+		p.Notes = append(p.Notes, "it is locked now ("+r.Lock+"): the run waits for that")
 	}
 	if r.transient() {
-		p.Notes = append(p.Notes, "the HA manager is at work on it ("+r.Managed.Service.State+"): that is waited for")
+		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run waits for that")
 	}
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
-		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "that it does not run there", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Override: "move or stop it yourself, or give it another policy"})
+		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "the guest not running on this node", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: "give it another policy"})
 	case suspended && r.policy != Shutdown && r.policy != Leave:
 		l.fixed = true
 		l.block(Block{
 			Gate: HAGate, Saw: "an earlier drain has suspended HA for it, and its policy is now " + string(r.policy), Want: "the policy shutdown or leave",
-			Look: "ha-manager config", Override: "pxrun release " + p.From + " first, or " + shutIt,
+			Look: "ha-manager config", Fix: "pxrun release " + p.From + " first", Override: shutIt,
 		})
 	case (r.named || suspended) && r.policy == Shutdown:
-		m.stop(&l, "its policy is to be shut down")
+		m.stop(&l, "its policy is shutdown")
 	case (r.named || suspended) && r.policy == Leave && !l.ha:
-		m.leave(&l, "its policy is to stay")
+		m.leave(&l, "its policy is leave")
 	case r.policy == Leave && l.ha:
 		// In maintenance, the HA manager moves what it can: only what cannot move stays.
 		l.moves, l.policy, l.otherwise = true, Migrate, Leave
@@ -148,7 +148,7 @@ func (m *sim) stop(l *leaving, why string) {
 		l.fixed = true
 		l.block(Block{
 			Gate: HAGate, Code: guest.InHAError, Saw: "it cannot be shut down while its HA state is error", Want: "a service without an error",
-			Look: "ha-manager status", Override: "ha-manager set " + r.SID() + " --state disabled, which stops it",
+			Look: "ha-manager status", Fix: "ha-manager set " + r.SID() + " --state disabled, which stops it",
 		})
 		return
 	}
@@ -223,20 +223,20 @@ func (m *sim) byManager(all []leaving) {
 	slices.SortFunc(services, func(a, b *leaving) int { return cmp.Compare(m.guests[a.i].SID(), m.guests[b.i].SID()) })
 	for _, l := range services {
 		r := &m.guests[l.i]
-		to, why := m.going(l.i), "it is on its way there"
+		to, why := m.going(l.i), "it is already migrating there"
 		if to < 0 {
 			to, why = m.ha.choose(m, l.i, -1)
 		}
 		if to < 0 {
 			m.fall(l, []Block{{
 				Gate: HAGate, Saw: "the HA manager has nowhere to put it: " + why + "; it would stay on the node", Want: "a node that its rules allow",
-				Look: "ha-manager rules config; ha-manager status", Override: "change the rules, or " + shutIt,
+				Look: "ha-manager rules config; ha-manager status", Fix: "change the rules", Override: shutIt,
 			}})
 			continue
 		}
 		p := &m.places[to]
 		if p.unfit != "" {
-			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would put it on " + p.name + ", and " + p.unfit, Want: "a node of which everything is known", Look: "ha-manager status"}})
+			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would put it on " + p.name + ", and " + p.unfit, Want: "a node whose state is known", Look: "ha-manager status"}})
 			continue
 		}
 		move := m.ask(r, to, l.policy.Options())
@@ -251,7 +251,7 @@ func (m *sim) byManager(all []leaving) {
 			blocks = append(blocks, Block{
 				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
 				Saw:  fmt.Sprintf("the HA manager would put it on %s, which has %s left for its %s: %s short", p.name, guest.FormatBytes(max(p.free, 0)), guest.FormatBytes(r.Memory), guest.FormatBytes(short)),
-				Want: "a node with room for it", Look: "pvesh get /cluster/resources --type vm", Override: "a node affinity that leads elsewhere, crs: ha=static, or overcommit = true",
+				Want: "a node with enough memory for it", Look: "pvesh get /cluster/resources --type vm", Fix: "set a node affinity for another node, or crs: ha=static", Override: "overcommit = true",
 			})
 		}
 		if len(blocks) > 0 {
@@ -268,22 +268,22 @@ const (
 	shutIt = `guests = { ` + theID + ` = "shutdown" }`
 )
 
-// overrides are how to go on where policies can do more than a single move.
-var overrides = map[guest.Code]string{
-	guest.LocalDisk:    `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or "shutdown"`,
-	guest.NeedsRestart: `containers = "restart_container", or ` + shutIt,
-	guest.LocalDevice:  shutIt + ", or take the devices out of its config",
-	guest.HasSnapshot:  "remove the snapshot, or " + shutIt,
-	guest.LocalPath:    shutIt,
-	guest.StorageKind:  shutIt + ", or move the disk first: move_disk",
-	guest.MoveRefused:  "mend what it says, or " + shutIt,
-	guest.CPUDiffers:   shutIt + ", or a portable cpu type from its next start",
+// policyAdvice replaces the advice for a single migration where a guest policy offers more.
+var policyAdvice = map[guest.Code]struct{ fix, override string }{
+	guest.LocalDisk:    {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or "shutdown"`},
+	guest.NeedsRestart: {"", `containers = "restart_container", or ` + shutIt},
+	guest.LocalDevice:  {"remove the devices from its config", shutIt},
+	guest.HasSnapshot:  {"remove the snapshot", shutIt},
+	guest.LocalPath:    {"", shutIt},
+	guest.StorageKind:  {"move the disk first: move_disk", shutIt},
+	guest.MoveRefused:  {"resolve what Proxmox VE reports", shutIt},
+	guest.CPUDiffers:   {"give it a portable cpu type and restart it", shutIt},
 }
 
 func blockOf(r guest.Reason) Block {
-	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Override: r.Override}
-	if override := overrides[r.Code]; override != "" {
-		b.Override = override
+	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: r.Fix, Override: r.Override}
+	if a, ok := policyAdvice[r.Code]; ok {
+		b.Fix, b.Override = a.fix, a.override
 	}
 	switch r.Code {
 	case guest.StateUnknown:

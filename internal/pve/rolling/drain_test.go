@@ -32,13 +32,13 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 		"local disks may be copied":             {local, Policies{Default: MigrateWithDisks}, Moves, guest.Live, MigrateWithDisks, "the most memory left; 56 GiB stay free there", "", false},
 		"a container may be restarted":          {container, Policies{Containers: RestartContainer}, Moves, guest.Restart, RestartContainer, "the most memory left; 56 GiB stay free there", "", true},
 		"a machine, default restart_container":  {nil, Policies{Default: RestartContainer}, Moves, guest.Live, RestartContainer, "the most memory left; 56 GiB stay free there", "", false},
-		"said of the guest: shutdown":           {nil, Policies{Guests: map[int]Policy{100: Shutdown}}, StopsIt, "", Shutdown, "its policy is to be shut down", "", true},
-		"said of the guest: leave":              {nil, Policies{Guests: map[int]Policy{100: Leave}}, Stays, "", Leave, "its policy is to stay", "", true},
+		"said of the guest: shutdown":           {nil, Policies{Guests: map[int]Policy{100: Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
+		"said of the guest: leave":              {nil, Policies{Guests: map[int]Policy{100: Leave}}, Stays, "", Leave, "its policy is leave", "", true},
 		"said of the guest: block":              {nil, Policies{Guests: map[int]Policy{100: Refuse}}, Blocked, "", Refuse, "its policy is block, and it runs", "", false},
 		"said of the guest: migrate":            {local, Policies{Default: Shutdown, Guests: map[int]Policy{100: Migrate}}, Blocked, "", Migrate, "local-zfs:vm-100-disk-0 (100 GiB) is on the local storage local-zfs", guest.LocalDisk, false},
-		"said of a tag":                         {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}}, StopsIt, "", Shutdown, "its policy is to be shut down", "", true},
+		"said of a tag":                         {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"the guest counts before its tags":      {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}, Guests: map[int]Policy{100: Migrate}}, Moves, guest.Live, Migrate, "the most memory left; 56 GiB stay free there", "", false},
-		"of tags, the first in the alphabet":    {tagged("z", "a"), Policies{Tags: map[string]Policy{"z": Refuse, "a": Shutdown}}, StopsIt, "", Shutdown, "its policy is to be shut down", "", true},
+		"of tags, the first in the alphabet":    {tagged("z", "a"), Policies{Tags: map[string]Policy{"z": Refuse, "a": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"one that is stopped by policy and off": {func(g *guest.Guest) { g.Status = "stopped" }, Policies{Guests: map[int]Policy{100: Shutdown}}, Stays, "", "", "it does not run", "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 				require.Equal(t, "pve1: "+g.Guest+": "+tt.why, p.Blocks[0].String())
 				require.NotEmpty(t, p.Blocks[0].Want)
 				require.NotEmpty(t, p.Blocks[0].Look)
-				require.NotEmpty(t, p.Blocks[0].Override)
+				require.NotEmpty(t, p.Blocks[0].Fix+p.Blocks[0].Override)
 			}
 		})
 	}
@@ -82,8 +82,8 @@ func TestLockedGuestsAreWaitedFor(t *testing.T) {
 	g := plan(t, p, "pve1", 100)
 	require.Equal(t, Moves, g.Fate)
 	require.Equal(t, "backup", g.Locked)
-	require.Equal(t, []string{"it is locked now (backup): that is waited for"}, g.Notes)
-	require.Contains(t, p.MayChange, "Locked guests are waited for; one that stays locked stops the run before its node.")
+	require.Equal(t, []string{"it is locked now (backup): the run waits for that"}, g.Notes)
+	require.Contains(t, p.MayChange, "The run waits for locked guests; one that stays locked stops the run before its node.")
 }
 
 func TestAGuestOfWhichNothingIsKnownBlocks(t *testing.T) {
@@ -96,7 +96,7 @@ func TestAGuestOfWhichNothingIsKnownBlocks(t *testing.T) {
 	require.Equal(t, Blocked, g.Fate)
 	require.Equal(t, UnknownGate, g.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve1"), Block{
-		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not asked what it has", Want: "a node that is there and answers", Look: "pvecm nodes; ssh pve1", Override: "leave it out",
+		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not queried", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve1", Fix: "leave it out",
 	})
 }
 

@@ -43,7 +43,7 @@ func TestThreeNodesWithCeph(t *testing.T) {
 		require.Equal(t, Votes{Left: 2, Needed: 2}, r.Votes)
 		require.GreaterOrEqual(t, r.Least.Bytes, int64(3)*gib)
 	}
-	require.Contains(t, p.MayChange, "Whether Ceph lets a node go is asked again right before it: the answer here is of now, and of all nodes being there.")
+	require.Contains(t, p.MayChange, "Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
 
 	w.s.Reserve.Bytes = 12 * gib
 	p = w.prove()
@@ -74,7 +74,7 @@ func TestFiveNodesOfEveryKind(t *testing.T) {
 	require.Equal(t, StopsIt, plan(t, p, "pve2", 102).Fate)
 	require.Equal(t, Stays, plan(t, p, "pve4", 106).Fate)
 	require.Equal(t, "pve3", plan(t, p, "pve4", 107).To, "nothing is done to pve3")
-	require.Equal(t, 3, p.Stops, "a container there and back, and a guest with a device")
+	require.Equal(t, 3, p.Stops, "a container, and a guest with a device")
 	for _, r := range p.Rounds {
 		require.Equal(t, Votes{Left: 4, Needed: 3}, r.Votes)
 	}

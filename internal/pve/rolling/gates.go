@@ -57,7 +57,7 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	is(failed, "out already, having failed in this run")
 	return &Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: "no more than " + fmt.Sprint(m.limit(one)) + " out at once",
-		Look: "pvecm nodes; ha-manager status", Override: "bring it back, end its maintenance, name it in tolerate, or raise max_unavailable",
+		Look: "pvecm nodes; ha-manager status", Fix: "bring it back, or end its maintenance", Override: "name it in tolerate, or raise max_unavailable",
 	}
 }
 
@@ -66,7 +66,7 @@ func (m *sim) unready(p *place) *Block {
 	if p.unfit == "" || p.maintained && p.unfit == p.name+inMaintenance {
 		return nil
 	}
-	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is there and answers", Look: "pvecm nodes; ssh " + p.name, Override: "leave it out"}
+	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable", Look: "pvecm nodes; ssh " + p.name, Fix: "leave it out"}
 }
 
 // votes counts the votes while a set is out.
@@ -86,19 +86,19 @@ func (m *sim) lacksVotes(set []int) *Block {
 		return nil // a node of its own needs nobody's votes
 	}
 	if len(m.s.Ballot.Nodes) == 0 {
-		return &Block{Gate: VotesGate, Saw: "who votes is not known", Want: "the votes of corosync", Look: "pvecm status"}
+		return &Block{Gate: VotesGate, Saw: "the votes are unknown", Want: "the votes of corosync", Look: "pvecm status"}
 	}
 	if v.Left >= v.Needed {
 		return nil
 	}
-	device, look, override := "", "pvecm status", "bring back what is offline, or set up a QDevice"
+	device, look, fix := "", "pvecm status", "bring back what is offline, or set up a QDevice"
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
-		device, look, override = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
+		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
 	}
 	return &Block{
 		Gate: VotesGate, ShortVotes: v.Needed - v.Left,
 		Saw:  fmt.Sprintf("without %s %d of %d votes would be left, %d short%s", strings.Join(m.without(set), ", "), v.Left, m.s.Ballot.Expected(), v.Needed-v.Left, device),
-		Want: fmt.Sprintf("%d votes", v.Needed), Look: look, Override: override,
+		Want: fmt.Sprintf("%d votes", v.Needed), Look: look, Fix: fix,
 	}
 }
 
@@ -109,11 +109,12 @@ func (m *sim) cephAtLarge() []Block {
 		return nil
 	}
 	var blocks []Block
-	add := func(saw, want, look, override string) {
-		blocks = append(blocks, Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Override: override})
+	add := func(saw, want, look, fix string) *Block {
+		blocks = append(blocks, Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: fix})
+		return &blocks[len(blocks)-1]
 	}
 	if c.Unknown != "" {
-		add("the state of Ceph is not known: "+c.Unknown, "an answer of its monitors", "ceph -s", "")
+		add("the state of Ceph is not known: "+c.Unknown, "an answer from its monitors", "ceph -s", "")
 		return blocks
 	}
 	if c.Dirty != "" {
@@ -121,14 +122,14 @@ func (m *sim) cephAtLarge() []Block {
 	}
 	for _, complaint := range c.Complaints {
 		name, _, _ := strings.Cut(complaint, ":")
-		add("Ceph complains: "+complaint, "no complaint that is not accepted", "ceph health detail", fmt.Sprintf("mend it, or ceph_accept = [%q]", name))
+		add("Ceph reports: "+complaint, "no health warning other than the accepted ones", "ceph health detail", "resolve the health check").Override = fmt.Sprintf("ceph_accept = [%q]", name)
 	}
 	out := slices.Concat(m.s.Away, m.s.Failed) // that their daemons are down is no news; whether Ceph bears one node more it says itself
 	down := slices.DeleteFunc(slices.Clone(c.Down), func(id int) bool {
 		return slices.ContainsFunc(out, func(name string) bool { return slices.Contains(c.OSDs[name], id) })
 	})
 	if len(down) > 0 {
-		add(fmt.Sprintf("OSDs %s are down", strings.Trim(fmt.Sprint(down), "[]")), "every OSD up that is in", "ceph osd tree", "bring them back")
+		add(fmt.Sprintf("OSDs %s are down", strings.Trim(fmt.Sprint(down), "[]")), "all OSDs up that are in", "ceph osd tree", "bring them back")
 	}
 	var silent []string
 	for _, mon := range c.Monitors {
@@ -160,11 +161,11 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		}
 	}
 	if len(parts) == 0 {
-		return "no part of Ceph", nil
+		return "no Ceph daemons", nil
 	}
 	names := strings.Join(parts, ", ")
 	block := func(saw, want, look string) *Block {
-		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Override: "wait, or mend Ceph first"}
+		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: "wait, or repair Ceph first"}
 	}
 	if needed := len(c.Monitors)/2 + 1; left < needed && len(c.Monitors) > 0 {
 		return "", block(fmt.Sprintf("without %s %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
@@ -225,14 +226,14 @@ func (m *sim) own(at int, plans []Plan) *Block {
 	if p.name == m.s.Own.Node && p.node.Work.Reboot != No && !m.s.Own.Allow {
 		return &Block{
 			Gate: OwnGate, Saw: "pxrun itself runs on this node, and would end when it restarts", Want: "pxrun on another machine", Look: "hostname",
-			Override: "run it from elsewhere, or leave this node out",
+			Fix: "run it from elsewhere, or leave this node out",
 		}
 	}
 	for _, g := range plans {
 		if g.ID == m.s.Own.Guest && g.ID != 0 && (g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart) {
 			return &Block{
-				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that moves while it runs",
-				Look: fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID), Override: "run it from elsewhere",
+				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that migrates live",
+				Look: fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID), Fix: "run it from elsewhere",
 			}
 		}
 	}

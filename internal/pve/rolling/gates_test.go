@@ -21,7 +21,7 @@ func TestVotesWhileANodeIsAway(t *testing.T) {
 		"four nodes":                {[]string{"pve1", "pve2", "pve3", "pve4"}, func(*world) {}, Votes{3, 3, 0}, "", 0},
 		"a failed node counts not":  {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Failed = []string{"pve3"} }, Votes{1, 2, 0}, "without pve1, pve3 1 of 3 votes would be left, 1 short", 1},
 		"a node with three votes":   {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes[0].Votes = 3 }, Votes{2, 3, 0}, "without pve1 2 of 5 votes would be left, 1 short", 1},
-		"nobody knows who can vote": {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes = nil }, Votes{0, 1, 0}, "who votes is not known", 0},
+		"nobody knows who can vote": {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes = nil }, Votes{0, 1, 0}, "the votes are unknown", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(tt.nodes...)
@@ -63,10 +63,10 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Monitors = []string{"pve2", "pve3"}
 			c.Quorum = c.Monitors
 			c.Stop = append(c.Stop, StopAnswer{Nodes: []string{"pve2", "pve3"}, OK: true})
-		}, "no part of Ceph", []string{"pve2: without pve2 1 of 2 monitors would be left, 1 short", "pve3: without pve3 1 of 2 monitors would be left, 1 short"}},
+		}, "no Ceph daemons", []string{"pve2: without pve2 1 of 2 monitors would be left, 1 short", "pve3: without pve3 1 of 2 monitors would be left, 1 short"}},
 		"nothing is known":      {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
 		"not clean":             {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
-		"it complains":          {func(c *Ceph) { c.Complaints = []string{"POOL_FULL: 1 pool full"} }, "2 of 3 monitors left, may stop", []string{"Ceph complains: POOL_FULL: 1 pool full"}},
+		"it complains":          {func(c *Ceph) { c.Complaints = []string{"POOL_FULL: 1 pool full"} }, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
 		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"OSDs 4 5 are down"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1 1 of 3 monitors would be left, 1 short", "pve2: without pve2 1 of 3 monitors would be left, 1 short"}},
 		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph does not let pve1 go: 12 PGs would become offline", []string{"pve1: Ceph does not let pve1 go: 12 PGs would become offline"}},
@@ -116,7 +116,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	p = w.prove()
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve4"), Block{
-		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is there and answers", Look: "pvecm nodes; ssh pve4", Override: "leave it out",
+		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve4", Fix: "leave it out",
 	})
 	w.s.Failed = []string{"pve4"}
 	require.Empty(t, w.prove().Blocks, "who is known to have failed is left out of the number")
@@ -133,6 +133,6 @@ func TestWhatIsNotKnownBlocks(t *testing.T) {
 		saw = append(saw, b.String())
 	}
 	require.Equal(t, []string{
-		"pve9: pve9 is no node of the cluster", "the read of storages failed: no answer within its time limit", "the cluster is not quorate as pve1 sees it",
+		"pve9: pve9 is not a node of the cluster", "the read of storages failed: no answer within its time limit", "the cluster is not quorate as pve1 sees it",
 	}, saw)
 }

@@ -66,7 +66,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "pve3", "of the nodes of its affinity with priority 1; the HA manager decides"},
 		"outside of its affinity if that is not strict": {func(w *world) {
 			w.rule(affinity(false, ha.Nodes{"pve1": 1}, "vm:100"))
-		}, "pve2", "no node of its affinity is there, and the affinity is not strict; the HA manager decides"},
+		}, "pve2", "no node of its affinity is available, and the affinity is not strict; the HA manager decides"},
 		"nowhere if it is strict": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100"))
 		}, "", "the HA manager has nowhere to put it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
@@ -81,13 +81,13 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "pve4", "of the nodes of its affinity with priority 1; the HA manager decides"},
 		"together": {func(w *world) {
 			w.guest(101, "pve4", gib).managed(101).rule(between(ha.Positive, "vm:100", "vm:101"))
-		}, "pve4", "with those that it must stay together with; the HA manager decides"},
+		}, "pve4", "with the guests of its positive affinity; the HA manager decides"},
 		"together by way of a third": {func(w *world) {
 			w.guest(101, "pve3", gib).guest(102, "pve3", gib).managed(101).managed(102)
 			r := between(ha.Positive, "vm:101", "vm:102")
 			r.ID = "other"
 			w.rule(between(ha.Positive, "vm:100", "vm:101")).rule(r)
-		}, "pve3", "with those that it must stay together with; the HA manager decides"},
+		}, "pve3", "with the guests of its positive affinity; the HA manager decides"},
 		"apart": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib).guest(104, "pve4", gib)
 			w.managed(101).managed(102).managed(103).managed(104)
@@ -96,7 +96,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"apart from services on every node": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
 			w.managed(101).managed(102).managed(103).rule(between(ha.Negative, "vm:100", "vm:101", "vm:102", "vm:103"))
-		}, "", "the HA manager has nowhere to put it: services that it must be apart from are on every node that is left; it would stay on the node"},
+		}, "", "the HA manager has nowhere to put it: every remaining node runs a service that it must be apart from; it would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
 		}, "", "the HA manager would put it on pve2, which has 4 GiB left for its 8 GiB: 4 GiB short"},
@@ -104,7 +104,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would put it on pve2: the HA manager has it in state error: it does nothing with it"},
 		"a storage that is not there": {func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "",
 			"the HA manager would put it on pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
-		"a node that was not asked": {func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "", "the HA manager would put it on pve2, and pve2 was not asked what it has"},
+		"a node that was not asked": {func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "", "the HA manager would put it on pve2, and pve2 was not queried"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3", "pve4")
@@ -137,7 +137,7 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 		fate    Fate
 		why     string
 	}{
-		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is to be shut down"},
+		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
 		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "it cannot move: the HA manager has nowhere to put it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
 		"block":                            {Refuse, func(*world) {}, Blocked, "its policy is block, and it runs"},
@@ -193,7 +193,7 @@ func TestServicesGoHomeByThemselves(t *testing.T) {
 	require.Equal(t, "the HA manager brings it back", s.Home[0].Why)
 	require.Equal(t, Stays, s.Home[1].Fate)
 	require.Equal(t, "the HA manager does not bring it back: its failback is off", s.Home[1].Why)
-	require.Contains(t, p.MayChange, "Where guests under HA go is for the HA manager to decide; the plan foretells it by its rules.")
+	require.Contains(t, p.MayChange, "The HA manager decides where HA guests go; the plan predicts this from its rules.")
 }
 
 func TestAServiceThatCannotGoBackBlocks(t *testing.T) {
@@ -230,8 +230,8 @@ func TestWhatTheHAManagerDoesAlreadyIsWaitedFor(t *testing.T) {
 	w.s.Site.Guests[1].Managed.Service.State = "request_start"
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, "pve3", plans[0].To)
-	require.Equal(t, "it is on its way there; the HA manager decides", plans[0].Why)
-	require.Equal(t, []string{"it is locked now (migrate): that is waited for", "the HA manager is at work on it (migrate): that is waited for"}, plans[0].Notes)
+	require.Equal(t, "it is already migrating there; the HA manager decides", plans[0].Why)
+	require.Equal(t, []string{"it is locked now (migrate): the run waits for that", "the HA manager is busy with it (migrate): the run waits for that"}, plans[0].Notes)
 	require.Equal(t, "pve2", plans[1].To)
 
 	w.s.Site.Guests[1].Managed.Service.State = "recovery"

@@ -61,7 +61,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	if l.policy != RestartContainer && l.policy != MigrateWithDisks {
 		l.policy = Migrate
 	}
-	why := "it comes home"
+	why := "it returns"
 	switch {
 	case r.ByHA():
 		to, said := m.ha.choose(m, i, at)
@@ -75,7 +75,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 		if m.places[r.at].used(0) <= m.places[at].used(r.Memory) {
 			return Plan{}, false
 		}
-		why = "it comes home: " + m.places[r.at].name + " is fuller"
+		why = "it returns: " + m.places[r.at].name + " is fuller"
 	default:
 		return Plan{}, false
 	}
@@ -97,14 +97,14 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 		for _, reason := range move.Reasons {
 			b := blockOf(reason)
 			b.Gate, b.Saw = HAGate, "the HA manager would bring it back to "+home.name+", where it cannot go: "+b.Saw
-			b.Override = "failback = false for it, or " + shutIt
+			b.Fix, b.Override = "set failback = false for it", shutIt
 			l.block(b)
 			l.plan.Blocks[len(l.plan.Blocks)-1].Node = home.name
 		}
 	case !move.Can():
-		l.plan.Fate, l.plan.Why = Stays, "it cannot come home: "+move.Reasons[0].Saw
+		l.plan.Fate, l.plan.Why = Stays, "it cannot return: "+move.Reasons[0].Saw
 	case !l.ha && short > 0 && !m.s.Overcommit:
-		l.plan.Fate, l.plan.Why = Stays, "it cannot come home: "+home.name+" is "+guest.FormatBytes(short)+" short of its memory"
+		l.plan.Fate, l.plan.Why = Stays, "it cannot return: "+home.name+" is "+guest.FormatBytes(short)+" short of its memory"
 	default:
 		return false
 	}

@@ -52,7 +52,7 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	require.Empty(t, p.Blocks)
 	s, _ := p.Step("pve1")
 	require.Equal(t, Stays, s.Home[0].Fate)
-	require.Equal(t, "it cannot come home: its processor is the node's own (cpu: host), and pve1 lacks the flag avx", s.Home[0].Why)
+	require.Equal(t, "it cannot return: its processor is the node's own (cpu: host), and pve1 lacks the flag avx", s.Home[0].Why)
 	require.Equal(t, 2, p.Moves, "there, and once more when that node goes")
 
 	w = newWorld("pve1", "pve2", "pve3")
@@ -61,8 +61,8 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	p = w.prove()
 	s, _ = p.Step("pve1")
 	require.Equal(t, []Fate{Moves, Stays}, []Fate{s.Home[0].Fate, s.Home[1].Fate})
-	require.Equal(t, "it cannot come home: pve1 is 16 GiB short of its memory", s.Home[1].Why)
-	require.Equal(t, []string{"the running guests of pve1 may take 16 GiB more than it has beside its reserve"}, p.Warnings)
+	require.Equal(t, "it cannot return: pve1 is 16 GiB short of its memory", s.Home[1].Why)
+	require.Equal(t, []string{"the running guests of pve1 may use 16 GiB more memory than it has outside its reserve"}, p.Warnings)
 }
 
 func TestWhatGoesThereAndBackIsCopiedTwice(t *testing.T) {

@@ -17,8 +17,8 @@ func (m *sim) window(p *Proof) {
 	}
 	if first := p.Rounds[0].Seconds; first > limit {
 		p.Blocks = append(p.Blocks, Block{
-			Gate: WindowGate, Node: p.Rounds[0].Nodes[0], Saw: fmt.Sprintf("it takes about %s, and there are %s: %s short", span(first), span(limit), span(first-limit)),
-			Want: "time for one node at least", Override: "a longer window",
+			Gate: WindowGate, Node: p.Rounds[0].Nodes[0], Saw: fmt.Sprintf("it takes about %s, but the window has %s: %s short", span(first), span(limit), span(first-limit)),
+			Want: "time for at least one node", Fix: "set a longer window",
 		})
 	}
 }
@@ -37,11 +37,11 @@ func (m *sim) warnings(p *Proof) []string {
 	out = append(out, m.autostartWarnings(p)...)
 	for i := range m.places {
 		if n := &m.places[i]; n.capacity > 0 && n.first < 0 {
-			out = append(out, fmt.Sprintf("the running guests of %s may take %s more than it has beside its reserve", n.name, guest.FormatBytes(-n.first)))
+			out = append(out, fmt.Sprintf("the running guests of %s may use %s more memory than it has outside its reserve", n.name, guest.FormatBytes(-n.first)))
 		}
 	}
 	if total := p.Seconds; m.s.Window > 0 && total > m.s.Window.Seconds() {
-		out = append(out, fmt.Sprintf("all of it takes about %s, longer than the %s that there are: what does not fit is left for the next time", span(total), span(m.s.Window.Seconds())))
+		out = append(out, fmt.Sprintf("the run takes about %s, longer than the %s available: what does not fit is left for the next run", span(total), span(m.s.Window.Seconds())))
 	}
 	return out
 }
@@ -67,26 +67,26 @@ func (m *sim) mayChange(p *Proof) []string {
 	if len(p.Rounds) == 0 {
 		return nil
 	}
-	out := []string{"Guests that are started, stopped, moved or given more memory until then change who goes where; all of this is read again before each node."}
+	out := []string{"Guests that are started, stopped, moved or given more memory in the meantime change the placement; it is recalculated before each node."}
 	some := func(f func(Plan) bool) bool {
 		return slices.ContainsFunc(p.Rounds, func(r Round) bool {
 			return slices.ContainsFunc(r.Steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })
 		})
 	}
 	if some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }) {
-		out = append(out, "Where guests under HA go is for the HA manager to decide; the plan foretells it by its rules.")
+		out = append(out, "The HA manager decides where HA guests go; the plan predicts this from its rules.")
 	}
 	if m.s.Scheduler == dynamic {
 		out = append(out, "The dynamic scheduler of the HA manager chooses by the load at that moment; the plan uses the current load.")
 	}
 	if slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0 {
-		out = append(out, "Where memory is tight, the nodes of a round are emptied one after the other, which takes longer.")
+		out = append(out, "Where memory is tight, the nodes of a round are drained one after the other, which takes longer.")
 	}
 	if some(func(g Plan) bool { return g.Locked != "" }) {
-		out = append(out, "Locked guests are waited for; one that stays locked stops the run before its node.")
+		out = append(out, "The run waits for locked guests; one that stays locked stops the run before its node.")
 	}
 	if some(func(g Plan) bool { return g.Fate == Moves && g.RAMBytes > 0 }) {
-		out = append(out, "A machine that writes memory faster than the network carries it takes longer than reckoned.")
+		out = append(out, "A VM that dirties memory faster than the network transfers it takes longer than estimated.")
 	}
 	if slices.ContainsFunc(p.Rounds, func(r Round) bool {
 		return slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Reboot == Perhaps })
@@ -94,7 +94,7 @@ func (m *sim) mayChange(p *Proof) []string {
 		out = append(out, "Whether a node restarts is known when its packages are installed.")
 	}
 	if m.s.Ceph != nil {
-		out = append(out, "Whether Ceph lets a node go is asked again right before it: the answer here is of now, and of all nodes being there.")
+		out = append(out, "Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
 	}
 	return out
 }

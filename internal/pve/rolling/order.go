@@ -85,7 +85,7 @@ func (m *sim) before(a, b *place, through int64) bool {
 func (m *sim) because(p *place, through int64) string {
 	turn := m.turn(p)
 	if turn.free() && p.ahead > 0 {
-		return "late: it runs a newer version than others did, and machines do not go to older ones"
+		return "late: it runs a newer version than others did, and VMs cannot migrate to older ones"
 	}
 	switch turn {
 	case begun:
@@ -95,7 +95,7 @@ func (m *sim) because(p *place, through int64) string {
 	case cephManager:
 		return "late: Ceph's active manager is on it"
 	case haMaster:
-		return "late: it is the master of the HA manager"
+		return "late: it is the HA master"
 	case ours:
 		return "last: pxrun runs on it"
 	}
@@ -103,7 +103,7 @@ func (m *sim) because(p *place, through int64) string {
 	case len(p.here) == 0:
 		return "no guest is on it"
 	case m.spill(p, through) == 0 && through > 0:
-		return "its guests find room on nodes that are through"
+		return "its guests fit on finished nodes"
 	}
-	return "the least to move again (" + count(len(p.here), "guest") + ")"
+	return "the least to migrate twice (" + count(len(p.here), "guest") + ")"
 }

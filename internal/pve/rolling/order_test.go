@@ -14,14 +14,14 @@ func TestOrderOfNodes(t *testing.T) {
 	}{
 		"the least to move first, then by name": {func(w *world) {
 			w.guest(100, "pve1", 16*gib).guest(101, "pve3", 4*gib)
-		}, []string{"pve2", "pve4", "pve3", "pve1"}, "its guests find room on nodes that are through"},
+		}, []string{"pve2", "pve4", "pve3", "pve1"}, "its guests fit on finished nodes"},
 		"stopped guests weigh nothing": {func(w *world) {
 			w.guest(100, "pve1", 16*gib, stopped).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests find room on nodes that are through"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
 		"of those that need no second move, the one that makes the most room": {func(w *world) {
 			w.guest(100, "pve2", 8*gib).guest(101, "pve3", 2*gib).guest(102, "pve4", 6*gib)
 			w.s.Site.Nodes["pve2"].Memory = 256 * gib
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests find room on nodes that are through"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
 		"what needs a second move waits, however much room it would make": {func(w *world) {
 			w.guest(100, "pve1", 100*gib).guest(101, "pve1", 8*gib).guest(102, "pve2", 9*gib)
 			w.s.Site.Nodes["pve1"].Memory, w.s.Site.Nodes["pve2"].Memory = 256*gib, 128*gib
@@ -31,18 +31,18 @@ func TestOrderOfNodes(t *testing.T) {
 		"canaries first": {func(w *world) {
 			w.guest(100, "pve3", 32*gib)
 			w.node("pve3").Canary = true
-		}, []string{"pve3", "pve2", "pve4", "pve1"}, "its guests find room on nodes that are through"},
+		}, []string{"pve3", "pve2", "pve4", "pve1"}, "its guests fit on finished nodes"},
 		"the master of the HA manager late": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
-		}, []string{"pve2", "pve3", "pve4", "pve1"}, "late: it is the master of the HA manager"},
+		}, []string{"pve2", "pve3", "pve4", "pve1"}, "late: it is the HA master"},
 		"a master without services is none": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Site.Guests[0].Managed.State = "ignored"
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests find room on nodes that are through"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
 		"Ceph's active manager late, before the master": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Ceph = &Ceph{Manager: "pve2"}
-		}, []string{"pve3", "pve4", "pve2", "pve1"}, "late: it is the master of the HA manager"},
+		}, []string{"pve3", "pve4", "pve2", "pve1"}, "late: it is the HA master"},
 		"pxrun's own node last": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Own = Own{Node: "pve2", Allow: true}
@@ -52,22 +52,22 @@ func TestOrderOfNodes(t *testing.T) {
 			w.node("pve2").Canary = true
 			w.s.Site.HA.Manager.Maintenance = []string{"pve3"}
 			w.s.Site.HA.Manager.Nodes["pve3"] = "maintenance"
-		}, []string{"pve3", "pve2", "pve4", "pve1"}, "late: it is the master of the HA manager"},
+		}, []string{"pve3", "pve2", "pve4", "pve1"}, "late: it is the HA master"},
 		"one that is ahead of the others after them, since its machines cannot go there before": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", 2*gib).guest(102, "pve3", 2*gib).managed(101)
 			w.s.Site.Nodes["pve4"].QEMU, w.s.Site.Nodes["pve4"].Manager = "10.1.2-1", "9.1.1"
 			w.node("pve4").Work = Work{Reboot: Yes, Why: "a new kernel"}
 			w.guest(103, "pve4", gib)
-		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and machines do not go to older ones"},
+		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and VMs cannot migrate to older ones"},
 		"a canary that is upgraded already, and only may get more, after the others": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", 2*gib).guest(102, "pve3", 2*gib).managed(101).guest(103, "pve4", gib)
 			w.s.Site.Nodes["pve4"].QEMU, w.s.Site.Nodes["pve4"].Manager = "10.1.2-1", "9.1.1"
 			w.node("pve4").Work, w.node("pve4").Canary = Work{Packages: 1, Unsure: true}, true
-		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and machines do not go to older ones"},
+		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and VMs cannot migrate to older ones"},
 		"one that is ahead and has no machine running is in nobody's way": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib, stopped)
 			w.s.Site.Nodes["pve4"].Manager = "9.1.1"
-		}, []string{"pve4", "pve1", "pve2", "pve3"}, "its guests find room on nodes that are through"},
+		}, []string{"pve4", "pve1", "pve2", "pve3"}, "its guests fit on finished nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3", "pve4")
@@ -109,7 +109,7 @@ func TestGuestsGoToNodesThatAreThrough(t *testing.T) {
 	w.node("pve3").Idle = "nothing to do"
 	p = w.prove()
 	require.Equal(t, "pve3", plan(t, p, "pve1", 100).To)
-	require.Contains(t, plan(t, p, "pve1", 100).Why, "nothing is to be done on it")
+	require.Contains(t, plan(t, p, "pve1", 100).Why, "it needs no changes")
 	require.Zero(t, p.Again, "each guest moves once")
 }
 

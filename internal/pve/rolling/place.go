@@ -237,7 +237,7 @@ func (m *sim) reason(v *mover) string {
 	p := &m.places[v.choice]
 	left := guest.FormatBytes(p.free-v.r.Memory) + " stay free there"
 	if p.free < v.r.Memory {
-		left = "it has promised more than it has, as overcommit allows"
+		left = "its memory is overcommitted, as overcommit allows"
 	}
 	switch {
 	case len(v.r.Jobs) > 0:
@@ -247,13 +247,13 @@ func (m *sim) reason(v *mover) string {
 	case p.upgraded:
 		return "upgraded already; " + left
 	case p.back && p.node != nil:
-		return "nothing is to be done on it; " + left
+		return "it needs no changes; " + left
 	case p.back && len(m.s.Nodes) > 1:
-		return "the run does not go over it; " + left
+		return "it is not part of the run; " + left
 	}
 	from := m.makers[v.r.at]
 	if v.r.Kind == guest.VM && from == m.makers[v.choice] && slices.ContainsFunc(m.makers, func(maker int) bool { return maker != from }) {
-		return "the most memory left of those with processors of the same maker; " + left
+		return "the most memory left among nodes with the same CPU vendor; " + left
 	}
 	return "the most memory left; " + left
 }

@@ -19,7 +19,7 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 	}{
 		"the most memory left": {nil, func(*world) {}, "pve2", ""},
 		"offline":              {nil, func(w *world) { w.s.Site.Members.Nodes[1].Online = false; w.s.Failed = []string{"pve2"} }, "pve3", "pve2: is offline"},
-		"not asked":            {nil, func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "pve3", "pve2: was not asked what it has"},
+		"not asked":            {nil, func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "pve3", "pve2: was not queried"},
 		"failed before":        {nil, func(w *world) { w.s.Failed = []string{"pve2"} }, "pve3", "pve2: failed, and its state is not known"},
 		"no bridge":            {nil, func(w *world) { w.s.Site.Nodes["pve2"].Interfaces = nil }, "pve3", "pve2: has no bridge vmbr0"},
 		"older": {nil, func(w *world) { w.s.Site.Nodes["pve2"].QEMU = "9.2.0-7" }, "pve3",
@@ -70,12 +70,12 @@ func TestMachinesStayOnProcessorsOfTheSameMaker(t *testing.T) {
 	w.s.Policies.Containers = RestartContainer
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, []string{"pve3", "pve2"}, []string{plans[0].To, plans[1].To})
-	require.Equal(t, "the most memory left of those with processors of the same maker; 24 GiB stay free there", plans[0].Why)
+	require.Equal(t, "the most memory left among nodes with the same CPU vendor; 24 GiB stay free there", plans[0].Why)
 
 	w.s.Site.Members.Nodes[2].Online = false
 	g := Targets(w.s, "pve1", nil)[0]
 	require.Equal(t, "pve2", g.To)
-	require.Equal(t, []string{"pve2 has processors of another maker: some machines hang after such a move"}, g.Notes)
+	require.Equal(t, []string{"pve2 has CPUs of another vendor: some VMs hang after such a migration"}, g.Notes)
 }
 
 func TestWhatIsShortIsSaidInNumbers(t *testing.T) {
@@ -93,7 +93,7 @@ func TestWhatIsShortIsSaidInNumbers(t *testing.T) {
 	w.s.Overcommit = true
 	p = w.prove()
 	require.Empty(t, p.Blocks)
-	require.Contains(t, plan(t, p, "pve3", 102).Why, "it has promised more than it has")
+	require.Contains(t, plan(t, p, "pve3", 102).Why, "its memory is overcommitted")
 	require.Equal(t, Headroom{"pve2", -6 * gib}, p.Rounds[0].Least)
 }
 
@@ -173,7 +173,7 @@ func TestPreconditionsHoldForTheWholeRun(t *testing.T) {
 	w.s.Preconditions[100] = guest.Preconditions{Refused: "VM is locked (backup)"}
 	require.Equal(t, Blocked, plan(t, w.prove(), "pve1", 100).Fate)
 	w.s.Site.Guests[0].Lock = "backup"
-	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "that is waited for")
+	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "the run waits for that")
 }
 
 func TestGuestsArePackedWhenALaterNodeWouldFindNoRoom(t *testing.T) {

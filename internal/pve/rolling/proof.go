@@ -169,7 +169,8 @@ type Block struct {
 	Saw      string     `json:"saw"`
 	Want     string     `json:"want"`
 	Look     string     `json:"look,omitempty"`
-	Override string     `json:"override,omitempty"`
+	Fix      string     `json:"fix,omitempty"`      // a remedy
+	Override string     `json:"override,omitempty"` // a permission
 	// ShortBytes and ShortVotes are how much is missing.
 	ShortBytes int64 `json:"short_bytes,omitempty"`
 	ShortVotes int   `json:"short_votes,omitempty"`

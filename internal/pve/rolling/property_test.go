@@ -51,7 +51,7 @@ func (r *replay) left(node string) int64 {
 // move follows one guest and checks what can be checked of its move alone.
 func (r *replay) move(t *rapid.T, p Plan, out []string) {
 	require.Equal(t, r.at[p.ID], p.From, "%s is where the plan has it", p.Guest)
-	require.NotContains(t, out, p.To, "%s goes to a node that is there", p.Guest)
+	require.NotContains(t, out, p.To, "%s goes to a node that is online", p.Guest)
 	require.False(t, r.w.closed(p.To, r.done), "%s goes to %s, which takes none", p.Guest, p.To)
 	if p.Kind == guest.VM {
 		require.GreaterOrEqual(t, pve.CompareVersions(r.qemu[p.To], r.qemu[p.From]), 0, "%s from %s (%s) to %s (%s)", p.Guest, p.From, r.qemu[p.From], p.To, r.qemu[p.To])

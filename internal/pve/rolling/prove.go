@@ -92,7 +92,7 @@ func (m *sim) begin(p *Proof) (left []int) {
 	}
 	for _, n := range m.s.Nodes {
 		if _, ok := m.at[n.Name]; !ok {
-			p.Blocks = append(p.Blocks, Block{Gate: UnknownGate, Node: n.Name, Saw: n.Name + " is no node of the cluster", Want: "a node of it", Look: "pvecm nodes", Override: "leave it out"})
+			p.Blocks = append(p.Blocks, Block{Gate: UnknownGate, Node: n.Name, Saw: n.Name + " is not a node of the cluster", Want: "a node of the cluster", Look: "pvecm nodes", Fix: "leave it out"})
 		}
 	}
 	slices.SortFunc(p.Blocks, func(a, b Block) int { return cmp.Compare(a.Node, b.Node) })
@@ -103,7 +103,7 @@ func (m *sim) begin(p *Proof) (left []int) {
 func (m *sim) atLarge() []Block {
 	var out []Block
 	for _, name := range slices.Sorted(maps.Keys(m.s.Site.Unread)) {
-		out = append(out, Block{Gate: UnknownGate, Saw: "the read of " + name + " failed: " + m.s.Site.Unread[name], Want: "what it holds", Look: "ls /etc/pve"})
+		out = append(out, Block{Gate: UnknownGate, Saw: "the read of " + name + " failed: " + m.s.Site.Unread[name], Want: "its content", Look: "ls /etc/pve"})
 	}
 	if !m.s.Site.Quorate {
 		out = append(out, Block{Gate: VotesGate, Saw: "the cluster is not quorate as " + m.s.Site.From + " sees it", Want: "a quorate cluster", Look: "pvecm status"})
@@ -128,7 +128,7 @@ func (m *sim) beside(p *Proof, left []int) []int {
 	case len(left) == 0:
 		p.Why = "no node is left"
 	case m.s.Canary > 0:
-		p.Why = "the first go alone"
+		p.Why = "the first nodes go one at a time"
 	case len(room) == 0:
 		p.Why = fmt.Sprintf("no more than %d may be away at once", m.limit(m.places[left[0]].node))
 	default:

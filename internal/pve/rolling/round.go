@@ -85,7 +85,7 @@ func (m *sim) choose(left []int, alone bool) set {
 			return s
 		}
 		m.undo(s)
-		s.why = fmt.Sprintf("with %d at once, guests would find no place", len(s.nodes))
+		s.why = fmt.Sprintf("with %d at once, guests would not fit", len(s.nodes))
 		s.nodes = s.nodes[:len(s.nodes)/2]
 	}
 }
@@ -119,7 +119,7 @@ func (m *sim) gather(left []int, alone bool) set {
 	s := set{nodes: []int{first}, because: because}
 	p := &m.places[first]
 	if alone {
-		s.why = "the first go alone"
+		s.why = "the first nodes go one at a time"
 		return s
 	}
 	if m.crowded(s.nodes, p.node) && !m.s.Max.PerSite || m.wrong(s.nodes) != nil {
@@ -146,7 +146,7 @@ func (m *sim) gather(left []int, alone bool) set {
 			continue
 		}
 		if used := o.capacity - o.free; free < used+max(o.free, 0) && !m.s.Overcommit {
-			s.why = fmt.Sprintf("with %s as well, the memory that is left would not do", o.name)
+			s.why = fmt.Sprintf("with %s as well, too little memory would be left", o.name)
 			continue
 		}
 		if b := m.wrong(append(s.nodes, at)); b != nil {
@@ -230,7 +230,7 @@ func (m *sim) step(at int, s set) Step {
 		step.Reboot = Perhaps
 	}
 	if at != s.nodes[0] {
-		step.Why = "votes, Ceph and memory bear that it goes at the same time"
+		step.Why = "votes, Ceph and memory allow it to go at the same time"
 	}
 	for k := range s.guests {
 		if s.guests[k].plan.From == p.name {

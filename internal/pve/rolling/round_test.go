@@ -40,9 +40,9 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			w.s.Max = Limit{Count: 1, PerSite: true}
 			w.node("pve3").Site, w.node("pve4").Site = "b", "b"
 		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, `no more than 1 of site "" at once`},
-		"the first go alone":  {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first go alone"},
-		"canaries by name":    {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
-		"the master not with": {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "no more than 2 at once"},
+		"the first nodes go one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes go one at a time"},
+		"canaries by name":                 {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
+		"the master not with":              {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "no more than 2 at once"},
 		"Ceph was not asked about two": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{Monitors: []string{"pve3", "pve4", "pve5"}, Quorum: []string{"pve3", "pve4", "pve5"}, OSDs: map[string][]int{"pve1": {0}, "pve2": {1}}}
@@ -62,7 +62,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			for _, n := range []string{"pve3", "pve4", "pve5"} {
 				w.node(n).Idle = "nothing to do"
 			}
-		}, [][]string{{"pve1"}, {"pve2"}}, "with 2 at once, guests would find no place"},
+		}, [][]string{{"pve1"}, {"pve2"}}, "with 2 at once, guests would not fit"},
 		"guests that can go nowhere keep no others": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.guest(100, "pve1", gib, device).guest(101, "pve2", gib)
@@ -94,7 +94,7 @@ func TestWhatMayBeginBesideNodesThatAreAway(t *testing.T) {
 		}, []string{"pve1"}, ""},
 		"votes":           {func(w *world) { w.s.Ballot.Nodes[4].Votes = 3 }, []string{"pve1"}, ""},
 		"too few votes":   {func(w *world) { w.s.Ballot.Nodes[2].Votes = 3 }, []string{}, "without pve1, pve3 3 of 7 votes would be left, 1 short"},
-		"the first alone": {func(w *world) { w.s.Canary = 1 }, []string{}, "the first go alone"},
+		"the first alone": {func(w *world) { w.s.Canary = 1 }, []string{}, "the first nodes go one at a time"},
 		"none is left": {func(w *world) {
 			for _, n := range []string{"pve1", "pve2", "pve4", "pve5"} {
 				w.node(n).Idle = "done"
@@ -136,7 +136,7 @@ func TestNodesThatGoTogetherTakeNoGuestsOfEachOther(t *testing.T) {
 	for _, r := range p.Rounds {
 		require.Len(t, r.Nodes, 2)
 		require.Len(t, r.Headroom, 4)
-		require.Equal(t, "votes, Ceph and memory bear that it goes at the same time", r.Steps[1].Why)
+		require.Equal(t, "votes, Ceph and memory allow it to go at the same time", r.Steps[1].Why)
 		for _, s := range r.Steps {
 			for _, g := range s.Guests {
 				require.NotContains(t, r.Nodes, g.To)

@@ -111,7 +111,7 @@ func (m *sim) place(name string) place {
 	case slices.Contains(m.s.Failed, name):
 		p.unfit = name + " failed, and its state is not known"
 	case asked == nil:
-		p.unfit = name + " was not asked what it has"
+		p.unfit = name + " was not queried"
 	case asked.Err != nil:
 		p.unfit = asked.Err.Error()
 	case asked.Memory <= 0:

@@ -47,21 +47,21 @@ func (p Proof) Summary() []string {
 	var out []string
 	switch {
 	case len(p.Order)+len(p.ReleaseOnly) == 0 && len(p.Skipped) > 0:
-		out = append(out, "Nothing is to be done on any node.")
+		out = append(out, "No node needs changes.")
 	case len(p.Order) > 0:
 		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "round"), about(p.Seconds),
 			count(p.Moves, "move"), count(p.Stops, "stop")+" of guests"))
 	}
 	if len(p.ReleaseOnly) > 0 {
-		out = append(out, "Put back in service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
+		out = append(out, "Returned to service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
 	}
 	if p.Again > 0 {
-		out = append(out, fmt.Sprintf("%s of guests that had moved before: the nodes that were through had no room for them then, or there was none yet.", count(p.Again, "move")))
+		out = append(out, fmt.Sprintf("%s of guests that had moved before: no finished node had capacity for them at the time.", count(p.Again, "move")))
 	}
 	if n := len(p.Blocks); n == 1 {
-		out = append(out, "One thing stands against it.")
+		out = append(out, "1 problem blocks the run.")
 	} else if n > 1 {
-		out = append(out, fmt.Sprintf("%d things stand against it.", n))
+		out = append(out, fmt.Sprintf("%d problems block the run.", n))
 	}
 	return out
 }
@@ -186,7 +186,7 @@ func (p Plan) what() string {
 	var out string
 	switch p.Fate {
 	case Blocked:
-		return "cannot go"
+		return "cannot move"
 	case StopsIt:
 		return "is shut down, and started afterwards"
 	case Stays:
@@ -227,16 +227,16 @@ func (p Proof) Stopping() Table {
 
 // Obstacles lists what stands against the run.
 func (p Proof) Obstacles() Table {
-	t := Table{Title: "What stands against it", Columns: headings("node", "guest", "what is the case", "what would have to be", "look", "how to go on")}
+	t := Table{Title: "Blocking problems", Columns: headings("node", "guest", "saw", "wanted", "look", "fix", "override")}
 	for _, b := range p.Blocks {
-		t.add("block", cmp.Or(b.Node, "-"), cmp.Or(b.Guest, "-"), b.Saw, b.Want, cmp.Or(b.Look, "-"), cmp.Or(b.Override, "-"))
+		t.add("block", cmp.Or(b.Node, "-"), cmp.Or(b.Guest, "-"), b.Saw, b.Want, cmp.Or(b.Look, "-"), cmp.Or(b.Fix, "-"), cmp.Or(b.Override, "-"))
 	}
 	return t
 }
 
 // Idle lists the nodes on which nothing is to be done.
 func (p Proof) Idle() Table {
-	t := Table{Title: "Nodes that are skipped", Columns: headings("node", "why")}
+	t := Table{Title: "Skipped nodes", Columns: headings("node", "why")}
 	for _, s := range p.Skipped {
 		t.add("", s.Node, s.Why)
 	}

@@ -30,40 +30,40 @@ func TestTablesThatAPersonCanRead(t *testing.T) {
 	for _, table := range p.Tables() {
 		got = append(got, text(table))
 	}
-	require.Equal(t, `What stands against it
-block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | leave to copy it over the network | qm config 102 | guests = { "102" = "migrate_with_disks" }, which copies them over the network, or "shutdown"
+	require.Equal(t, `Blocking problems
+block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy it over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies them over the network, or "shutdown"
 
 The run
-1 | pve3 | 20 packages, a reboot (a new kernel) | 1 | 45 s | 0 | 24 GiB on pve1 | 2/2 | - | 7 min | the least to move again (2 guests)
-block: 2 | pve2 | 20 packages, a reboot (a new kernel) | 1 | 27 s | 0 | 22 GiB on pve1 | 2/2 | - | 7 min | its guests find room on nodes that are through
-warn: 3 | pve1 | 20 packages, a reboot (a new kernel) | 2 | 5 min | 2 | 28 GiB on pve3 | 2/2 | - | 16 min | late: it is the master of the HA manager
+1 | pve3 | 20 packages, a reboot (a new kernel) | 1 | 45 s | 0 | 24 GiB on pve1 | 2/2 | - | 7 min | the least to migrate twice (2 guests)
+block: 2 | pve2 | 20 packages, a reboot (a new kernel) | 1 | 27 s | 0 | 22 GiB on pve1 | 2/2 | - | 7 min | its guests fit on finished nodes
+warn: 3 | pve1 | 20 packages, a reboot (a new kernel) | 2 | 5 min | 2 | 28 GiB on pve3 | 2/2 | - | 16 min | late: it is the HA master
 
 Guests of pve3 (1 more do not run and stay)
 vm 103 (g103) | 4 GiB | moves live | pve2 | 45 s | the most memory left; 50 GiB stay free there
-vm 103 (g103) | 4 GiB | comes back from pve2: moves live | pve3 | 45 s | it comes home
+vm 103 (g103) | 4 GiB | comes back from pve2: moves live | pve3 | 45 s | it returns
 
 Guests of pve2
-block: vm 102 (g102) | 8 GiB | cannot go | - | - | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs
+block: vm 102 (g102) | 8 GiB | cannot move | - | - | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs
 vm 105 (g105) | 2 GiB | moves live (HA) | pve1 | 27 s | the node with the fewest HA services; the HA manager decides
 vm 105 (g105) | 2 GiB | comes back from pve1: moves live (HA) | pve2 | 27 s | the HA manager brings it back
 
 Guests of pve1
 vm 100 (g100) | 32 GiB | moves live | pve3 | 5 min | upgraded already; 28 GiB stay free there
 warn: ct 101 (g101) | 8 GiB | is shut down, moved and started | pve2 | 28 s | upgraded already; 46 GiB stay free there
-vm 100 (g100) | 32 GiB | comes back from pve3: moves live | pve1 | 5 min | it comes home
-warn: ct 101 (g101) | 8 GiB | comes back from pve2: is shut down, moved and started | pve1 | 28 s | it comes home
+vm 100 (g100) | 32 GiB | comes back from pve3: moves live | pve1 | 5 min | it returns
+warn: ct 101 (g101) | 8 GiB | comes back from pve2: is shut down, moved and started | pve1 | 28 s | it returns
 
 Guests that stop
 warn: ct 101 (g101) | pve1 | is shut down, moved and started | 28 s | restart_container | upgraded already; 46 GiB stay free there
-warn: ct 101 (g101) | pve1 | is shut down, moved and started | 28 s | restart_container | it comes home`, strings.Join(got, "\n\n"))
-	require.Equal(t, []string{"3 nodes in 3 rounds, about 30 min: 8 moves and 2 stops of guests.", "One thing stands against it."}, p.Summary())
+warn: ct 101 (g101) | pve1 | is shut down, moved and started | 28 s | restart_container | it returns`, strings.Join(got, "\n\n"))
+	require.Equal(t, []string{"3 nodes in 3 rounds, about 30 min: 8 moves and 2 stops of guests.", "1 problem blocks the run."}, p.Summary())
 }
 
 func TestTheSummaryOfNothing(t *testing.T) {
 	w := newWorld("pve1")
 	w.node("pve1").Idle = "nothing to upgrade, no reboot needed"
 	p := w.prove()
-	require.Equal(t, []string{"Nothing is to be done on any node."}, p.Summary())
+	require.Equal(t, []string{"No node needs changes."}, p.Summary())
 	require.Len(t, p.Tables(), 1)
 }
 

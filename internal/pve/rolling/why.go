@@ -51,7 +51,8 @@ func (m *sim) blocks(v *mover) []Block {
 	if short > 0 {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("%s short of its %s at the least; %s", guest.FormatBytes(short), guest.FormatBytes(v.r.Memory), first.Saw)
-		first.Want, first.Override = "a node with room for its configured memory", "stop guests, add memory, lower the reserve, or overcommit = true"
+		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests or add memory"
+		first.Override = "a lower reserve, or overcommit = true"
 	}
 	return []Block{first}
 }
@@ -72,7 +73,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	if !move.Can() {
 		if first.Code == "" {
 			b := blockOf(move.Reasons[0])
-			first.Code, first.Override = b.Code, b.Override
+			first.Code, first.Fix, first.Override = b.Code, b.Fix, b.Override
 		}
 		return strings.TrimPrefix(move.Reasons[0].Saw, p.name+" "), 0
 	}

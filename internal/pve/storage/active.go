@@ -13,7 +13,7 @@ import (
 )
 
 // ErrHangs is a storage that gives no answer.
-var ErrHangs = errors.New("it gives no answer")
+var ErrHangs = errors.New("it does not respond")
 
 // activeScript asks for the state of one storage. pvesm status asks every storage, whichever is named: one that hangs holds
 // up the answer about all others. Then a list of nothing tells, which asks its own storage only.

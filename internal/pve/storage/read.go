@@ -115,7 +115,7 @@ func Parse(node string, out []byte) (*Site, error) {
 func (s *Site) Missing(names ...string) string {
 	for _, name := range names {
 		if why, bad := s.Unread[name]; bad {
-			return fmt.Sprintf("the read of %s failed: %s", name, why)
+			return fmt.Sprintf("reading %s failed: %s", name, why)
 		}
 	}
 	return ""

@@ -113,7 +113,7 @@ func Replicatable(guest int, all []Reference, storages []config.Section) (ids []
 		s, there := config.FindSection(storages, r.Storage())
 		switch {
 		case !there:
-			wrong = append(wrong, fmt.Sprintf("%s is on storage %s, which is not there", r.Volume, r.Storage()))
+			wrong = append(wrong, fmt.Sprintf("%s is on storage %s, which does not exist", r.Volume, r.Storage()))
 		case s.Type != "zfspool":
 			wrong = append(wrong, fmt.Sprintf("%s is on storage %s of type %s", r.Volume, s.ID, s.Type))
 		case !slices.Contains(ids, s.ID):

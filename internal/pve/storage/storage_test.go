@@ -182,7 +182,7 @@ func TestParseSite(t *testing.T) {
 	require.Empty(t, s.Missing("storages", "guests"))
 	s, err = Parse("pve1", []byte("@@n begin\n@@n storages\n\n@@n rc 124\n@@n jobs\ncat: /etc/pve/jobs.cfg: No such file or directory\n@@n rc 1\n@@n end\n"))
 	require.NoError(t, err)
-	require.Equal(t, "the read of storages failed: no answer within its time limit", s.Missing("jobs", "storages"))
+	require.Equal(t, "reading storages failed: no answer within its time limit", s.Missing("jobs", "storages"))
 	_, err = Parse("pve1", []byte("sh: not found\n"))
 	require.ErrorContains(t, err, "read storages from pve1")
 

@@ -74,8 +74,8 @@ func (e Effects) Refuse(host, gate string) error {
 		return nil
 	}
 	return &module.Refusal{
-		Host: host, Gate: gate, Saw: "apt would remove " + strings.Join(lost, ", "), Want: "Proxmox VE left whole",
-		Look: "apt-get -s -o Debug::NoLocking=1 install … and the enabled repositories", Override: "none",
+		Host: host, Gate: gate, Saw: "apt would remove " + strings.Join(lost, ", "), Want: "no Proxmox VE package removed",
+		Look: "apt-get -s -o Debug::NoLocking=1 install … and the enabled repositories",
 	}
 }
 

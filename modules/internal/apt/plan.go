@@ -36,8 +36,8 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	if have.Interrupted {
 		return nil, &module.Refusal{
-			Host: host, Gate: todo.summary(r), Saw: "dpkg was interrupted, packages are half configured", Want: "a package database at rest",
-			Look: "dpkg --audit", Override: "dpkg --configure -a, once you know what was interrupted",
+			Host: host, Gate: todo.summary(r), Saw: "dpkg was interrupted, packages are half configured", Want: "a consistent package database",
+			Look: "dpkg --audit", Fix: "dpkg --configure -a, once you know what was interrupted",
 		}
 	}
 	c := module.Change{

@@ -61,7 +61,7 @@ func (r Request) Probe() transport.Command {
 func Read(ctx context.Context, t module.Target, host string, r Request) (State, error) {
 	result, err := run(ctx, t, host, r.Probe())
 	if err != nil {
-		return State{}, fmt.Errorf("look at the packages: %w", err)
+		return State{}, fmt.Errorf("inspect the packages: %w", err)
 	}
 	return ParseState(string(result.Stdout))
 }
@@ -79,7 +79,7 @@ func ParseState(out string) (State, error) {
 		case f[0] == "age" && len(f) == 2:
 			seconds, err := strconv.ParseInt(f[1], 10, 64)
 			if err != nil {
-				return s, fmt.Errorf("the age of the package lists is not understood: %q", f[1])
+				return s, fmt.Errorf("the age of the package lists cannot be parsed: %q", f[1])
 			}
 			s.ListAge, aged = time.Duration(min(max(seconds, 0), 1<<31))*time.Second, true
 		case f[0] == "dpkg" && len(f) == 4 && f[1] == "installed":
@@ -91,7 +91,7 @@ func ParseState(out string) (State, error) {
 		}
 	}
 	if !aged {
-		return s, errors.New("the host did not say how old its package lists are")
+		return s, errors.New("the host did not report the age of its package lists")
 	}
 	return s, nil
 }

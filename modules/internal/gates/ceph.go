@@ -12,7 +12,7 @@ import (
 
 // silent is the verdict on a Ceph that does not answer.
 func silent(why string) Verdict {
-	return closed(Ceph, why, "an answer from Ceph: what is not known counts as no", "ceph -s; ceph health detail", "none: bring its monitors back")
+	return closed(Ceph, why, "an answer from Ceph: an unknown state is not safe", "ceph -s; ceph health detail", "bring its monitors back")
 }
 
 // benign are health checks that say nothing about a node that goes down: those that Proxmox's own rolling restart lets pass
@@ -73,7 +73,7 @@ func (f Facts) excused(o Options) bool {
 }
 
 func (f Facts) cephHealth(o Options) Verdict {
-	const want = "Ceph healthy but for harmless warnings, every placement group active and clean, all monitors in quorum, a manager"
+	const want = "Ceph healthy except for harmless warnings, every placement group active and clean, all monitors in quorum, a manager"
 	c, away := f.Ceph, f.excused(o)
 	var bad, accept, borne, named []string
 	stays := false
@@ -88,9 +88,9 @@ func (f Facts) cephHealth(o Options) Verdict {
 			stays = stays || slices.Contains(ofSettings, name)
 		}
 	}
-	override := ""
+	fix, override := "wait until Ceph has recovered", ""
 	if len(accept) > 0 {
-		override = "mend it; or, if it says nothing about a node that is away: ceph_accept = [" + strings.Join(accept, ", ") + "]"
+		fix, override = "resolve the health check", "ceph_accept = ["+strings.Join(accept, ", ")+"], if it is harmless while a node is down"
 	}
 	unclean := c.Status.Clean()
 	if away && c.Status.Serving() == "" {
@@ -108,10 +108,7 @@ func (f Facts) cephHealth(o Options) Verdict {
 		bad = append(bad, "no manager is active")
 	}
 	if len(bad) > 0 {
-		if override == "" {
-			override = "none: wait until it is whole again"
-		}
-		v := closed(Ceph, strings.Join(bad, "; "), want, "ceph -s; ceph health detail", override)
+		v := closed(Ceph, strings.Join(bad, "; "), want, "ceph -s; ceph health detail", fix).unless(override)
 		v.Lasting = stays
 		return v
 	}
@@ -123,7 +120,7 @@ func (f Facts) cephHealth(o Options) Verdict {
 
 // cephFlags looks for flags that others have set: somebody works on Ceph, or has left something behind.
 func (f Facts) cephFlags(o Options) Verdict {
-	const want, look = "no maintenance flag set but by this run", "ceph osd dump | grep flags"
+	const want, look = "no maintenance flags except those of this run", "ceph osd dump | grep flags"
 	c := f.Ceph
 	var found, unset, accepted, checks []string
 	stays := false
@@ -138,7 +135,7 @@ func (f Facts) cephFlags(o Options) Verdict {
 	}
 	switch {
 	case len(found) > 0:
-		v := closed(CephFlags, "set: "+strings.Join(found, ", "), want, look, "if nobody works on it: "+strings.Join(slices.Compact(unset), "; "))
+		v := closed(CephFlags, "set: "+strings.Join(found, ", "), want, look, "if no one is working on it: "+strings.Join(slices.Compact(unset), "; "))
 		v.Lasting = stays && !slices.ContainsFunc(f.Workers, Worker.disturbsCeph) // a bulk restart removes its own noout
 		return v
 	case len(accepted) > 0:
@@ -148,7 +145,7 @@ func (f Facts) cephFlags(o Options) Verdict {
 }
 
 func (f Facts) cephStop(o Options) Verdict {
-	want := "Ceph to bear that " + strings.Join(append([]string{f.Node}, o.Away...), ", ") + " stop"
+	want := "Ceph to tolerate that " + strings.Join(append([]string{f.Node}, o.Away...), ", ") + " stop"
 	c := f.Ceph
 	look := "ceph osd ok-to-stop " + strings.Join(c.Asked, " ")
 	if len(c.Asked) == 0 {
@@ -165,7 +162,7 @@ func (f Facts) cephStop(o Options) Verdict {
 		no = append(no, "ceph mon ok-to-stop "+strings.Join(c.AskedMons, " ")+": "+c.MonRefusal)
 	}
 	if len(no) > 0 {
-		return closed(CephStop, strings.Join(no, "; "), want, look, "none: bring Ceph to full redundancy first, size 3 and min_size 2 over three hosts")
+		return closed(CephStop, strings.Join(no, "; "), want, look, "bring Ceph to full redundancy first, size 3 and min_size 2 over three hosts")
 	}
 	saw := "it holds no OSD and no monitor"
 	if len(c.Asked)+len(c.AskedMons) > 0 {

@@ -157,7 +157,7 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 	case err != nil:
 		return silent(err.Error())
 	case r.Exit == unused:
-		return open(CephStop, "there is no Ceph", "Ceph to bear that "+node+" stops")
+		return open(CephStop, "there is no Ceph", "Ceph to tolerate that "+node+" stops")
 	case r.Exit != 0:
 		return silent("whether Ceph is configured cannot be read on " + from)
 	}

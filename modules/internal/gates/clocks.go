@@ -46,7 +46,7 @@ func (f Facts) clocks(o Options) Verdict {
 		}
 		span, told := f.Spans[s.Host]
 		if !told {
-			bad = append(bad, nameOf(s)+" does not tell its time")
+			bad = append(bad, nameOf(s)+": its clock could not be read")
 			continue
 		}
 		all = append(all, clock{nameOf(s), span})
@@ -64,7 +64,7 @@ func (f Facts) clocks(o Options) Verdict {
 		}
 	}
 	if len(bad) > 0 {
-		return closed(Clocks, strings.Join(bad, ", "), want, look, "see that chrony runs and reaches its servers (module time_sync), and chronyc makestep")
+		return closed(Clocks, strings.Join(bad, ", "), want, look, "check that chrony runs and reaches its servers (module time_sync), then chronyc makestep")
 	}
 	return open(Clocks, "they agree", want)
 }

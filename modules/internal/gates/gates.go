@@ -63,7 +63,8 @@ type Options struct {
 // Verdict is what one gate saw.
 type Verdict struct {
 	module.Reading
-	Look, Override string
+	// Fix is a remedy. Override is the argument that would let the gate pass; Reading.Override is the one that did.
+	Look, Fix, Override string
 	// Lasting says that waiting will not open it.
 	Lasting bool
 	// recheck says that Lasting counts only from the second reading on: what was seen may be about to end.
@@ -133,7 +134,7 @@ func Judge(f Facts, o Options) Judgement {
 		j.Verdicts = append(j.Verdicts, v)
 	}
 	if f.clustered() && f.conf() == nil {
-		add(closed(Quorum, "no node of the cluster could tell its configuration", "quorum without the node", quorumLook, "none: bring the nodes back first"))
+		add(closed(Quorum, "no node of the cluster could report its configuration", "quorum without the node", quorumLook, "bring the nodes back first"))
 	} else if f.clustered() {
 		v, votes := f.quorum(o)
 		j.Votes = votes
@@ -166,7 +167,7 @@ func (j Judgement) Refusals(gate string) module.Refusals {
 		if slices.Contains(Ignorable, v.Gate) {
 			override = strings.TrimPrefix(override+fmt.Sprintf("; or ignore = [%q]", v.Gate), "; or ")
 		}
-		out = append(out, &module.Refusal{Host: j.Node, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Override: override})
+		out = append(out, &module.Refusal{Host: j.Node, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix, Override: override})
 	}
 	return out
 }
@@ -189,9 +190,12 @@ func open(gate, saw, want string) Verdict {
 	return Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want, OK: true}}
 }
 
-func closed(gate, saw, want, look, override string) Verdict {
-	return Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Override: override}
+func closed(gate, saw, want, look, fix string) Verdict {
+	return Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fix: fix}
 }
+
+// unless names the argument that would let a closed gate pass.
+func (v Verdict) unless(override string) Verdict { v.Override = override; return v }
 
 // overridden is a closed gate that an argument lets pass.
 func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argument; return v }
@@ -200,7 +204,7 @@ func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argum
 func lasting(v Verdict) Verdict { v.Lasting = true; return v }
 
 // ErrIgnore says that a gate cannot be ignored.
-var ErrIgnore = errors.New("it is no gate that can be ignored; those that can: " + strings.Join(Ignorable, ", "))
+var ErrIgnore = errors.New("this gate cannot be ignored; use one of: " + strings.Join(Ignorable, ", "))
 
 // CheckIgnore reports a name in a list of gates to be ignored that cannot be.
 func CheckIgnore(names []string) error {

@@ -144,7 +144,7 @@ func TestGates(t *testing.T) {
 			Guests: "its maintenance is not in effect: its HA agent is in mode restart",
 		}},
 		"the HA manager takes it for back": {cluster(3, 0, func(f *Facts) { maintained(f, "online", "maintenance") }), Options{Empty: true, Coming: true}, map[string]string{
-			Guests: "its maintenance is not in effect: the HA manager has it as online",
+			Guests: "its maintenance is not in effect: the HA manager reports it as online",
 		}},
 		"and brings a guest": {cluster(3, 0, func(f *Facts) {
 			maintained(f, "online", "active")
@@ -166,7 +166,7 @@ func TestGates(t *testing.T) {
 		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Tolerate: []string{"pve3"}}, map[string]string{Quorum: "1 of 1 votes stay without pve2, 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
-		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 tells nothing of its links to pve3"}},
+		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
 		"a clock is ahead": {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(11*time.Minute), 0, time.Second) }), Options{}, map[string]string{
 			Clocks: "the clock of pve3 is 10m59s ahead of that of pve2",
 		}},
@@ -180,8 +180,8 @@ func TestGates(t *testing.T) {
 		"an answer that took long":      {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(20*time.Second), 0, 25*time.Second) }), Options{}, nil},
 		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
 		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), Options{Ignore: []string{Clocks}}, nil},
-		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3 does not tell its time"}},
-		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node could tell", Others: "no quorate node could tell"}},
+		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: its clock could not be read"}},
+		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "recovery"}}}
 		}), Options{}, map[string]string{HA: "vm:100 is in state recovery on pve1"}},
@@ -228,7 +228,7 @@ func TestGates(t *testing.T) {
 			for i := range f.States {
 				f.States[i] = pve.NodeState{Host: f.States[i].Host, Err: fmt.Errorf("away")}
 			}
-		}), Options{}, map[string]string{Quorum: "no node of the cluster could tell"}},
+		}), Options{}, map[string]string{Quorum: "no node of the cluster could report"}},
 		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no answer within 15 s"} }), Options{Ignore: Ignorable}, map[string]string{Ceph: "no answer within 15 s"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -301,7 +301,7 @@ func TestOverridesThatWereNeeded(t *testing.T) {
 		f.Ceph = &full
 		f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}}
 	}), all))
-	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": it is no gate that can be ignored; those that can: others, links, clocks, ha, tasks, ceph_flags`)
+	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; use one of: others, links, clocks, ha, tasks, ceph_flags`)
 }
 
 // hostNode is a host of the CRUSH map with one OSD.
@@ -454,7 +454,7 @@ func TestRunningReplication(t *testing.T) {
 		"nothing runs":    {text: state},
 		"one of two runs": {text: state + "\n411\n", want: []Worker{{Node: "pve3", Type: "replication", ID: "100", To: "pve2"}}},
 		"both":            {text: state + "\n411\n412\n", want: []Worker{{Node: "pve3", Type: "replication", ID: "100", To: "pve2"}, {Node: "pve3", Type: "replication", ID: "101", To: "pve1"}}},
-		"no sense":        {text: "{\n411\n", err: "the state of replication makes no sense"},
+		"no sense":        {text: "{\n411\n", err: "the state of replication cannot be parsed"},
 		"no answer":       {rc: 124, err: "no answer within its time limit"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -44,7 +44,7 @@ func (f Facts) guests(o Options) Verdict {
 		}
 	}
 	if len(here) > 0 {
-		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, fmt.Sprintf("move or stop them first; guests that may be shut down with the node are named one by one: guests = [%q]", here[0]))
+		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first").unless(fmt.Sprintf("name each guest that may be shut down with the node: guests = [%q]", here[0]))
 		if f.leaving(here) || !slices.ContainsFunc(here, f.withoutTask) {
 			return v
 		}
@@ -56,7 +56,7 @@ func (f Facts) guests(o Options) Verdict {
 	}
 	saw := "none runs on it"
 	if len(allowed) > 0 {
-		saw = strings.Join(allowed, ", ") + " running, which may be"
+		saw = strings.Join(allowed, ", ") + " running, which is allowed"
 	}
 	return open(Guests, saw, want)
 }
@@ -98,7 +98,7 @@ func (f Facts) coming() string {
 		return "the HA manager moves " + strings.Join(coming, ", ") + " to it"
 	case len(m.Services) == 0 || !slices.Contains(m.Maintenance, f.Node):
 	case m.Nodes[f.Node] != "maintenance":
-		return "its maintenance is not in effect: the HA manager has it as " + m.Nodes[f.Node] + ", and may bring guests back"
+		return "its maintenance is not in effect: the HA manager reports it as " + m.Nodes[f.Node] + ", and may bring guests back"
 	case agent != "maintenance":
 		return "its maintenance is not in effect: its HA agent is in mode " + agent + ", and the HA manager may bring guests back"
 	}

@@ -103,7 +103,7 @@ func parseReplication(host string, a frame.Answer) ([]Worker, error) {
 		PID json.RawMessage `json:"pid"`
 	}
 	if err := json.Unmarshal([]byte(state), &jobs); err != nil {
-		return nil, fmt.Errorf("%s: the state of replication makes no sense: %w", host, err)
+		return nil, fmt.Errorf("%s: the state of replication cannot be parsed: %w", host, err)
 	}
 	var out []Worker
 	for id, targets := range jobs {

@@ -132,7 +132,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	const want = "quorum without the node, and every node that stays agreeing on it"
 	staying := f.witnesses(o)
 	if why := f.disagreement(staying); why != "" {
-		return closed(Quorum, why, want, quorumLook, "none: bring the cluster to one mind first"), nil
+		return closed(Quorum, why, want, quorumLook, "restore a consistent membership on all nodes first"), nil
 	}
 	conf, q := f.conf(), staying[0].Quorum
 	gone := map[int]bool{}
@@ -165,7 +165,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	if left+device >= needed {
 		return open(Quorum, saw, want), votes
 	}
-	v := closed(Quorum, saw, want, quorumLook, "none: bring absent nodes back, or add a node or a QDevice")
+	v := closed(Quorum, saw, want, quorumLook, "bring offline nodes back, or add a node or a QDevice")
 	v.Lasting = mute == "" && len(f.down(o)) == 0
 	return v, votes
 }
@@ -206,7 +206,7 @@ func (f Facts) mute(staying []pve.NodeState, gone map[int]bool) string {
 
 // others looks for nodes that are down or in maintenance without this run's doing.
 func (f Facts) others(o Options) Verdict {
-	const want = "no other node down or in maintenance, but for those that this run has under way"
+	const want = "no other node down or in maintenance, except those that this run is working on"
 	const look = "cat /etc/pve/.members; ha-manager status"
 	absent := map[string]string{}
 	for _, name := range f.down(o) {
@@ -222,7 +222,7 @@ func (f Facts) others(o Options) Verdict {
 		}
 	}
 	if f.HA == nil {
-		return closed(Others, "no quorate node could tell which nodes are in maintenance", want, look, "")
+		return closed(Others, "no quorate node could report which nodes are in maintenance", want, look, "")
 	}
 	if m := f.HA.Manager; m != nil {
 		for name, status := range m.Nodes {
@@ -246,14 +246,14 @@ func (f Facts) others(o Options) Verdict {
 		}
 	}
 	if len(found) > 0 {
-		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back, or name it in tolerate")
+		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back").unless("name it in tolerate")
 	}
 	if len(borne) > 0 {
 		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), "tolerate = ["+strings.Join(named, ", ")+"]")
 	}
-	saw := "all other nodes are there"
+	saw := "all other nodes are online"
 	if len(away) > 0 {
-		saw = "all other nodes but " + strings.Join(away, ", ") + " are there"
+		saw = "all other nodes but " + strings.Join(away, ", ") + " are online"
 	}
 	return open(Others, saw, want)
 }
@@ -267,7 +267,7 @@ func unread(s *ha.State, name string) string {
 
 // links looks at corosync's links between the nodes that stay.
 func (f Facts) links(o Options) Verdict {
-	const want = "every corosync link between the nodes that stay connected"
+	const want = "every corosync link connected between the remaining nodes"
 	conf, staying := f.conf(), f.witnesses(o)
 	peers := map[int]string{}
 	for _, s := range staying {
@@ -290,7 +290,7 @@ func (f Facts) links(o Options) Verdict {
 		}
 		for id, name := range peers {
 			if !seen[id] && id != self.ID {
-				bad = append(bad, fmt.Sprintf("%s tells nothing of its links to %s", s.Host, name))
+				bad = append(bad, fmt.Sprintf("%s reports no links to %s", s.Host, name))
 			}
 		}
 	}
@@ -330,9 +330,9 @@ func silence(age, limit time.Duration) string {
 
 // ha looks whether the HA manager is at work on something else.
 func (f Facts) ha(o Options) Verdict {
-	const want, look = "the HA manager at rest: no node being fenced, no guest in error or recovery or waiting for its start", "ha-manager status"
+	const want, look = "the HA manager idle: no node being fenced, no guest in error or recovery or waiting for its start", "ha-manager status"
 	if f.HA == nil {
-		return closed(HA, "no quorate node could tell", want, look, "")
+		return closed(HA, "no quorate node reported the HA state", want, look, "")
 	}
 	var bad []string
 	for _, name := range []string{"manager", "resources"} {
@@ -343,7 +343,7 @@ func (f Facts) ha(o Options) Verdict {
 	m := f.HA.Manager
 	switch {
 	case m == nil && len(f.HA.Resources) > 0:
-		bad = append(bad, "no HA master has written yet")
+		bad = append(bad, "no HA master has written a status yet")
 	case m == nil:
 	default:
 		if why := silence(f.age(m.Master, m.Time), managerAge); len(f.HA.Resources) > 0 && why != "" {
@@ -365,9 +365,9 @@ func (f Facts) ha(o Options) Verdict {
 		}
 	}
 	if len(bad) > 0 {
-		return closed(HA, strings.Join(bad, ", "), want, look, "mend that first")
+		return closed(HA, strings.Join(bad, ", "), want, look, "resolve that first")
 	}
-	return open(HA, "it is at rest", want)
+	return open(HA, "it is idle", want)
 }
 
 // deadAgents are the HA agents that have services on nodes that stay and do not write: their nodes are about to be fenced.

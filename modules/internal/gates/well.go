@@ -237,7 +237,7 @@ func (w well) services() Verdict {
 const lrmLimit = 30 * time.Second
 
 func (w well) lrm() Verdict {
-	const want, look = "the node's LRM writing", "ha-manager status; systemctl status pve-ha-lrm"
+	const want, look = "a current status from the node's LRM", "ha-manager status; systemctl status pve-ha-lrm"
 	if w.f.HA == nil {
 		return closed(WellLRM, "no other quorate node could tell", want, look, "")
 	}
@@ -256,7 +256,7 @@ func (w well) lrm() Verdict {
 
 // network looks for interfaces that the configuration brings up and that are not there: a card that got another name.
 func (w well) network() Verdict {
-	const want, look = "every interface of /etc/network/interfaces there", "ip link; cat /etc/network/interfaces"
+	const want, look = "every interface of /etc/network/interfaces present", "ip link; cat /etc/network/interfaces"
 	text, why := w.f.Own["well_network"].Found()
 	if why != "" {
 		return closed(WellNetwork, "the interfaces cannot be read: "+why, want, look, "")
@@ -264,7 +264,7 @@ func (w well) network() Verdict {
 	wanted, missing, there := interfacesOf(text)
 	missing = slices.DeleteFunc(missing, func(name string) bool { return w.o.Before.had(WellNetwork, name) })
 	if len(missing) > 0 {
-		return closed(WellNetwork, "missing: "+strings.Join(missing, ", ")+"; there: "+strings.Join(slices.Sorted(maps.Keys(there)), ", "), want, look, "a network card may have got another name: pve-network-interface-pinning")
+		return closed(WellNetwork, "missing: "+strings.Join(missing, ", ")+"; there: "+strings.Join(slices.Sorted(maps.Keys(there)), ", "), want, look, "check whether a network card was renamed: pve-network-interface-pinning")
 	}
 	return open(WellNetwork, fmt.Sprintf("all %d are there", len(wanted)), want)
 }
@@ -290,10 +290,10 @@ func interfacesOf(text []byte) (wanted, missing []string, there map[string]bool)
 }
 
 func (w well) storages() Verdict {
-	const want, look = "every storage that is for the node active", "pvesm status"
+	const want, look = "every storage of the node active", "pvesm status"
 	a := w.f.Own["well_storages"]
 	if a.Hung() {
-		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "mend the storage, or disable it")
+		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "fix the storage, or disable it")
 	}
 	var bad []string
 	active := 0
@@ -314,14 +314,14 @@ func (w well) storages() Verdict {
 		}
 	}
 	if len(bad) > 0 {
-		return closed(WellStorages, strings.Join(bad, ", "), want, look, "mend the storage, or disable it")
+		return closed(WellStorages, strings.Join(bad, ", "), want, look, "fix the storage, or disable it")
 	}
 	return open(WellStorages, fmt.Sprintf("%d are active", active), want)
 }
 
 func (w well) clock() Verdict {
 	const look = "chronyc tracking"
-	want := "a clock in step, no more than " + w.o.MaxOffset.String() + " off"
+	want := "a clock in sync, no more than " + w.o.MaxOffset.String() + " off"
 	s := w.self()
 	switch {
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
@@ -331,22 +331,22 @@ func (w well) clock() Verdict {
 	case s.Tracking == nil:
 		return closed(WellClock, "chrony does not answer", want, look, "")
 	case !s.Tracking.Synced:
-		return closed(WellClock, "it is not synchronised", want, look, "module time_sync")
+		return closed(WellClock, "it is not synchronised", want, look, "synchronise it with the time_sync module")
 	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "it is "+s.Tracking.Offset.Round(time.Millisecond).String()+" off", want, look, "module time_sync")
+		return closed(WellClock, "it is "+s.Tracking.Offset.Round(time.Millisecond).String()+" off", want, look, "synchronise it with the time_sync module")
 	}
 	return open(WellClock, s.Tracking.Offset.Round(time.Microsecond).String()+" off", want)
 }
 
 func (w well) units() Verdict {
-	const want = "no unit failed but those that may"
+	const want = "no failed units except the allowed ones"
 	text, why := w.f.Own["well_failed"].Found()
 	if why != "" {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
 	bad := slices.DeleteFunc(failedUnits(text, w.o.Failed), func(unit string) bool { return w.o.Before.had(WellUnits, unit) })
 	if len(bad) > 0 {
-		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "), fmt.Sprintf("mend it; or allow_failed = [%q]", bad[0]))
+		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "), "repair the unit").unless(fmt.Sprintf("allow_failed = [%q]", bad[0]))
 	}
 	return open(WellUnits, "none failed", want)
 }
@@ -407,7 +407,7 @@ func (w well) osds() Verdict {
 		}
 	}
 	if len(bad) > 0 {
-		return closed(WellOSDs, strings.Join(bad, ", "), want, look+"; journalctl -u ceph-osd@<id>", "mend the disk")
+		return closed(WellOSDs, strings.Join(bad, ", "), want, look+"; journalctl -u ceph-osd@<id>", "repair or replace the disk")
 	}
 	return open(WellOSDs, fmt.Sprintf("%d are up and in", len(own)), want)
 }

@@ -29,7 +29,7 @@ func (e *LostError) Error() string {
 type HungError struct{ Node string }
 
 func (e *HungError) Error() string {
-	return fmt.Sprintf("/etc/pve has not answered on %[1]s for %[2]s: what works there hangs\n  look: systemctl status pve-cluster; journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or restart %[1]s if that hangs too; then pxrun resume", e.Node, lostAfter)
+	return fmt.Sprintf("/etc/pve has not answered on %[1]s for %[2]s: commands there hang\n  look: systemctl status pve-cluster; journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or restart %[1]s if that hangs too; then pxrun resume", e.Node, lostAfter)
 }
 
 // sign is one by which a wait for work is given up.

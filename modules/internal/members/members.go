@@ -69,7 +69,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	default:
 		return nil, module.Refusals{{
 			Gate: gate, Saw: fmt.Sprintf("no node is a member of a cluster %q", v.Cluster), Want: "a cluster", Look: "pvecm status",
-			Override: "put cluster_create and node_join before this task",
+			Fix: "put cluster_create and node_join before this task",
 		}}
 	}
 	for _, name := range planned {
@@ -92,7 +92,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	if len(v.Actors) == 0 {
 		return nil, module.Refusals{{
 			Gate: gate, Saw: errors.Join(append(failed, errors.New("no member that answers is quorate"))...).Error(), Want: "a quorate member",
-			Look: "pvecm status", Override: "bring absent nodes back",
+			Look: "pvecm status", Fix: "bring offline nodes back",
 		}}
 	}
 	return v, nil
@@ -102,7 +102,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 func LeftOut(gate string, nodes []string) module.Refusals {
 	return module.Refusals{{
 		Gate: gate, Saw: strings.Join(nodes, ", ") + " left out by --limit, and no node in the run is a quorate member", Want: "a quorate member that may be acted on",
-		Look: "pvecm status", Override: "add one of them to --limit",
+		Look: "pvecm status", Fix: "add one of them to --limit",
 	}}
 }
 

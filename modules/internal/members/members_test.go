@@ -14,7 +14,7 @@ func TestWhatAToolSaid(t *testing.T) {
 		"create storage failed: storage 'nas' is not online\n":                                                             "create storage failed: storage 'nas' is not online",
 		"400 Parameter verification failed.\nrate: value must have a minimum value of 1\npvesr update [OPTIONS]\n":         "400 Parameter verification failed.; rate: value must have a minimum value of 1",
 		"trying to acquire cfs lock 'file-storage_cfg' ...\ncfs-lock 'file-storage_cfg' error: got lock request timeout\n": "cfs-lock 'file-storage_cfg' error: got lock request timeout",
-		"": "it said nothing",
+		"": "no output",
 	} {
 		require.Equal(t, want, said(text))
 	}

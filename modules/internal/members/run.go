@@ -57,7 +57,7 @@ func said(text string) string {
 		kept = append(kept, line)
 	}
 	if len(kept) == 0 {
-		return "it said nothing"
+		return "no output"
 	}
 	return strings.Join(kept, "; ")
 }

@@ -103,9 +103,9 @@ func (f *following) takenUp(ctx context.Context, t module.Target) error {
 		return errors.New("the command still waits for the HA manager's master (look: ha-manager status)")
 	}
 	if refused := f.journal(ctx, t, isRefusal); len(refused) > 0 {
-		return module.Fatal(fmt.Errorf("the HA manager took the command and refused it: %s", strings.Join(refused, "; ")))
+		return module.Fatal(fmt.Errorf("the HA manager rejected the command: %s", strings.Join(refused, "; ")))
 	}
-	return fmt.Errorf("the HA manager took the command and does nothing: %s is %s on %s", g, g.Managed.Service.State, g.Managed.Service.Node)
+	return fmt.Errorf("the HA manager accepted the command but has not acted: %s is %s on %s", g, g.Managed.Service.State, g.Managed.Service.Node)
 }
 
 // there waits until the guest has arrived. One that is back where it came from has failed.

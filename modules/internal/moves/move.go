@@ -55,7 +55,7 @@ type StallError struct {
 }
 
 func (e *StallError) Error() string {
-	return fmt.Sprintf("%s did not arrive within %s and the move was ended; the last that it said: %s", e.Guest, e.After, e.Progress)
+	return fmt.Sprintf("%s did not arrive within %s and the migration was cancelled; last output: %s", e.Guest, e.After, e.Progress)
 }
 
 // landTime is how long the state may lag behind the end of a migration's task: the config is there at once, a container
@@ -70,12 +70,12 @@ const settledLooks = 6
 func (m *Move) Refused() module.Refusals {
 	var out module.Refusals
 	for _, r := range m.Reasons {
-		override := r.Override
-		if override == "" {
-			override = "leave the guest out"
+		fix := r.Fix
+		if fix == "" {
+			fix = "leave the guest out"
 		}
 		out = append(out, &module.Refusal{
-			Host: m.Guest.Node, Gate: fmt.Sprintf("move %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want, Look: r.Look, Override: override,
+			Host: m.Guest.Node, Gate: fmt.Sprintf("move %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: fix, Override: r.Override,
 		})
 	}
 	return out
@@ -151,7 +151,7 @@ func (m *Move) follow(ctx context.Context, t module.Target) error {
 	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", source), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		active, err := jobActive(ctx, t, source)
 		if err == nil && active {
-			err = errors.New("it is at work (look: " + m.look() + ")")
+			err = errors.New("it is running (look: " + m.look() + ")")
 		}
 		return err
 	}})
@@ -243,7 +243,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 		}
 		failed = err // it ended by itself meanwhile
 	case err != nil:
-		failed = fmt.Errorf("%w\nA migration that is at work is not cut off. Look: %s; systemctl status 'pxrun-*' on %s", err, m.look(), m.Guest.Node)
+		failed = fmt.Errorf("%w\nA running migration is not cancelled. Look: %s; systemctl status 'pxrun-*' on %s", err, m.look(), m.Guest.Node)
 	case r.Exit != 0:
 		failed = fmt.Errorf("%s: exit %d: %s", strings.Join(c.Argv[:2], " "), r.Exit, Because(lines.Text()))
 	}
@@ -287,7 +287,7 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 	var last verdict
 	err = t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		if active, err := jobActive(ctx, t, m.Guest); err != nil || active {
-			return errors.Join(err, errors.New("it is at work (look: "+m.look()+")"))
+			return errors.Join(err, errors.New("it is running (look: "+m.look()+")"))
 		}
 		site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
 		if err != nil {
@@ -370,7 +370,7 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 	case failed != nil:
 		return errors.Join(failed, err)
 	}
-	return fmt.Errorf("the task ended well, and yet: %w", err)
+	return fmt.Errorf("the task succeeded, but: %w", err)
 }
 
 // verdict is what the state says of a move.
@@ -399,7 +399,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 	stillThere, _ := runsAt(m.Guest.Node)
 	switch {
 	case g.Node == m.Target && g.Lock == "migrate":
-		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is at work any more: %s unlock %d on %s", g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
+		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is running: %s unlock %d on %s", g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
 	case g.Node == m.Target && !hereKnown:
 		return verdict{text: fmt.Sprintf("%s is on %s, which does not say whether it runs there", g, m.Target)}
 	case g.Node == m.Target && m.running && !here:
@@ -411,7 +411,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 	case g.Node != m.Guest.Node:
 		return verdict{final: true, text: fmt.Sprintf("%s is on %s", g, g.Node)}
 	case g.Lock == "migrate":
-		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is at work any more: see that it does not run on %s (qm status %d there, qm stop %d if it waits there), then %s unlock %d on %s",
+		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: see that it does not run on %s (qm status %d there, qm stop %d if it waits there), then %s unlock %d on %s",
 			g, g.Node, m.Target, g.ID, g.ID, g.Kind.Tool(), g.ID, g.Node)}
 	case m.running && stillThere:
 		return verdict{final: true, text: fmt.Sprintf("%s runs on %s as before", g, g.Node)}
@@ -437,7 +437,7 @@ func (m *Move) paused(ctx context.Context, t module.Target) error {
 	for line := range strings.Lines(string(r.Stdout)) {
 		if state, ok := strings.CutPrefix(strings.TrimSpace(line), "qmpstatus:"); ok {
 			if state = strings.TrimSpace(state); state != "running" {
-				return fmt.Errorf("QEMU says %s (look: qm status %d --verbose; to go on: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
+				return fmt.Errorf("QEMU says %s (look: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
 			}
 			return nil
 		}
@@ -472,7 +472,7 @@ var (
 // node's QEMU has to say about everything.
 func Because(lines []string) string {
 	var causes, remote []string
-	last := "it said nothing"
+	last := "no output"
 	for _, line := range lines {
 		line = logTime.ReplaceAllString(line, "")
 		text, isError := strings.CutPrefix(line, "ERROR: ")

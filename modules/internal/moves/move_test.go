@@ -55,7 +55,7 @@ func TestWhyAMigrationFailed(t *testing.T) {
 		}, "online migrate failure - drive-scsi0: throttle node without file child node name!"},
 		{[]string{"can't migrate running VM without --online"}, "can't migrate running VM without --online"},
 		{[]string{"VM is locked (backup)"}, "VM is locked (backup)"},
-		{nil, "it said nothing"},
+		{nil, "no output"},
 	} {
 		require.Equal(t, tt.want, Because(tt.lines))
 	}

@@ -1,0 +1,17 @@
+package rolling
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestBlockJSONAlwaysHasOverride(t *testing.T) {
+	data, err := json.Marshal([]Block{{Fix: "f"}, {Fix: "f", Override: "o"}})
+	require.NoError(t, err)
+	require.JSONEq(t, `[
+		{"gate": "", "saw": "", "want": "", "fix": "f", "override": "f"},
+		{"gate": "", "saw": "", "want": "", "fix": "f", "override": "o"}
+	]`, string(data))
+}
