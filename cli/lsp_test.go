@@ -138,11 +138,11 @@ func TestEditorsCompleteExplainAndFormat(t *testing.T) {
 	e.ask("textDocument/completion", "run.hcl", 3, 7, &items)
 	require.Len(t, items, 1)
 	require.Equal(t, `within = "$0"`, items[0].TextEdit.NewText)
-	require.Contains(t, items[0].Documentation.Value, "How long a run asks again")
+	require.Contains(t, items[0].Documentation.Value, "How long a run keeps retrying")
 
 	var hover *lspHover
 	e.ask("textDocument/hover", "run.hcl", 2, 10, &hover)
-	require.Contains(t, hover.Contents.Value, "Ask a Lua script whether the run may go on")
+	require.Contains(t, hover.Contents.Value, "Ask a Lua script whether the run may continue")
 	hover = nil
 	e.ask("textDocument/hover", "run.hcl", 5, 0, &hover)
 	require.Nil(t, hover)

@@ -67,7 +67,7 @@ func TestTestsLeaveNothingBehind(t *testing.T) {
 	s, out, errs := quietStreams(t)
 	require.Equal(t, exitFailed, Main([]string{"test", file, "--timeout", "5s"}, s), errs)
 	require.Contains(t, out.String(), "2 of 3 tests failed")
-	require.Contains(t, out.String(), "longer than the 5s")
+	require.Contains(t, out.String(), "time limit of 5s")
 	left, err := os.ReadDir(temporary)
 	require.NoError(t, err)
 	require.Empty(t, left)

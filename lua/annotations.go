@@ -14,7 +14,7 @@ const annotationsHead = `---@meta pxrun
 ---@type host
 self = nil
 
----What the task hands over, or what stood behind -- on the command line of a runbook.
+---The task's args, or the arguments after -- on the command line of a runbook.
 ---@type table<string|integer, string>
 args = {}
 
@@ -22,7 +22,7 @@ args = {}
 ---@type cluster.guests.guests[]
 guests = {}
 
----In a runbook: whether it only looks, with --check.
+---In a runbook: true with --check.
 ---@type boolean
 checking = false
 `

@@ -108,7 +108,7 @@ func (s *session) bind(api *API) {
 func (s *session) function(f *Func, name, class string) lua.LGFunction {
 	return func(l *lua.LState) int {
 		if s.declares && class != "" {
-			l.RaiseError("%s: a %s can be asked only in the functions that the file declares", name, class)
+			l.RaiseError("%s: a %s can only be used in the functions that the file declares", name, class)
 		}
 		args, err := s.arguments(l, f, class)
 		if err != nil {
@@ -215,7 +215,7 @@ func (s *session) members(meta *lua.LTable, class *Class) {
 		self, ok := objectOf(l.Get(1), class.Name)
 		key := l.CheckString(2)
 		if !ok {
-			l.RaiseError("this is no %s", class.Name)
+			l.RaiseError("expected a %s", class.Name)
 		}
 		if f := methods[key]; f != nil {
 			l.Push(f)

@@ -63,40 +63,40 @@ func TestAPI(t *testing.T) {
 func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 	env, _ := world()
 	for src, want := range map[string]string{
-		`hosts("x")`:                `x.lua:1: hosts: argument 1 (filter): must be a table, and is a string`,
+		`hosts("x")`:                `x.lua:1: hosts: argument 1 (filter): must be a table, got a string`,
 		`hosts({grup = "x"})`:       `there is no "grup". Did you mean "group"?`,
-		`hosts({group = 1})`:        `argument 1 (filter): group: must be a string, and is a number`,
+		`hosts({group = 1})`:        `argument 1 (filter): group: must be a string, got a number`,
 		`hosts({}, 1)`:              `hosts: it takes filter and got 2 arguments`,
 		`cluster(1)`:                `cluster: it takes no arguments and got 1`,
-		`hosts({name = "["})`:       `name: "[" is no pattern`,
+		`hosts({name = "["})`:       `name: "[" is not a valid pattern`,
 		`hosts()[1].nmae()`:         `a host has no "nmae". Did you mean "name"?`,
 		`hosts()[1].run("x")`:       `call it with a colon, as in host:run(…)`,
 		`hosts()[1].name = 1`:       `the fields of a host cannot be set`,
 		`hosts()[1]:run({})`:        `argument 1 (command) is empty`,
-		`hosts()[1]:run({"a", {}})`: `[2] must be a string, and is a table`,
-		`hosts()[1]:run({"a", secret("db_password")})`: `[2] is a secret: arguments of programs can be seen by everybody on the host; hand it over as stdin or env`,
-		`hosts()[1]:run("a", {env = {X = {}}})`:        `env: X must be a string or a secret, and is a table`,
-		`hosts()[1]:run("a", {timeout = "soon"})`:      `timeout: "soon" is no duration; write "90s", "5m" or a number of seconds`,
-		`hosts()[1]:read("etc")`:                       `"etc" is no absolute path`,
-		`hosts()[1]:write("/a", "b", {mode = "99"})`:   `mode: "99" is no octal number such as "0644"`,
-		`parallel({1}, print, {limit = 0})`:            `parallel: limit: 0 is not from 1 to 64`,
-		`parallel({1}, 1)`:                             `argument 2 (fn): must be a function, and is a number`,
+		`hosts()[1]:run({"a", {}})`: `[2] must be a string, got a table`,
+		`hosts()[1]:run({"a", secret("db_password")})`: `[2] is a secret: command arguments are visible to all users of the host; pass it as stdin or env`,
+		`hosts()[1]:run("a", {env = {X = {}}})`:        `env: X must be a string or a secret, got a table`,
+		`hosts()[1]:run("a", {timeout = "soon"})`:      `timeout: "soon" is not a valid duration; use "90s", "5m" or a number of seconds`,
+		`hosts()[1]:read("etc")`:                       `"etc" is not an absolute path`,
+		`hosts()[1]:write("/a", "b", {mode = "99"})`:   `mode: "99" is not an octal number such as "0644"`,
+		`parallel({1}, print, {limit = 0})`:            `parallel: limit: 0 must be between 1 and 64`,
+		`parallel({1}, 1)`:                             `argument 2 (fn): must be a function, got a number`,
 		`json.decode("{")`:                             `json.decode: unexpected end of JSON input`,
 		`yaml.decode("a: [")`:                          `yaml.decode: `,
 		`yaml.decode("a: 1\nb: 2\na: 3")`:              `yaml.decode: line 3: duplicate key "a"`,
 		`yaml.decode("a: &a [*a]")`:                    `yaml.decode: the value is nested deeper than 100`,
 		`yaml.decode("<<: 5")`:                         `yaml.decode: line 1: << can only merge mappings`,
 		`regex.match("x", "(")`:                        "regex.match: error parsing regexp: missing closing ): `(`",
-		`json.encode({a = print})`:                     `json.encode: a: a function cannot be put into a text`,
-		`json.encode({hosts()[1]})`:                    `json.encode: [1]: a host cannot be put into a text`,
-		`time.parse("tomorrow")`:                       `time.parse: "tomorrow" is no time of the form`,
-		`time.format(1e300)`:                           `beyond the years`,
+		`json.encode({a = print})`:                     `json.encode: a: a function cannot be converted to a string`,
+		`json.encode({hosts()[1]})`:                    `json.encode: [1]: a host cannot be converted to a string`,
+		`time.parse("tomorrow")`:                       `time.parse: "tomorrow" does not match the layout`,
+		`time.format(1e300)`:                           `outside the years`,
 		`secret("none")`:                               `secret: there is no secret none`,
 		`http.get("http://192.0.2.80/")`:               `http.get: this script may not make requests: write http = true in its task`,
-		`json.decode(("x"):rep(2000000))`:              `json.decode: the text has 2000000 bytes; it may have 1 MiB`,
+		`json.decode(("x"):rep(2000000))`:              `json.decode: the text has 2000000 bytes; the limit is 1 MiB`,
 		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end json.encode(t)`: `json.encode: the text would have more than 1 MiB`,
 		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end yaml.encode(t)`: `yaml.encode: the text would have more than 1 MiB`,
-		`json.encode(("\1"):rep(200000))`:                                                 `json.encode: the text has 1200002 bytes; it may have 1 MiB`,
+		`json.encode(("\1"):rep(200000))`:                                                 `json.encode: the text has 1200002 bytes; the limit is 1 MiB`,
 		`regex.match("x", "(x{99}){99}")`:                                                 `regex.match: error parsing regexp: invalid repeat count`,
 		`regex.match("x", ("()"):rep(200))`:                                               `regex.match: the expression has too many groups, or repeats too much`,
 		`regex.match("x", "(?:abcdefghijkl){999}")`:                                       `regex.match: the expression has too many groups, or repeats too much`,
@@ -106,14 +106,14 @@ func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 		`local t = {} t:close()`:                                                          `there is no function "close" here: it is nil.`,
 		`return #nothing`:                                                                 `attempt to get the length of a nil value`,
 		`fail()`:                                                                          `fail: argument 1 (reason): is missing; it must be a string`,
-		`wait(function() end, {timeout = 0.001})`:                                         `wait: not within 1ms`,
+		`wait(function() end, {timeout = 0.001})`:                                         `wait: timed out after 1ms`,
 	} {
 		_, err := in(t, env, src)
 		require.ErrorContains(t, err, want, src)
 	}
 	env.Cluster, env.Secret = nil, nil
 	_, err := in(t, env, `cluster()`)
-	require.ErrorContains(t, err, "the run is for no cluster")
+	require.ErrorContains(t, err, "the run has no cluster")
 	_, err = in(t, env, `secret("x")`)
 	require.ErrorContains(t, err, "there are no secrets here")
 }
@@ -248,7 +248,7 @@ func TestASecretIsJoinedToTextsAndCompared(t *testing.T) {
 	require.Equal(t, "password = "+password+"\n1", machines[0].files["/etc/db"])
 	require.Equal(t, list("•••", true, false, true, false, false), result.Values)
 	_, err = in(t, env, `local s = secret("db_password") while true do s = s .. s end`)
-	require.ErrorContains(t, err, "of memory that it may")
+	require.ErrorContains(t, err, "exceeded its memory limit")
 }
 
 func TestHostCallsOfAParallelOverlap(t *testing.T) {
@@ -326,7 +326,7 @@ func TestWaitsPollOnTheClock(t *testing.T) {
 		require.Equal(t, 1500*time.Millisecond, time.Since(began), "100, 200, 400 and 800 ms")
 		began = time.Now()
 		_, err = in(t, env, "local x\nwait(function() end, {timeout = '90s'})")
-		require.EqualError(t, err, "x.lua:2: wait: not within 1m30s")
+		require.EqualError(t, err, "x.lua:2: wait: timed out after 1m30s")
 		require.Equal(t, 90*time.Second, time.Since(began))
 		began = time.Now()
 		_, err = in(t, env, `local n = 0 wait(function() n = n + 1 return n == 101 end, {every = 0})`)
@@ -361,11 +361,11 @@ func TestRequestsGoWhereTheyMay(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, list(418.0, "GET ", float64(len(password)), "POST text"), result.Values)
 	for src, want := range map[string]string{
-		`http.get("` + server.URL + `/large")`:                  "the answer has more than 1 MiB",
+		`http.get("` + server.URL + `/large")`:                  "the response is larger than 1 MiB",
 		`http.get("` + server.URL + `/slow", {timeout = 0.01})`: "within 10ms",
-		`http.get("file:///etc/passwd")`:                        "no address that begins with http",
-		`http.get("x")`:                                         "no address",
-		`http.get("` + server.URL + `", {headers = {A = {}}})`:  "headers: A must be a string or a secret, and is a table",
+		`http.get("file:///etc/passwd")`:                        "must start with http",
+		`http.get("x")`:                                         "must start with",
+		`http.get("` + server.URL + `", {headers = {A = {}}})`:  "headers: A must be a string or a secret, got a table",
 	} {
 		_, err := in(t, env, src)
 		require.ErrorContains(t, err, want, src)
@@ -395,7 +395,7 @@ func TestSecretsDoNotFollowARequestToAnotherServer(t *testing.T) {
 		`http.post("` + server.URL + `/away", secret("db_password"))`,
 	} {
 		_, err := in(t, env, src)
-		require.ErrorContains(t, err, "sends the request on to "+elsewhere.URL+", which would get its secrets", src)
+		require.ErrorContains(t, err, "redirects to "+elsewhere.URL+", which would get its secrets", src)
 	}
 	require.Empty(t, seen)
 	result, err := in(t, env, `

@@ -48,7 +48,7 @@ func (p Param) convert(v Value) (Value, error) {
 			return made, nil
 		}
 	}
-	return nil, fmt.Errorf("must be %s, and is %s", phrase(p.Type), kindOf(v))
+	return nil, fmt.Errorf("must be %s, got %s", phrase(p.Type), kindOf(v))
 }
 
 // fields checks a table of named values.
@@ -130,9 +130,9 @@ func asTexts(v Value) (Value, bool, error) {
 		case hostObject:
 			texts[i] = item.Name()
 		case secret.String:
-			return nil, false, fmt.Errorf("[%d] is a secret: arguments of programs can be seen by everybody on the host; hand it over as stdin or env", i+1)
+			return nil, false, fmt.Errorf("[%d] is a secret: command arguments are visible to all users of the host; pass it as stdin or env", i+1)
 		default:
-			return nil, false, fmt.Errorf("[%d] must be a string, and is %s", i+1, kindOf(item))
+			return nil, false, fmt.Errorf("[%d] must be a string, got %s", i+1, kindOf(item))
 		}
 	}
 	return texts, true, nil
@@ -142,13 +142,13 @@ func asDuration(v Value) (Value, bool, error) {
 	switch v := v.(type) {
 	case float64:
 		if math.IsNaN(v) || v < 0 || v > 1e8 {
-			return nil, false, fmt.Errorf("%v is no number of seconds", v)
+			return nil, false, fmt.Errorf("%v is not a valid number of seconds", v)
 		}
 		return time.Duration(v * float64(time.Second)), true, nil
 	case string:
 		d, err := input.Duration(v)
 		if err != nil || d < 0 {
-			return nil, false, fmt.Errorf("%q is no duration; write \"90s\", \"5m\" or a number of seconds", v)
+			return nil, false, fmt.Errorf("%q is not a valid duration; use \"90s\", \"5m\" or a number of seconds", v)
 		}
 		return d, true, nil
 	}

@@ -16,7 +16,7 @@ var (
 	voteFields = []Param{
 		{Name: "quorate", Type: typeBool, Doc: "whether the cluster has quorum"},
 		{Name: "total", Type: typeNumber, Doc: "the votes that are cast"},
-		{Name: "expected", Type: typeNumber, Doc: "the votes that there are"},
+		{Name: "expected", Type: typeNumber, Doc: "the expected votes"},
 		{Name: "needed", Type: typeNumber, Doc: "the votes that quorum needs"},
 		{Name: "bearable", Type: typeNumber, Doc: "how many more nodes may fail, whichever they are; -1 without quorum"},
 	}
@@ -36,7 +36,7 @@ var (
 	}
 	cephFields = []Param{
 		{Name: "health", Type: typeText, Doc: "\"HEALTH_OK\", \"HEALTH_WARN\", \"HEALTH_ERR\", or \"unknown\""},
-		{Name: "checks", Type: typeTexts, Doc: "what it complains of"},
+		{Name: "checks", Type: typeTexts, Doc: "its failing health checks"},
 		{Name: "mons", Type: typeNumber, Doc: "monitors"},
 		{Name: "mons_in_quorum", Type: typeNumber, Doc: "monitors in quorum"},
 		{Name: "osds", Type: typeNumber, Doc: "OSDs"},
@@ -44,7 +44,7 @@ var (
 		{Name: "osds_in", Type: typeNumber, Doc: "OSDs that are in"},
 		{Name: "pgs", Type: typeNumber, Doc: "placement groups"},
 		{Name: "pgs_not_clean", Type: typeText, Doc: "those that are not active+clean, by state; empty if all are"},
-		{Name: "total", Type: typeNumber, Doc: "the room of all OSDs, in bytes"},
+		{Name: "total", Type: typeNumber, Doc: "the capacity of all OSDs, in bytes"},
 		{Name: "used", Type: typeNumber, Doc: "what is used of it, in bytes"},
 	}
 	haFields = []Param{
@@ -77,7 +77,7 @@ func clusterClass() Class {
 	method := func(name, doc, kind string, returns Param, get func(ctx context.Context, c Cluster) (Value, error)) Func {
 		returns.Name, returns.Type = name, kind
 		return Func{
-			Name: name, Doc: doc, Returns: []Param{returns}, Errors: "no node can tell", Example: "local " + name + " = cluster():" + name + "()",
+			Name: name, Doc: doc, Returns: []Param{returns}, Errors: "no node can be read", Example: "local " + name + " = cluster():" + name + "()",
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				v, err := get(ctx, args[0].(clusterObject).Cluster)
 				return []Value{v}, err
@@ -91,7 +91,7 @@ func clusterClass() Class {
 		return m, nil
 	}
 	return Class{
-		Name: "cluster", Doc: "The cluster of the run. Its methods read it anew each time.",
+		Name: "cluster", Doc: "The cluster of the run. Each method call reads its current state.",
 		Fields: []Field{{Param{Name: "name", Type: typeText, Doc: "its name"}, func(o Object) Value { return o.(clusterObject).Name() }}},
 		Methods: []Func{
 			method("votes", "The votes and the quorum.", typeTable, Param{Doc: "the votes", Fields: voteFields},
@@ -101,16 +101,16 @@ func clusterClass() Class {
 					guests, err := c.Guests(ctx)
 					return asValues(guests), err
 				}),
-			method("ceph", "What Ceph says of itself; nil where there is none.", typeTable, Param{Optional: true, Doc: "its state", Fields: cephFields},
+			method("ceph", "The status of Ceph; nil without Ceph.", typeTable, Param{Optional: true, Doc: "its state", Fields: cephFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Ceph(ctx)) }),
 			method("ha", "The HA manager; nil where nothing is managed.", typeTable, Param{Optional: true, Doc: "its state", Fields: haFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.HA(ctx)) }),
 			method("snapshot", "Everything at one time, as `pxrun status` judges it.", typeTable, Param{Doc: "the cluster", Fields: []Param{
-				{Name: "votes", Type: typeTable, Doc: "as of cluster:votes", Fields: voteFields},
+				{Name: "votes", Type: typeTable, Doc: "see cluster:votes", Fields: voteFields},
 				{Name: "nodes", Type: "table[]", Doc: "its nodes", Fields: nodeFields},
-				{Name: "ceph", Type: typeTable, Optional: true, Doc: "as of cluster:ceph", Fields: cephFields},
-				{Name: "ha", Type: typeTable, Optional: true, Doc: "as of cluster:ha", Fields: haFields},
-				{Name: "findings", Type: "table[]", Doc: "what is not as it should be, the worst first", Fields: findingFields},
+				{Name: "ceph", Type: typeTable, Optional: true, Doc: "see cluster:ceph", Fields: cephFields},
+				{Name: "ha", Type: typeTable, Optional: true, Doc: "see cluster:ha", Fields: haFields},
+				{Name: "findings", Type: "table[]", Doc: "problems, the most severe first", Fields: findingFields},
 			}}, func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Snapshot(ctx)) }),
 		},
 	}

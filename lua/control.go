@@ -10,8 +10,8 @@ import (
 
 // control are the functions that say how the script ends, what people are told, and that call the script back.
 func control(env Environment) []Func {
-	after := Param{Name: "options", Type: typeTable, Optional: true, Doc: "how to go on", Fields: []Param{
-		{Name: "after", Type: typeDuration, Optional: true, Doc: "how long to wait before the next attempt; without it whoever runs the gate decides"},
+	after := Param{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
+		{Name: "after", Type: typeDuration, Optional: true, Doc: "how long to wait before the next attempt; by default the pause grows with each attempt"},
 	}}
 	return []Func{
 		{
@@ -30,7 +30,7 @@ func control(env Environment) []Func {
 			builtin: verdict(Fail),
 		},
 		{
-			Name: "log", Doc: "Tells a line to the run's log, as print does: -v shows it.", Example: `log("lag of pve1 is 3s")`,
+			Name: "log", Doc: "Writes a line to the run's log, as print does: -v shows it.", Example: `log("lag of pve1 is 3s")`,
 			Params: []Param{{Name: "text", Type: typeText, Doc: "the line"}},
 			builtin: func(s *session, l *lua.LState, args []Value) int {
 				text := args[0].(string)
@@ -40,22 +40,22 @@ func control(env Environment) []Func {
 			},
 		},
 		{
-			Name: "parallel", Doc: "Calls a function for every item of a list, several at once, and waits for all. Lua runs one at a time; what overlaps is the waiting for hosts, so a variable that the functions share may be another after a host call than before it. " +
+			Name: "parallel", Doc: "Calls a function for every item of a list, several at once, and waits for all. Lua runs one at a time; what overlaps is the waiting for hosts, so a variable that the functions share may change during a host call. " +
 				"After an error no further call begins.",
 			Params: []Param{
 				{Name: "items", Type: typeList, Doc: "what to do it for, such as hosts()"},
 				{Name: "fn", Type: typeFunction, Doc: "called with an item and its number; its first result is kept"},
-				{Name: "options", Type: typeTable, Optional: true, Doc: "how", Fields: []Param{
+				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 					{Name: "limit", Type: typeNumber, Optional: true, Default: 8.0, Doc: "how many at once, 1 to 64"},
 				}},
 			},
 			Returns: []Param{{Name: "results", Type: typeTable, Doc: "the results, under the numbers of their items"}},
-			Errors:  "the first error of a call, once all that had begun are over; inside of another parallel",
+			Errors:  "the first error of a call, once all started calls have ended; it is nested in another parallel",
 			Example: `local names = parallel(hosts(), function(host) return host.name end, {limit = 4})`,
 			builtin: parallel,
 		},
 		{
-			Name: "wait", Doc: "Calls a function until it returns something else than nil and false, with pauses that grow up to `every`.",
+			Name: "wait", Doc: "Calls a function until it returns a value other than nil and false, with pauses that grow up to `every`.",
 			Params: []Param{
 				{Name: "fn", Type: typeFunction, Doc: "the condition"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "how long and how often", Fields: []Param{
@@ -95,9 +95,9 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 	limit := int(args[2].(map[string]Value)["limit"].(float64))
 	switch {
 	case s.wide:
-		l.RaiseError("parallel: it stands inside of another parallel")
+		l.RaiseError("parallel: cannot be nested in another parallel")
 	case limit < 1 || limit > 64:
-		l.RaiseError("parallel: limit: %d is not from 1 to 64", limit)
+		l.RaiseError("parallel: limit: %d must be between 1 and 64", limit)
 	}
 	s.alloc(l, int64(n)*slotCost+tableCost+firstSlotCost+int64(min(limit, n))*threadCost)
 	s.wide = true
@@ -183,7 +183,7 @@ func waiting(env Environment) builtin {
 			l.Pop(1)
 			left := end.Sub(env.Now())
 			if left <= 0 {
-				l.RaiseError("wait: not within %s", timeout)
+				l.RaiseError("wait: timed out after %s", timeout)
 			}
 			if err := s.sleep(env, min(pause, left)); err != nil {
 				s.raise(l, "wait", err)

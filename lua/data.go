@@ -20,7 +20,7 @@ const maxText = 1 << 20
 
 func short(text string) error {
 	if len(text) > maxText {
-		return fmt.Errorf("the text has %d bytes; it may have %s", len(text), size(maxText))
+		return fmt.Errorf("the text has %d bytes; the limit is %s", len(text), size(maxText))
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ func data() []Func {
 	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list, an empty one an object"}}
 	return []Func{
 		{
-			Name: "json.decode", Doc: "Reads JSON. Objects and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is no JSON",
+			Name: "json.decode", Doc: "Reads JSON. Objects and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is not valid JSON",
 			Example: `local size = json.decode('{"size": 3}').size`, Call: onText(decodeJSON),
 		},
 		{
@@ -52,7 +52,7 @@ func data() []Func {
 			},
 		},
 		{
-			Name: "yaml.decode", Doc: "Reads YAML, one document. Mappings and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is no YAML",
+			Name: "yaml.decode", Doc: "Reads YAML, one document. Mappings and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is not valid YAML",
 			Example: `local size = yaml.decode("size: 3").size`, Call: onText(decodeYAML),
 		},
 		{
@@ -126,14 +126,14 @@ func encodeYAML(v Value) (string, error) {
 func plain(v Value) error {
 	switch v := v.(type) {
 	case secret.String:
-		return errors.New("a secret cannot be put into a text")
+		return errors.New("a secret cannot be converted to a string")
 	case hostObject:
-		return errors.New("a host cannot be put into a text; its name can: host.name")
+		return errors.New("a host cannot be converted to a string; use host.name")
 	case *Function, Object:
-		return fmt.Errorf("%s cannot be put into a text", kindOf(v))
+		return fmt.Errorf("%s cannot be converted to a string", kindOf(v))
 	case float64:
 		if math.IsNaN(v) || math.IsInf(v, 0) {
-			return fmt.Errorf("%v cannot be put into a text", v)
+			return fmt.Errorf("%v cannot be converted to a string", v)
 		}
 	case []Value:
 		for i, item := range v {
@@ -193,13 +193,13 @@ func clock(env Environment) []Func {
 		},
 		{
 			Name: "time.format", Doc: "A time as text, in UTC.",
-			Params:  []Param{seconds, {Name: "layout", Type: typeText, Optional: true, Default: time.RFC3339, Doc: "Go's example of the form: \"2006-01-02 15:04\"; otherwise 2006-01-02T15:04:05Z"}},
-			Returns: []Param{{Name: "text", Type: typeText, Doc: "the time"}}, Errors: "the time lies beyond the years 1 to 9999",
+			Params:  []Param{seconds, {Name: "layout", Type: typeText, Optional: true, Default: time.RFC3339, Doc: "a Go time layout, not strftime: \"2006-01-02 15:04\"; otherwise 2006-01-02T15:04:05Z"}},
+			Returns: []Param{{Name: "text", Type: typeText, Doc: "the time"}}, Errors: "the time is outside the years 1 to 9999",
 			Example: `print(time.format(0, "2006-01-02"))`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				n := args[0].(float64)
 				if math.IsNaN(n) || n < -62135596800 || n > 253402300799 {
-					return nil, errors.New("the time lies beyond the years 1 to 9999")
+					return nil, errors.New("the time is outside the years 1 to 9999")
 				}
 				layout := args[1].(string)
 				if len(layout) > 200 {
@@ -215,15 +215,15 @@ func clock(env Environment) []Func {
 			Name: "time.parse", Doc: "Reads a time. Without an offset it is in UTC.",
 			Params: []Param{
 				{Name: "text", Type: typeText, Doc: "the time"},
-				{Name: "layout", Type: typeText, Optional: true, Default: "", Doc: "Go's example of its form; otherwise RFC 3339, \"2006-01-02 15:04:05\", \"2006-01-02\", or as openssl writes it"},
+				{Name: "layout", Type: typeText, Optional: true, Default: "", Doc: "a Go time layout; otherwise RFC 3339, \"2006-01-02 15:04:05\", \"2006-01-02\", or as openssl writes it"},
 			},
-			Returns: []Param{seconds}, Errors: "the text is no time of that form",
+			Returns: []Param{seconds}, Errors: "the text does not match the layout",
 			Example: `local expires = time.parse("Nov  2 10:00:00 2027 GMT")`,
 			Call:    parseTime,
 		},
 		{
 			Name: "time.sleep", Doc: "Waits. To wait for something, use wait.", Params: []Param{{Name: "duration", Type: typeDuration, Doc: "how long"}},
-			Errors: "the script's time is over", Example: `time.sleep("10ms")`,
+			Errors: "the script times out", Example: `time.sleep("10ms")`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				return nil, env.Sleep(ctx, args[0].(time.Duration))
 			},
@@ -245,5 +245,5 @@ func parseTime(_ context.Context, args []Value) ([]Value, error) {
 			return []Value{float64(t.UnixMilli()) / 1000}, nil
 		}
 	}
-	return nil, fmt.Errorf("%.60q is no time of the form %s", text, strings.Join(layouts, ", "))
+	return nil, fmt.Errorf("%.60q does not match the layout %s", text, strings.Join(layouts, ", "))
 }

@@ -69,7 +69,7 @@ func TestAFileAsksNoHostWhileItDeclares(t *testing.T) {
 		for _, host in ipairs(hosts()) do host:run("reboot") end
 		return { f = function() end }`)
 	_, err := script.Invoke(t.Context(), lua.Call{API: lua.Declare(env)}, "f")
-	require.ErrorContains(t, err, "x.lua:2: host:run: a host can be asked only in the functions that the file declares")
+	require.ErrorContains(t, err, "x.lua:2: host:run: a host can only be used in the functions that the file declares")
 	require.Empty(t, machines[0].ran)
 }
 

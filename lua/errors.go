@@ -43,8 +43,8 @@ var place = regexp.MustCompile(`^([^\n:]+):(\d+): `)
 
 // plainer are better words for some of the interpreter's.
 var plainer = map[string]string{
-	"attempt to call a non-function object": "this is no function, and cannot be called; a loop over a list is written: for _, item in ipairs(list) do",
-	"__len undefined":                       "# is for texts and lists, and this is neither; a function is called with (), as in #hosts()",
+	"attempt to call a non-function object": "attempt to call a value that is not a function; a loop over a list is written: for _, item in ipairs(list) do",
+	"__len undefined":                       "# needs a string or a list; a function is called with (), as in #hosts()",
 }
 
 // failure makes an Error of what the interpreter returned.

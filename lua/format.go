@@ -91,7 +91,7 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 		return fmt.Sprintf("%"+flags+string(verb), n)
 	case 's':
 		if isSecret(l.Get(arg)) {
-			l.RaiseError("string.format: a secret cannot be put into a text; join them with .., and the whole is a secret")
+			l.RaiseError("string.format: a secret cannot be converted to a string; concatenate it with .., which gives a secret")
 		}
 		text := s.shown(l, l.CheckAny(arg))
 		if flags == "" {

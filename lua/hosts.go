@@ -30,15 +30,15 @@ func (h hostObject) String() string { return h.Name() }
 func sites(env Environment) []Func {
 	return []Func{
 		{
-			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter those that everything in it fits.",
-			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "which", Fields: []Param{
+			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter, those that match all its conditions.",
+			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
 				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host is a node of"},
 				{Name: "tag", Type: typeText, Optional: true, Doc: "a tag: one of the host's variable `tags`"},
 				{Name: "var", Type: typeTable, Optional: true, Doc: "values of variables of the host"},
 			}}},
-			Returns: []Param{{Name: "hosts", Type: "host[]", Doc: "the hosts; none is no error"}},
+			Returns: []Param{{Name: "hosts", Type: "host[]", Doc: "the hosts; may be empty"}},
 			Example: `for _, host in ipairs(hosts({group = "databases", var = {site = "a"}})) do print(host.name) end`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				filter := args[0].(map[string]Value)
@@ -47,7 +47,7 @@ func sites(env Environment) []Func {
 				}
 				if pattern, ok := filter["name"].(string); ok {
 					if _, err := path.Match(pattern, ""); err != nil {
-						return nil, fmt.Errorf("name: %q is no pattern", pattern)
+						return nil, fmt.Errorf("name: %q is not a valid pattern", pattern)
 					}
 				}
 				chosen := []Value{}
@@ -68,17 +68,17 @@ func sites(env Environment) []Func {
 		},
 		{
 			Name: "cluster", Doc: "The cluster that the run is for.",
-			Returns: []Param{{Name: "cluster", Type: "cluster", Doc: "the cluster"}}, Errors: "the run is for no cluster",
+			Returns: []Param{{Name: "cluster", Type: "cluster", Doc: "the cluster"}}, Errors: "the run has no cluster",
 			Example: `print(cluster().name)`,
 			Call: func(context.Context, []Value) ([]Value, error) {
 				if env.Cluster == nil {
-					return nil, errors.New("the run is for no cluster")
+					return nil, errors.New("the run has no cluster")
 				}
 				return []Value{clusterObject{env.Cluster}}, nil
 			},
 		},
 		{
-			Name: "secret", Doc: "A secret of the site. It is shown as " + bullets + ", and can be handed to host:run (stdin, env), host:write and the http functions.",
+			Name: "secret", Doc: "A secret of the site. It is shown as " + bullets + ", and can be passed to host:run (stdin, env), host:write and the http functions.",
 			Params:  []Param{{Name: "name", Type: typeText, Doc: "its name in the site's files"}},
 			Returns: []Param{{Name: "value", Type: typeSecret, Doc: "the secret"}}, Errors: "there is no such secret, or it cannot be read",
 			Example: `hosts()[1]:run("psql -f -", {stdin = secret("db_password")})`,
@@ -140,21 +140,21 @@ func hostClass() Class {
 
 func hostRun() Func {
 	return Func{
-		Name: "run", Doc: "Runs a command on the host and waits for its end.",
+		Name: "run", Doc: "Runs a command on the host and waits for it to finish.",
 		Params: []Param{
 			{Name: "command", Type: typeText + "|" + typeTexts, Doc: "a line or script for sh, or a list of a program and its arguments, which no shell reads"},
-			{Name: "options", Type: typeTable, Optional: true, Doc: "how", Fields: []Param{
+			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "what it reads from standard input; nothing otherwise"},
 				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "variables of its environment, strings or secrets"},
 				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long it may run"},
 				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether it may change the host; gates refuse such commands. Well-known changes, such as `systemctl stop`, count as changes even with false"},
 				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
-				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether another exit status than 0 is an error"},
+				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether a non-zero exit status is an error"},
 			}},
 		},
-		Returns: []Param{{Name: "result", Type: typeTable, Doc: "how it ended", Fields: []Param{
-			{Name: "stdout", Type: typeText, Doc: "its output, without the last end of line"},
-			{Name: "stderr", Type: typeText, Doc: "its error output, without the last end of line"},
+		Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result", Fields: []Param{
+			{Name: "stdout", Type: typeText, Doc: "its output, without the trailing newline"},
+			{Name: "stderr", Type: typeText, Doc: "its error output, without the trailing newline"},
 			{Name: "exit", Type: typeNumber, Doc: "its exit status"},
 		}}},
 		Errors:  "the host cannot be reached; the command fails, is refused or runs too long",
@@ -181,7 +181,7 @@ func hostRun() Func {
 				case string, secret.String:
 					c.Env[name] = hidden(value)
 				default:
-					return nil, fmt.Errorf("argument 2 (options): env: %s must be a string or a secret, and is %s", name, kindOf(value))
+					return nil, fmt.Errorf("argument 2 (options): env: %s must be a string or a secret, got %s", name, kindOf(value))
 				}
 			}
 			host := hostOf(args)
@@ -220,7 +220,7 @@ func lastLine(out Output) string {
 
 func absolute(p string) error {
 	if !path.IsAbs(p) {
-		return fmt.Errorf("%q is no absolute path", p)
+		return fmt.Errorf("%q is not an absolute path", p)
 	}
 	return nil
 }
@@ -248,11 +248,11 @@ func hostRead() Func {
 
 func hostWrite() Func {
 	return Func{
-		Name: "write", Doc: "Replaces a file of the host, in one step. Gates refuse it.",
+		Name: "write", Doc: "Replaces a file of the host, atomically. Gates refuse it.",
 		Params: []Param{
 			{Name: "path", Type: typeText, Doc: "its absolute path"},
-			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "what it shall hold"},
-			{Name: "options", Type: typeTable, Optional: true, Doc: "how", Fields: []Param{
+			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "the new content"},
+			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "mode", Type: typeText, Optional: true, Doc: "its permissions, in octal: \"0600\"; by default unchanged, or 0600 for a new file with a secret"},
 			}},
 		},
@@ -269,7 +269,7 @@ func hostWrite() Func {
 			if mode, ok := args[3].(map[string]Value)["mode"].(string); ok {
 				bits, err := strconv.ParseUint(mode, 8, 12)
 				if err != nil {
-					return nil, fmt.Errorf("mode: %q is no octal number such as \"0644\"", mode)
+					return nil, fmt.Errorf("mode: %q is not an octal number such as \"0644\"", mode)
 				}
 				f.Mode = fs.FileMode(bits)
 			}
@@ -280,7 +280,7 @@ func hostWrite() Func {
 
 func hostFacts() Func {
 	return Func{
-		Name: "facts", Doc: "What the host is: what expressions of a runbook see as self.facts.",
+		Name: "facts", Doc: "The facts that expressions of a runbook see as self.facts.",
 		Returns: []Param{{Name: "facts", Type: typeTable, Doc: "the facts"}}, Errors: "the host cannot be reached",
 		Example: `local facts = hosts()[1]:facts()`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -109,15 +109,15 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 		"\n\nerror('no')":                               "x.lua:3: no",
 		"local x\nreturn x.y":                           "x.lua:2: attempt to read the field 'y' of a nil value",
 		"local x = {}\nreturn x.y.z":                    "x.lua:2: attempt to read the field 'z' of a nil value",
-		"return os.time()":                              `x.lua:1: there is no "os" here: it is nil. There are time.now()`,
+		"return os.time()":                              `x.lua:1: there is no "os" here: it is nil. Use time.now()`,
 		"return strng.rep('x')":                         `x.lua:1: there is no "strng" here: it is nil. Did you mean "string"?`,
 		"local t = {}\nreturn t.a.time, os.time":        "x.lua:2: attempt to read the field 'time' of a nil value", // one of the two
 		"local t\nreturn guests or t.x":                 "x.lua:2: attempt to read the field 'x' of a nil value",
 		"return (math.no and os).x":                     "x.lua:1: attempt to read the field 'x' of a nil value",
 		"local k = 'x'\nreturn math.pi, guests[k]":      `x.lua:2: there is no "guests" here: it is nil.`,
 		"return guests:first(math)":                     `x.lua:1: there is no "guests" here: it is nil.`,
-		"for _, x in {1} do end":                        "x.lua:1: this is no function, and cannot be called; a loop over a list",
-		"return #print":                                 "x.lua:1: # is for texts and lists, and this is neither",
+		"for _, x in {1} do end":                        "x.lua:1: attempt to call a value that is not a function; a loop over a list",
+		"return #print":                                 "x.lua:1: # needs a string or a list",
 		"local x\nx.y = 1":                              "x.lua:2: attempt to set the field 'y' of a nil value",
 		"local t = {}\nreturn 'a' .. t":                 "x.lua:2: attempt to concatenate a table value",
 		"local t = {}\n\nt[nil] = 1":                    "x.lua:3: table index is nil",
@@ -146,7 +146,7 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 func TestSyntaxErrorsPointAtTheirPlace(t *testing.T) {
 	for src, want := range map[string]string{
 		"x = = 1":                    `x.lua:1,5-6: Lua syntax error; syntax error near "="`,
-		"\nif x then":                "x.lua:2,1-10: Lua syntax error; the script ends in the middle of something: syntax error",
+		"\nif x then":                "x.lua:2,1-10: Lua syntax error; unexpected end of the script: syntax error",
 		"x = {\n  a = 1\n  bcd = 2}": `x.lua:3,3-6: Lua syntax error; syntax error near "bcd"`,
 		"x = 'open":                  "x.lua:1",
 		"goto nowhere":               "x.lua:1",

@@ -56,19 +56,19 @@ type LimitError struct {
 func (e *LimitError) Error() string { return e.Text }
 
 func (l Limits) timeError() error {
-	return &LimitError{"time", fmt.Sprintf("the script took longer than the %s that it may", l.Time)}
+	return &LimitError{"time", fmt.Sprintf("the script exceeded its time limit of %s", l.Time)}
 }
 
 func (l Limits) stepsError() error {
-	return &LimitError{"steps", fmt.Sprintf("the script made more than the %d steps that it may", l.Steps)}
+	return &LimitError{"steps", fmt.Sprintf("the script exceeded its limit of %d steps", l.Steps)}
 }
 
 func (l Limits) memoryError() error {
-	return &LimitError{"memory", fmt.Sprintf("the script asked for more than the %s of memory that it may", size(l.Memory))}
+	return &LimitError{"memory", fmt.Sprintf("the script exceeded its memory limit of %s", size(l.Memory))}
 }
 
 func (l Limits) outputError() error {
-	return &LimitError{"output", fmt.Sprintf("the script printed more than the %s that it may", size(l.Output))}
+	return &LimitError{"output", fmt.Sprintf("the script exceeded its output limit of %s", size(l.Output))}
 }
 
 // size shows a number of bytes.

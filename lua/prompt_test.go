@@ -33,7 +33,7 @@ func TestPromptKeepsItsVariables(t *testing.T) {
 		{"[[a", "", "there is more to come"},
 		{"x = = 2", "", `input:1: syntax error near "="`},
 		{"error('no')", "", "input:1: no"},
-		{"while true do end", "", "the script made more than the 5000000 steps"},
+		{"while true do end", "", "the script exceeded its limit of 5000000 steps"},
 		{"a", "4", ""},
 		{"pass('fine')", "", ""},
 		{"{name = 'x', list = {1, 2}, [7] = true}", `{["7"] = true, list = {1, 2}, name = "x"}`, ""},

@@ -20,11 +20,11 @@ const (
 // regexes are the functions of regular expressions.
 func regexes() []Func {
 	text := Param{Name: "text", Type: typeText, Doc: "the text, of up to 1 MiB"}
-	pattern := Param{Name: "pattern", Type: typeText, Doc: "the expression, as of Go and RE2: https://github.com/google/re2/wiki/Syntax"}
+	pattern := Param{Name: "pattern", Type: typeText, Doc: "the expression, in the syntax of Go and RE2: https://github.com/google/re2/wiki/Syntax"}
 	return []Func{
 		{
 			Name: "regex.match", Doc: "The first match of a regular expression: its groups, or the whole match where there are none.", Params: []Param{text, pattern},
-			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, empty ones as \"\"; nil without a match"}}, Errors: "the expression is wrong",
+			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, empty ones as \"\"; nil without a match"}}, Errors: "the expression is invalid",
 			Example: `local major = regex.match("pve-manager/9.1.4", [[/(\d+)\.(\d+)]])[1]`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				m, err := e.find(ctx, args[0].(string), 0)
@@ -35,8 +35,8 @@ func regexes() []Func {
 			}),
 		},
 		{
-			Name: "regex.all", Doc: "All matches, one after the other, each as of regex.match.", Params: []Param{text, pattern},
-			Returns: []Param{{Name: "matches", Type: typeList, Doc: "a list of lists of groups"}}, Errors: "the expression is wrong; there are very many matches",
+			Name: "regex.all", Doc: "All matches, one after the other, each as in regex.match.", Params: []Param{text, pattern},
+			Returns: []Param{{Name: "matches", Type: typeList, Doc: "a list of lists of groups"}}, Errors: "the expression is invalid; there are very many matches",
 			Example: `for _, m in ipairs(regex.all("a=1 b=2", [[(\w)=(\d)]])) do print(m[1], m[2]) end`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				all, found := []Value{}, 0
@@ -50,8 +50,8 @@ func regexes() []Func {
 			}),
 		},
 		{
-			Name: "regex.replace", Doc: "The text with every match replaced.", Params: []Param{text, pattern, {Name: "with", Type: typeText, Doc: "what with; ${1} is the first group"}},
-			Returns: []Param{{Name: "text", Type: typeText, Doc: "the new text, of up to 1 MiB"}}, Errors: "the expression is wrong",
+			Name: "regex.replace", Doc: "The text with every match replaced.", Params: []Param{text, pattern, {Name: "with", Type: typeText, Doc: "the replacement; ${1} is the first group"}},
+			Returns: []Param{{Name: "text", Type: typeText, Doc: "the new text, of up to 1 MiB"}}, Errors: "the expression is invalid",
 			Example: `local text = regex.replace("a=1", [[(\w)=(\d)]], "${2}=${1}")`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				return e.replace(ctx, args[0].(string), args[2].(string))
@@ -85,7 +85,7 @@ type expression struct {
 
 func newExpression(text string) (*expression, error) {
 	if len(text) > maxExpression {
-		return nil, fmt.Errorf("the expression has %d characters; it may have %d", len(text), maxExpression)
+		return nil, fmt.Errorf("the expression has %d characters; the limit is %d", len(text), maxExpression)
 	}
 	parsed, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {

@@ -102,7 +102,7 @@ func (r *Remote) Write(ctx context.Context, f File) error {
 	content := f.Content.Reveal()
 	err = conn.Put(ctx, transport.File{Path: f.Path, Mode: f.Mode, Content: strings.NewReader(content), Size: int64(len(content)), Secret: f.Content.Sensitive()})
 	if _, refused := errors.AsType[*transport.ReadOnlyError](err); refused {
-		return &onlyLooks{fmt.Sprintf("%s: this script may only look here, and not write %s", r.Info.Name, f.Path), err}
+		return &onlyLooks{fmt.Sprintf("%s: this script is read-only and cannot write %s", r.Info.Name, f.Path), err}
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func (r *Remote) Facts(ctx context.Context) (map[string]Value, error) {
 // told says in the words of a script's author why a change was refused.
 func (r *Remote) told(err error) error {
 	if refused, ok := errors.AsType[*transport.ReadOnlyError](err); ok {
-		return &onlyLooks{fmt.Sprintf("%s: %s may change the host, and this script may only look; say changes = false of a command that only reads", r.Info.Name, refused.Command), err}
+		return &onlyLooks{fmt.Sprintf("%s: %s may change the host, and this script is read-only; pass {changes = false} if the command only reads", r.Info.Name, refused.Command), err}
 	}
 	return err
 }

@@ -54,10 +54,10 @@ func TestRemoteThatMayOnlyLookChangesNothing(t *testing.T) {
 	conn := testkit.NewConn(t, "pve1")
 	host := remote(transport.ReadOnly(conn))
 	_, err := host.Run(t.Context(), lua.Command{Argv: []string{"reboot"}, Mutates: true})
-	require.ErrorContains(t, err, "pve1: reboot may change the host, and this script may only look; say changes = false of a command that only reads")
+	require.ErrorContains(t, err, "pve1: reboot may change the host, and this script is read-only; pass {changes = false} if the command only reads")
 	var refused *transport.ReadOnlyError
 	require.ErrorAs(t, err, &refused)
-	require.ErrorContains(t, host.Write(t.Context(), lua.File{Path: "/a"}), "pve1: this script may only look here, and not write /a")
+	require.ErrorContains(t, host.Write(t.Context(), lua.File{Path: "/a"}), "pve1: this script is read-only and cannot write /a")
 	require.Empty(t, conn.Calls())
 	require.Empty(t, conn.Files())
 }

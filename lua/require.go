@@ -31,7 +31,7 @@ var moduleName = regexp.MustCompile(`^[A-Za-z0-9_-]+([./][A-Za-z0-9_-]+)*$`)
 
 func (f folder) Source(name string) (string, []byte, error) {
 	if len(name) > 200 || !moduleName.MatchString(name) {
-		return "", nil, fmt.Errorf("%q is no name of a module: write the path below %s without .lua, such as \"checks/disks\"", name, f)
+		return "", nil, fmt.Errorf("%q is not a valid module name: write the path below %s without .lua, such as \"checks/disks\"", name, f)
 	}
 	relative := filepath.FromSlash(strings.ReplaceAll(name, ".", "/")) + ".lua"
 	path := filepath.Join(string(f), relative)
@@ -69,7 +69,7 @@ func (s *session) require(l *lua.LState) int {
 		return 1
 	}
 	if slices.Contains(s.loading, name) {
-		l.RaiseError("require: a loop: %s", strings.Join(append(s.loading, name), " needs "))
+		l.RaiseError("require: import cycle: %s", strings.Join(append(s.loading, name), " -> "))
 	}
 	if s.script.runtime.modules == nil {
 		l.RaiseError("require: there is no folder of modules")

@@ -17,19 +17,19 @@ type Steps interface {
 }
 
 // errNoRunbook is what the functions of runbooks say in other scripts.
-var errNoRunbook = errors.New("only runbooks have it: pxrun run FILE")
+var errNoRunbook = errors.New("only available in runbooks: pxrun run FILE")
 
 // performing are the functions that only runbooks have.
 func performing(env Environment) []Func {
 	return []Func{
 		{
-			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only runbooks have it: see `pxrun run`.",
+			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only available in runbooks: see `pxrun run`.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
 				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its arguments, under the names that they have in HCL; a block is a table, or a list of tables where there may be several. " +
 					"Beside them `hosts`: a list of hosts or their names; otherwise all nodes of the cluster"},
 			},
-			Returns: []Param{{Name: "result", Type: typeTable, Doc: "what came of it; if it was for one host or the cluster as a whole, also the module's outputs under their names", Open: true, Fields: []Param{
+			Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result; if it was for one host or the cluster as a whole, also the module's outputs under their names", Open: true, Fields: []Param{
 				{Name: "changed", Type: typeBool, Doc: "whether it changed anything"},
 				{Name: "results", Type: typeTable, Doc: "the same for each host, under its name"},
 			}}},
@@ -44,12 +44,12 @@ func performing(env Environment) []Func {
 			},
 		},
 		{
-			Name: "step", Doc: "Calls a function, and never again once it has returned: `pxrun resume` finds the result in the journal. Only runbooks have it: see `pxrun run`.",
+			Name: "step", Doc: "Calls a function, and never again once it has returned: `pxrun resume` finds the result in the journal. Only available in runbooks: see `pxrun run`.",
 			Params: []Param{
-				{Name: "name", Type: typeText, Doc: "its name, the only one of its kind in the run"},
+				{Name: "name", Type: typeText, Doc: "its name, unique in the run"},
 				{Name: "fn", Type: typeFunction, Doc: "what to do"},
 			},
-			Returns: []Param{{Name: "result", Type: typeAny, Doc: "what the function returned: texts, numbers, true and false, and tables of them"}},
+			Returns: []Param{{Name: "result", Type: typeAny, Doc: "what the function returned: strings, numbers, booleans, and tables of them"}},
 			Errors:  "any error of the function, and then it is called again when the run is resumed; a result that cannot be kept, such as a host, a secret or more than 1 MiB",
 			Example: `local version = step("look", function() return hosts()[1]:facts().hostname end)`,
 			builtin: stepping(env),
@@ -67,7 +67,7 @@ func stepping(env Environment) builtin {
 		case env.Steps == nil:
 			l.RaiseError("step: %s", errNoRunbook)
 		case strings.TrimSpace(name) == "" || len(name) > maxStepName || strings.ContainsAny(name, "/\n"):
-			l.RaiseError("step: argument 1 (name): %q is no name: it has up to %d bytes on one line, and no slash", name, maxStepName)
+			l.RaiseError("step: argument 1 (name): %q is not a valid name: use up to %d bytes on one line, without a slash", name, maxStepName)
 		}
 		result, err := s.outside(func(ctx context.Context) ([]Value, error) {
 			result, over, err := env.Steps.Begin(ctx, name)

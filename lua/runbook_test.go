@@ -64,10 +64,10 @@ func TestStepsAreDoneOnce(t *testing.T) {
 func TestStepsThatFailAreNotOver(t *testing.T) {
 	for src, want := range map[string]string{
 		`step("a", function() error("no") end)`:                                  "x.lua:1: no",
-		`step("a", function() return {password = secret("db_password")} end)`:    `step: the result of "a" cannot be kept in the journal: password: a secret cannot be put into a text`,
-		`step("a", function() return hosts()[1] end)`:                            `step: the result of "a" cannot be kept in the journal: a host cannot be put into a text; its name can: host.name`,
+		`step("a", function() return {password = secret("db_password")} end)`:    `step: the result of "a" cannot be kept in the journal: password: a secret cannot be converted to a string`,
+		`step("a", function() return hosts()[1] end)`:                            `step: the result of "a" cannot be kept in the journal: a host cannot be converted to a string; use host.name`,
 		`step("full", function() end)`:                                           "step: the disk is full",
-		`step("a/b", function() end)`:                                            `step: argument 1 (name): "a/b" is no name`,
+		`step("a/b", function() end)`:                                            `step: argument 1 (name): "a/b" is not a valid name`,
 		`step("a", function() local t = {} t.t = t return t end)`:                "tables are nested deeper than 50",
 		`step("a", function() step("b", function() fail("closed") end) end) x()`: "",
 	} {
@@ -118,6 +118,6 @@ func TestOtherScriptsSayThatTheyAreNoRunbooks(t *testing.T) {
 	env, _ := world()
 	for _, src := range []string{`task("service")`, `step("a", function() end)`} {
 		_, err := in(t, env, src)
-		require.ErrorContains(t, err, "only runbooks have it: pxrun run FILE")
+		require.ErrorContains(t, err, "only available in runbooks: pxrun run FILE")
 	}
 }

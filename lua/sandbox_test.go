@@ -202,7 +202,7 @@ func TestACallEndsWithItsTimeAndWithItsCaller(t *testing.T) {
 	reached, ok := errors.AsType[*lua.LimitError](err)
 	require.True(t, ok, "%v", err)
 	require.Equal(t, "time", reached.Limit)
-	require.ErrorContains(t, err, "x.lua:1: the script took longer than the 1ms that it may")
+	require.ErrorContains(t, err, "x.lua:1: the script exceeded its time limit of 1ms")
 
 	unbounded.Time = time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
@@ -269,8 +269,8 @@ func TestRequireFindsModulesOfTheSite(t *testing.T) {
 	for src, want := range map[string]string{
 		`require("bad")`:   filepath.Join(dir, "bad.lua") + `:2: syntax error near "="`,
 		`require("fails")`: filepath.Join(dir, "fails.lua") + ":2: at load",
-		`require("a")`:     "a loop: a needs b needs a",
-		`require("self")`:  "a loop: self needs self",
+		`require("a")`:     "import cycle: a -> b -> a",
+		`require("self")`:  "import cycle: self -> self",
 		`require("none")`:  "there is no " + filepath.Join(dir, "none.lua"),
 	} {
 		_, err := run(src)

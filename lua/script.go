@@ -74,7 +74,7 @@ func (r *Runtime) Compile(name string, src []byte) (*Script, diag.List) {
 // compile reads a text. change may change its statements; nil leaves them.
 func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.FunctionProto, err error) {
 	if len(src) > MaxSource {
-		return nil, fmt.Errorf("the script has %d bytes; it may have %s", len(src), size(MaxSource))
+		return nil, fmt.Errorf("the script has %d bytes; the limit is %s", len(src), size(MaxSource))
 	}
 	src = input.Normalize(src)
 	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
@@ -140,7 +140,7 @@ func compileProblem(name string, src []byte, err error) diag.List {
 			text += fmt.Sprintf(" near %q", e.Token)
 		}
 		if e.Pos.Line == parse.EOF {
-			text = "the script ends in the middle of something: " + e.Message
+			text = "unexpected end of the script: " + e.Message
 			line, end = 1+bytes.Count(bytes.TrimRight(src, "\n"), []byte("\n")), 0
 		}
 	} else if e, ok := errors.AsType[*lua.CompileError](err); ok {

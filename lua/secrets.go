@@ -30,7 +30,7 @@ func isSecret(v lua.LValue) bool {
 
 func secretClass() Class {
 	return Class{
-		Name: typeSecret, Doc: "A secret. tostring and print show " + bullets + ". With `..` it is joined to texts, and the whole is a secret, such as `\"Bearer \" .. secret(\"token\")`. " +
+		Name: typeSecret, Doc: "A secret. tostring and print show " + bullets + ". With `..` it is concatenated with strings, and the result is a secret, such as `\"Bearer \" .. secret(\"token\")`. " +
 			"Every other operator on it, and every function but those that take secrets, is an error; only `==` with a text is always false.",
 		Methods: []Func{{
 			Name: "equals", Doc: "Compares the secret with a text, such as that of a file.",
@@ -70,7 +70,7 @@ func (s *session) forbid(meta *lua.LTable) {
 		"__mul": "calculated with", "__div": "calculated with", "__mod": "calculated with", "__pow": "calculated with", "__unm": "calculated with",
 	} {
 		meta.RawSetString(event, s.state.NewFunction(func(l *lua.LState) int {
-			l.RaiseError("a secret cannot be %s; it can be handed to host functions, joined to a text with .., and compared with secret:equals(text)", what)
+			l.RaiseError("a secret cannot be %s; it can be passed to host functions, concatenated with .., and compared with secret:equals(text)", what)
 			return 0
 		}))
 	}

@@ -260,13 +260,13 @@ func (s *session) tableInsert(l *lua.LState) int {
 	case 3:
 		at, n := l.CheckInt(2), t.MaxN()
 		if at < 1 || at > n+1 {
-			l.RaiseError("table.insert: position %d is outside of the list, which has %d items", at, n)
+			l.RaiseError("table.insert: position %d is outside the list, which has %d items", at, n)
 		}
 		s.alloc(l, s.slots(t, 1))
 		s.work(l, (n-at+1)/64)
 		t.Insert(at, alone(l.Get(3)))
 	default:
-		l.RaiseError("table.insert takes a table, perhaps a position, and a value")
+		l.RaiseError("table.insert takes a table, an optional position, and a value")
 	}
 	return 0
 }

@@ -66,11 +66,11 @@ func (s *session) valueAt(v lua.LValue, depth int) (Value, error) {
 		return &Function{v}, nil
 	case *lua.LTable:
 		if depth >= maxValueDepth {
-			return nil, fmt.Errorf("tables are nested deeper than %d, or a table holds itself", maxValueDepth)
+			return nil, fmt.Errorf("tables are nested deeper than %d, or a table contains itself", maxValueDepth)
 		}
 		return s.tableValue(v, depth)
 	}
-	return nil, fmt.Errorf("a %s cannot be handed over", v.Type())
+	return nil, fmt.Errorf("a %s cannot be passed to pxrun", v.Type())
 }
 
 // tableValue makes a list of a table whose keys are 1 to n, and a map of any other. An empty table is an empty map.
@@ -101,7 +101,7 @@ func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 		switch k.(type) {
 		case lua.LString, lua.LNumber:
 		default:
-			return nil, fmt.Errorf("a key is a %s; it must be a text", k.Type())
+			return nil, fmt.Errorf("a key is a %s; it must be a string", k.Type())
 		}
 		item, err := s.valueAt(v, depth+1)
 		if err != nil {
@@ -160,7 +160,7 @@ func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 		}
 		return t, err
 	}
-	return nil, fmt.Errorf("a %T cannot be handed to a script", v)
+	return nil, fmt.Errorf("a %T cannot be passed to a script", v)
 }
 
 // objectCost is what an object costs, in bytes.
@@ -226,7 +226,7 @@ func (s *session) class(name string) *lua.LTable {
 	meta.RawSetString("__tostring", l.NewFunction(func(l *lua.LState) int {
 		o, ok := l.CheckUserData(1).Value.(Object)
 		if !ok || o.Class() != name {
-			l.RaiseError("this is no %s", name)
+			l.RaiseError("expected a %s", name)
 		}
 		s.newText(l, o.String())
 		return 1

@@ -127,7 +127,7 @@ func (s *scriptRun) look(ctx context.Context, p *engine.Plan) error {
 	case s.req.AutoApprove || s.all:
 		return nil
 	case s.c.Prompter == nil:
-		return errors.New("it changes hosts, and nobody is there to be asked: say --auto-approve, or --check to see what it would change")
+		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
 	}
 	return s.c.View.Suspend(func() (err error) {
 		s.all, err = s.c.Prompter.ApproveTask(ctx, p)

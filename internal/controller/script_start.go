@@ -117,7 +117,7 @@ func (s *scriptRun) scriptMeta() (journal.Meta, error) {
 func (s *scriptRun) resume(ctx context.Context, run *journal.Run, past *event.History) error {
 	s.id, s.past = run.ID(), past
 	if was := run.Meta().Extra[extraDigest]; was != s.digest {
-		s.note(s.book.Name + " has changed since the run began; steps that are over keep their results")
+		s.note(s.book.Name + " has changed since the run began; completed steps keep their results")
 	}
 	return s.interpret(ctx)
 }

@@ -24,7 +24,7 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 	k.begun[name] = s.c.Now()
 	s.mu.Unlock()
 	if twice {
-		return nil, false, fmt.Errorf("there is a step %q already: its result is found by its name, so no other can have it", name)
+		return nil, false, fmt.Errorf("duplicate step name %q: results are recorded by name, so each must be unique", name)
 	}
 	if s.past != nil {
 		if result, over := s.past.Stages[name]; over {
@@ -44,7 +44,7 @@ func (k *scriptSteps) End(ctx context.Context, name string, result lua.Value) er
 		return nil
 	}
 	if hidesSecret(result, s.c.Secrets.Redact) {
-		return fmt.Errorf("the result of %q holds the text of a secret, which must not be in the journal", name)
+		return fmt.Errorf("the result of %q contains a secret, which must not be in the journal", name)
 	}
 	s.mu.Lock()
 	at := k.begun[name]

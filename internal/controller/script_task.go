@@ -87,7 +87,7 @@ func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[
 		}
 	}
 	if t.Hosts == nil && s.book.Cluster == nil {
-		return nil, errors.New("hosts: the site has no cluster, so say on which hosts")
+		return nil, errors.New("hosts: required, because the site has no cluster")
 	}
 	return rest, nil
 }

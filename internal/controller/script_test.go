@@ -32,7 +32,7 @@ func TestArgumentsOfARunbookAreWrittenAsOnTheCommandLine(t *testing.T) {
 	}
 	for _, v := range []lua.Value{secret.New("x"), []lua.Value{map[string]lua.Value{"a": secret.New("x")}}} {
 		_, err := argumentText(v)
-		require.ErrorContains(t, err, "it must be a text")
+		require.ErrorContains(t, err, "expected a string")
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 // commands are the methods that run something against the lab.
 func commands() []lua.Func {
 	runbook := lua.Param{Name: "runbook", Type: "string", Optional: true, Default: "", Doc: "its name, or a file with one, from the folder of the test; otherwise the only one of the site"}
-	options := lua.Param{Name: "options", Type: "table", Optional: true, Doc: "what the command is told", Fields: []lua.Param{
+	options := lua.Param{Name: "options", Type: "table", Optional: true, Doc: "command options", Fields: []lua.Param{
 		{Name: "args", Type: "table", Optional: true, Doc: "arguments of the runbook"},
-		{Name: "words", Type: "string[]", Optional: true, Default: []string{}, Doc: "further words of the command line, such as {\"--limit\", \"pve1\"}"},
+		{Name: "words", Type: "string[]", Optional: true, Default: []string{}, Doc: "more command-line arguments, such as {\"--limit\", \"pve1\"}"},
 	}}
 	return []lua.Func{
 		{
@@ -30,7 +30,7 @@ func commands() []lua.Func {
 			Params: []lua.Param{
 				{Name: "module", Type: "string", Doc: "the module: `pxrun modules` lists them"},
 				{Name: "args", Type: "table", Optional: true, Doc: "its arguments; blocks are tables, or lists of tables. Local paths start at the folder of the test"},
-				{Name: "options", Type: "table", Optional: true, Doc: "how", Fields: []lua.Param{
+				{Name: "options", Type: "table", Optional: true, Doc: "options", Fields: []lua.Param{
 					{Name: "hosts", Type: "string[]", Optional: true, Default: []string{}, Doc: "where; otherwise on all nodes, or on all hosts of a site without a cluster"},
 					{Name: "plan", Type: "boolean", Optional: true, Default: false, Doc: "only plan it, as lab:plan does"},
 				}},

@@ -44,16 +44,16 @@ func call(ctx context.Context, env lua.Environment, name string, args []lua.Valu
 func (r *running) own() *lua.API {
 	api := &lua.API{Classes: []lua.Class{labClass(), faultClass()}, Funcs: []lua.Func{
 		{
-			Name: "test", Doc: "Declares a test. Each runs in an interpreter of its own, in which the whole file is read anew; its labs are gone when it ends.",
+			Name: "test", Doc: "Declares a test. Each runs in an interpreter of its own, in which the whole file is read again; its labs are gone when it ends.",
 			Params: []lua.Param{
-				{Name: "name", Type: "string", Doc: "what is shown to be so: \"a replica that lags holds the node\""},
+				{Name: "name", Type: "string", Doc: "what the test shows: \"a replica that lags holds the node\""},
 				{Name: "fn", Type: "function", Doc: "the test; it fails with the first error"},
 			},
 			Errors: "another test of the file has that name", Example: `test("one and one", function() expect.equal(1 + 1, 2) end)`, Call: r.add,
 		},
 		{
-			Name: "lab", Doc: "Builds a cluster that has been there for long: nodes with quorum, their guests, and the storages local, local-lvm and shared, with Ceph also vm.",
-			Params:  []lua.Param{{Name: "options", Type: "table", Optional: true, Doc: "what it is made of", Fields: labOptions}},
+			Name: "lab", Doc: "Builds an established cluster: nodes with quorum, their guests, and the storages local, local-lvm and shared, with Ceph also vm.",
+			Params:  []lua.Param{{Name: "options", Type: "table", Optional: true, Doc: "the lab's configuration", Fields: labOptions}},
 			Returns: []lua.Param{{Name: "lab", Type: "lab", Doc: "the lab; hosts(), cluster(), wait and time are those of the last one that was built"}},
 			Errors:  "the files of the site are wrong; the cluster cannot be simulated",
 			Example: `local c = lab {nodes = 3, guests = {{id = 100, node = "pve1", tags = {"postgres"}, ha = true}}}`, Call: r.build,
@@ -64,7 +64,7 @@ func (r *running) own() *lua.API {
 }
 
 var labOptions = []lua.Param{
-	{Name: "nodes", Type: "number", Optional: true, Doc: "make up a cluster `lab` of so many nodes, pve1 and so on, instead of that of a site"},
+	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes, pve1 and so on, instead of that of a site"},
 	{Name: "site", Type: "string", Optional: true, Doc: "the file or folder of the site, from the folder of the test; otherwise what -i names, or else that folder itself"},
 	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file that `pxrun snapshot` wrote, from the folder of the test: the lab is a copy of that cluster, with its guests and updates. Without a site its nodes are the inventory"},
 	{Name: "vars", Type: "table", Optional: true, Doc: "variables of the site"},
@@ -72,11 +72,11 @@ var labOptions = []lua.Param{
 	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "nodes as they are after their installation, in no cluster: for runbooks that make one"},
 	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or one such as \"9.1.8\""},
 	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "monitors on up to three nodes, OSDs on all, the pool vm"},
-	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "an arbiter votes: the host of that name, or one that is made up"},
+	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the host of that name, or a generated one"},
 	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node` and what `pxrun lab guest add` takes: `type = \"lxc\"`, `name`, `memory`, `tags`, `disk = \"shared:32\"` …; they run unless `running = false`. With `ha = true`, or `ha = {group = \"a\"}`, the HA manager keeps them"},
 	{Name: "files", Type: "table", Optional: true, Doc: "texts of files below /etc/pve, by their paths: \"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
 	{Name: "updates", Type: "string[]", Optional: true, Doc: "what the repositories have that is not installed, as `pxrun lab updates add` takes it; otherwise the next release. {} is nothing"},
-	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "decides about faults that have a chance"},
+	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults with a chance"},
 }
 
 // options reads the argument of lab. Its types have been checked.
@@ -118,10 +118,10 @@ func options(t map[string]lua.Value) (Options, error) {
 		return o, nil
 	}
 	if o.Site != "" || o.Snapshot != "" {
-		return o, errors.New("nodes makes up a cluster, and site and snapshot name one: write one of them")
+		return o, errors.New("nodes cannot be combined with site or snapshot")
 	}
 	if o.Nodes, err = whole("nodes", t["nodes"], 1); err == nil && o.Nodes > maxNodes {
-		err = fmt.Errorf("nodes: %d are more than the %d that a lab may have", o.Nodes, maxNodes)
+		err = fmt.Errorf("nodes: %d exceeds the limit of %d", o.Nodes, maxNodes)
 	}
 	return o, err
 }
@@ -143,7 +143,7 @@ func textsOf(t map[string]lua.Value, name string) (map[string]string, error) {
 	for key, v := range tableOf(t[name]) {
 		text, ok := v.(string)
 		if !ok {
-			return nil, fmt.Errorf("%s: %s must be a text", name, key)
+			return nil, fmt.Errorf("%s: %s must be a string", name, key)
 		}
 		texts[key] = text
 	}

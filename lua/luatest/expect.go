@@ -20,7 +20,7 @@ func (r *running) expectations() []lua.Func {
 	note := lua.Param{Name: "note", Type: "string", Optional: true, Default: "", Doc: "what it is about, for the message"}
 	expect := func(name, doc, example string, params []lua.Param, check func(a, b lua.Value) error) lua.Func {
 		return lua.Func{
-			Name: "expect." + name, Doc: doc, Params: append(params, note), Errors: "it is not so", Example: example,
+			Name: "expect." + name, Doc: doc, Params: append(params, note), Errors: "the expectation fails", Example: example,
 			Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 				err := check(args[0], args[1])
 				if about := args[2].(string); err != nil && about != "" {
@@ -32,11 +32,11 @@ func (r *running) expectations() []lua.Func {
 	}
 	text := lua.Param{Name: "text", Type: "string", Doc: "such as the output of a run"}
 	return []lua.Func{
-		expect("equal", "Both values are the same; tables are when all that is in them is.", `expect.equal(1 + 1, 2)`, []lua.Param{
-			{Name: "have", Type: "any", Optional: true, Doc: "what there is; nil counts as a value"},
-			{Name: "want", Type: "any", Optional: true, Doc: "what there should be"},
+		expect("equal", "Expects equal values; tables are compared by content.", `expect.equal(1 + 1, 2)`, []lua.Param{
+			{Name: "have", Type: "any", Optional: true, Doc: "the actual value; nil counts as a value"},
+			{Name: "want", Type: "any", Optional: true, Doc: "the expected value"},
 		}, equal),
-		expect("contains", "A text has another one in it, letter by letter, or a list a value.", `expect.contains("pve1 is back", "back")`, []lua.Param{
+		expect("contains", "Expects a string to contain a substring, or a list to contain a value.", `expect.contains("pve1 is back", "back")`, []lua.Param{
 			{Name: "whole", Type: "string|list", Doc: "a text, such as the output of a run, or a list"},
 			{Name: "part", Type: "any", Doc: "what is to be in it"},
 		}, r.contains),
@@ -44,8 +44,8 @@ func (r *running) expectations() []lua.Func {
 			{Name: "whole", Type: "string|list", Doc: "a text, such as the output of a run, or a list"},
 			{Name: "part", Type: "any", Doc: "what must not be in it"},
 		}, r.lacks),
-		expect("matches", "A regular expression, as of regex.match, fits somewhere in a text.", `expect.matches("lag 3s", [[lag \d+s]])`, []lua.Param{
-			text, {Name: "pattern", Type: "string", Doc: "the expression; (?m) lets ^ and $ stand for the ends of lines"},
+		expect("matches", "A regular expression, as in regex.match, matches somewhere in a string.", `expect.matches("lag 3s", [[lag \d+s]])`, []lua.Param{
+			text, {Name: "pattern", Type: "string", Doc: "the expression; (?m) lets ^ and $ match at line boundaries"},
 		}, r.matches),
 	}
 }
@@ -64,7 +64,7 @@ func holds(whole, part lua.Value) (bool, error) {
 	}
 	word, ok := part.(string)
 	if !ok || word == "" {
-		return false, errors.New("argument 2 (part) must be a text that is not empty")
+		return false, errors.New("argument 2 (part) must be a non-empty string")
 	}
 	return strings.Contains(whole.(string), word), nil
 }
@@ -93,7 +93,7 @@ func (r *running) matches(text, pattern lua.Value) error {
 	if expression.MatchString(text.(string)) {
 		return nil
 	}
-	return fmt.Errorf("%s fits nowhere in %s", pattern, r.quote(text))
+	return fmt.Errorf("%s does not match %s", pattern, r.quote(text))
 }
 
 // mostLines is how many lines of a text a message has at most.

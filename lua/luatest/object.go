@@ -34,7 +34,7 @@ func (*faultObject) Class() string { return "fault" }
 func (f *faultObject) String() string { return f.kind }
 
 // outcome is what commands return.
-var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "how it ended", Fields: []lua.Param{
+var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fields: []lua.Param{
 	{Name: "exit", Type: "number", Doc: "its exit status: see docs/cli.md"},
 	{Name: "output", Type: "string", Doc: "what it printed"},
 	{Name: "changes", Type: "string[]", Doc: "the changes that a run has made, or that a plan has: \"pve1: create file /etc/motd\""},
@@ -48,7 +48,7 @@ var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "how it ended", F
 
 func labClass() lua.Class {
 	methods := append(commands(), lua.Func{
-		Name: "fault", Doc: "Lets something go wrong: at once, or when something happens. docs/lab.md tells the kinds.",
+		Name: "fault", Doc: "Injects a fault, immediately or on a trigger. docs/lab.md lists the kinds.",
 		Params: []lua.Param{
 			{Name: "kind", Type: "string", Doc: "what, as for `pxrun lab fault add`"},
 			{Name: "options", Type: "table", Optional: true, Doc: "where and when", Fields: []lua.Param{
@@ -59,7 +59,7 @@ func labClass() lua.Class {
 				{Name: "nth", Type: "number", Optional: true, Doc: "at the n-th matching call"},
 				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "at each matching call"},
 				{Name: "chance", Type: "number", Optional: true, Doc: "how likely at a matching call, up to 1; the lab's seed decides"},
-				{Name: "after", Type: "duration", Optional: true, Doc: "so much of the lab's time later"},
+				{Name: "after", Type: "duration", Optional: true, Doc: "a delay in simulated time"},
 			}},
 		},
 		Returns: []lua.Param{{Name: "fault", Type: "fault", Doc: "the fault"}}, Errors: "there is no such kind, host or point",
@@ -72,7 +72,7 @@ func labClass() lua.Class {
 			return nil, labOf(args).AddGuest(ctx, args[1].(map[string]lua.Value))
 		},
 	}, lua.Func{
-		Name: "power", Doc: "Takes the power of a machine away, or gives it back: then it starts, which takes a while.",
+		Name: "power", Doc: "Powers a machine off or on. Booting takes a while.",
 		Params: []lua.Param{{Name: "host", Type: "string", Doc: "its name"}, {Name: "on", Type: "boolean", Doc: "whether it has power"}},
 		Errors: "there is no such machine",
 		Example: "local c = lab {nodes = 3}\nc:power(\"pve3\", false)\nc:power(\"pve3\", true)\n" +
@@ -81,8 +81,8 @@ func labClass() lua.Class {
 			return nil, labOf(args).Power(args[1].(string), args[2].(bool))
 		},
 	}, lua.Func{
-		Name: "advance", Doc: "Lets time pass in the lab, much faster than yours. time.sleep and wait do so, too.",
-		Params: []lua.Param{{Name: "duration", Type: "duration", Doc: "how long"}}, Errors: "the test's time is over", Example: `lab {nodes = 1}:advance("10m")`,
+		Name: "advance", Doc: "Advances simulated time for the test, the nodes and their gates. time.sleep and wait do so, too.",
+		Params: []lua.Param{{Name: "duration", Type: "duration", Doc: "how long"}}, Errors: "the test times out", Example: `lab {nodes = 1}:advance("10m")`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return nil, labOf(args).Environment().Sleep(ctx, args[1].(time.Duration))
 		},
@@ -112,7 +112,7 @@ func labClass() lua.Class {
 func labOf(args []lua.Value) *labObject { return args[0].(*labObject) }
 
 func faultClass() lua.Class {
-	return lua.Class{Name: "fault", Doc: "Something that goes wrong in a lab.", Methods: []lua.Func{
+	return lua.Class{Name: "fault", Doc: "A fault in a lab.", Methods: []lua.Func{
 		{
 			Name: "hits", Doc: "How often it has happened.", Returns: []lua.Param{{Name: "n", Type: "number", Doc: "how often"}},
 			Example: `local f = lab {nodes = 1}:fault("power-off", {host = "pve1"}) expect.equal(f:hits(), 1)`,
@@ -121,7 +121,7 @@ func faultClass() lua.Class {
 			},
 		},
 		{
-			Name: "clear", Doc: "Takes it away, and undoes what of it can be undone.", Errors: "it is gone already",
+			Name: "clear", Doc: "Clears the fault and reverts its effects where possible.", Errors: "it is gone already",
 			Example: `local f = lab {nodes = 1}:fault("disk-full", {host = "pve1"}) f:clear()`,
 			Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 				return nil, args[0].(*faultObject).Clear()

@@ -46,7 +46,7 @@ func Run(ctx context.Context, script *lua.Script, n int, c Call) error {
 	case err != nil:
 		return err
 	case r.body == nil:
-		at.Message = "the file has not the same tests each time that it is read"
+		at.Message = "the file declares different tests each time it is read"
 	case result.Verdict == nil:
 		return nil
 	case result.Verdict.Outcome == lua.Fail:
@@ -76,7 +76,7 @@ func (r *running) add(_ context.Context, args []lua.Value) ([]lua.Value, error) 
 	name, body := strings.TrimSpace(args[0].(string)), args[1].(*lua.Function)
 	switch {
 	case r.begun:
-		return nil, errors.New("it stands inside of another test")
+		return nil, errors.New("cannot be nested in another test")
 	case name == "" || strings.ContainsAny(name, "\n\r"):
 		return nil, errors.New("a test needs a name on one line")
 	}
@@ -95,7 +95,7 @@ func (r *running) add(_ context.Context, args []lua.Value) ([]lua.Value, error) 
 // build is the function lab.
 func (r *running) build(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 	if !r.begun {
-		return nil, errors.New("a lab belongs to one test: build it inside of the test's function")
+		return nil, errors.New("a lab belongs to one test: build it inside the test's function")
 	}
 	o, err := options(args[0].(map[string]lua.Value))
 	if err != nil {

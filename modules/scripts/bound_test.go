@@ -56,5 +56,5 @@ func TestAGateOfGuestsThatCannotBeReadIsClosed(t *testing.T) {
 
 	pve1 := target(t)
 	_, err = ask(t, pve1, `pass("never asked")`, `guests = { tag = "postgres" }`)
-	require.ErrorContains(t, err, "the run is for no cluster")
+	require.ErrorContains(t, err, "the run has no cluster")
 }

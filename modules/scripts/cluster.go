@@ -34,9 +34,9 @@ func (c *cluster) report(ctx context.Context) (health.Report, error) {
 		}
 	}
 	if len(r.Nodes) > 0 {
-		return r, fmt.Errorf("no node of cluster %s can tell: %s: %s", c.wanted.Name, r.Nodes[0].Name, r.Nodes[0].Error)
+		return r, fmt.Errorf("cannot read cluster %s from any node: %s: %s", c.wanted.Name, r.Nodes[0].Name, r.Nodes[0].Error)
 	}
-	return r, fmt.Errorf("no node of cluster %s can tell", c.wanted.Name)
+	return r, fmt.Errorf("cannot read cluster %s from any node", c.wanted.Name)
 }
 
 func votes(r health.Report) map[string]lua.Value {
@@ -146,7 +146,7 @@ func (c *cluster) guests(ctx context.Context) ([]guest.Guest, error) {
 		}
 		return site.Guests, nil
 	}
-	return nil, fmt.Errorf("no node of cluster %s can tell its guests: %w", c.wanted.Name, last)
+	return nil, fmt.Errorf("cannot read the guests of cluster %s from any node: %w", c.wanted.Name, last)
 }
 
 func (c *cluster) ask(ctx context.Context, node string) (*guest.Site, error) {

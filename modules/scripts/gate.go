@@ -18,14 +18,14 @@ var gateDoc string
 
 type gateArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the folder of the file that names it, or a built-in script: \"pxrun:zfs_health\"."`
-	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long a run asks again when the script says retry."`
-	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"How long the script may take each time."`
-	Args    map[string]string        `hcl:"args,optional" doc:"What the script finds in its global args."`
-	HTTP    bool                     `hcl:"http,optional" doc:"Whether the script may ask servers with http.get and http.post, from the machine that pxrun runs on."`
-	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"What the script gets from secret(name)."`
+	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long a run keeps retrying while the script calls retry."`
+	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
+	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
+	HTTP    bool                     `hcl:"http,optional" doc:"Allow http.get and http.post. Requests are sent from the machine that runs pxrun."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
-	Guests   *guarded `hcl:"guests,optional" doc:"Ask only where guests with a tag are on the host; the script finds all that have it in its global guests." example:"tag(\"postgres\")"`
-	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests: ask also while they are on other nodes."`
+	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
+	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests: also check while they are on other nodes."`
 }
 
 // Validate checks what a built-in script is asked for.
@@ -38,7 +38,7 @@ func (a gateArgs) CheckScripts(uses func(path string, text []byte)) *schema.Erro
 
 func newGate() module.Module {
 	return module.Define(module.Spec{
-		Name: "gate", Summary: "Ask a Lua script whether the run may go on", Doc: gateDoc,
+		Name: "gate", Summary: "Ask a Lua script whether the run may continue", Doc: gateDoc,
 	}, module.Funcs[gateArgs, struct{}]{Plan: planGate})
 }
 
@@ -65,7 +65,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		t.Warn(g.host, fmt.Sprintf("%s is closed for now: %s; the run will wait for it up to %s", g.name(), v.Reading, a.Within))
 		return g.later("it is closed for now"), nil
 	case early:
-		t.Warn(g.host, fmt.Sprintf("%s says no for now: %s; the run asks it again", g.name(), v.Reading))
+		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
 		return g.later("it says no for now"), nil
 	}
 	return nil, g.closed(v, err)
@@ -138,7 +138,7 @@ func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 func (g *question) closed(v *lua.Verdict, err error) error {
 	r := &module.Refusal{
 		Host: g.host, Gate: g.name(), Want: "that the script says pass", Look: lookAt(g.args.Script),
-		Override: "leave the gate out, or change the script",
+		Override: "remove the gate, or change the script",
 	}
 	switch {
 	case err != nil:
@@ -192,7 +192,7 @@ func (g *question) wait(ctx context.Context, t module.Target) error {
 			return g.late(closed)
 		}
 		next = min(next, g.args.Within-waited)
-		tell(g.host, fmt.Sprintf("%s: %s; asked again in %s", nameOf(g.args.Script), v.Reading, next.Round(100*time.Millisecond)))
+		tell(g.host, fmt.Sprintf("%s: %s; retrying in %s", nameOf(g.args.Script), v.Reading, next.Round(100*time.Millisecond)))
 		tell = t.Log
 		if err := t.Sleep(ctx, next); err != nil {
 			return err

@@ -80,12 +80,12 @@ func TestEverythingElseClosesAGate(t *testing.T) {
 		`print("hm")`:           "saw: the script ended without pass, retry or fail",
 		`return true`:           "saw: the script ended without pass, retry or fail",
 		"\nerror('broken')":     "g.lua:2: broken",
-		`local s = "x" while true do s = s .. s end`: "g.lua:1: the script asked for more than the 128 MiB of memory that it may",
-		`self:run("reboot")`:                         "reboot may change the host, and this script may only look",
-		`self:write("/x", "y")`:                      "may only look here, and not write /x",
+		`local s = "x" while true do s = s .. s end`: "g.lua:1: the script exceeded its memory limit of 128 MiB",
+		`self:run("reboot")`:                         "reboot may change the host, and this script is read-only",
+		`self:write("/x", "y")`:                      "is read-only and cannot write /x",
 		`pass(secret("none"))`:                       `the task gives the script no secret "none"`,
 		`http.get("http://x")`:                       "this script may not make requests: write http = true in its task",
-		`cluster()`:                                  "the run is for no cluster",
+		`cluster()`:                                  "the run has no cluster",
 		`require("none")`:                            "there is no ",
 	} {
 		pve1 := target(t)
@@ -120,7 +120,7 @@ func TestARunAsksAgainUntilTheTimeIsOver(t *testing.T) {
 	_, err := ask(t, pve1, `retry("not yet")`, `within = "10s"`)
 	require.ErrorContains(t, err, "saw: retry: not yet")
 	require.InDelta(t, 10, pve1.Elapsed().Seconds(), 5, "1, 2, 4 and the rest")
-	require.Contains(t, pve1.Logs(), "pve1: g.lua: not yet; asked again in 1s")
+	require.Contains(t, pve1.Logs(), "pve1: g.lua: not yet; retrying in 1s")
 
 	pve1 = target(t)
 	pve1.RunID = "run"
@@ -144,7 +144,7 @@ func TestAScriptWaitsOnTheClockOfTheRun(t *testing.T) {
 		local slept = time.now() - before
 		if slept < 3600 or slept > 3700 then fail("slept " .. slept) end
 		wait(function() return false end, {timeout = "2h", every = "5m"})`, "")
-	require.ErrorContains(t, err, "wait: not within 2h0m0s")
+	require.ErrorContains(t, err, "wait: timed out after 2h0m0s")
 }
 
 func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {

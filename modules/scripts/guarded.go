@@ -23,7 +23,7 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 	}
 	tag := g.args.Guests.Tag
 	if t.Cluster() == nil {
-		return &lua.Verdict{Outcome: lua.Fail, Reading: "it is about guests, and the run is for no cluster"}
+		return &lua.Verdict{Outcome: lua.Fail, Reading: "the gate selects guests, but the run has no cluster"}
 	}
 	all, err := clusterOf(t).guests(ctx)
 	if err != nil {

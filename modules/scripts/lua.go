@@ -18,9 +18,9 @@ var luaDoc string
 
 type luaArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the folder of the file that names it."`
-	Args    map[string]string        `hcl:"args,optional" doc:"What the script finds in its global args."`
-	HTTP    bool                     `hcl:"http,optional" doc:"Whether the script may ask servers with http.get and http.post, from the machine that pxrun runs on."`
-	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"What the script gets from secret(name)."`
+	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
+	HTTP    bool                     `hcl:"http,optional" doc:"Allow http.get and http.post. Requests are sent from the machine that runs pxrun."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 }
 
 // Validate checks what a built-in script is asked for.
@@ -65,9 +65,9 @@ func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script) e
 	case result.Verdict == nil || result.Verdict.Outcome == lua.Pass:
 		return nil
 	case result.Verdict.Outcome == lua.Retry:
-		return errors.New("the script said retry, which is for gates: wait(…) waits inside of a script; it saw: " + result.Verdict.Reading)
+		return errors.New("retry is only for gates; use wait(…) in other scripts. Reason given: " + result.Verdict.Reading)
 	default:
-		return errors.New("the script said fail: " + result.Verdict.Reading)
+		return errors.New("the script failed: " + result.Verdict.Reading)
 	}
 }
 

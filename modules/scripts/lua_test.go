@@ -42,9 +42,9 @@ func TestAScriptChangesHosts(t *testing.T) {
 func TestAScriptFailsTheTask(t *testing.T) {
 	for src, want := range map[string]string{
 		"\nerror('broken')":        "s.lua:2: broken",
-		`fail("no balancer")`:      "the script said fail: no balancer",
-		`retry("not yet")`:         "retry, which is for gates",
-		`while true do end`:        "steps that it may",
+		`fail("no balancer")`:      "the script failed: no balancer",
+		`retry("not yet")`:         "retry is only for gates",
+		`while true do end`:        "exceeded its limit of",
 		`self:run("false")`:        "s.lua:1:",
 		"local x = nil; x.y = 1":   "s.lua:1:",
 		`print(secret("unknown"))`: `no secret "unknown"`,
@@ -60,7 +60,7 @@ func TestAScriptLeavesAloneWhatTheSelectionLeavesOut(t *testing.T) {
 	l := labkit.New(t, 2, nil)
 	l.Limit = []string{"pve1"}
 	c := script(t, l, `self:write("/srv/x", "1") hosts({name = "pve2"})[1]:write("/srv/x", "1")`, "")
-	require.ErrorContains(t, c.Apply(t.Context(), l), "pve2: this script may only look here, and not write /srv/x")
+	require.ErrorContains(t, c.Apply(t.Context(), l), "pve2: this script is read-only and cannot write /srv/x")
 	require.Equal(t, "1", l.Must("pve1", "cat /srv/x"))
 }
 

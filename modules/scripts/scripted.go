@@ -179,7 +179,7 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	case result.Verdict.Outcome == lua.Fail:
 		return nil, &module.Refusal{Host: t.Host().Name, Gate: "the task " + t.Task(), Saw: result.Verdict.Reading, Look: "read " + m.file.Path}
 	}
-	return nil, m.failed(function, "pass and retry are for gates: return something, or wait for it")
+	return nil, m.failed(function, "pass and retry are for gates: return a value, or use wait(…)")
 }
 
 // seed makes math.random the same in the same run.

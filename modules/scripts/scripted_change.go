@@ -18,22 +18,22 @@ import (
 // change is the table with which plan announces a change.
 type change struct {
 	Summary    string    `hcl:"summary" doc:"What will be done, as plans show it."`
-	Before     cty.Value `hcl:"before,optional" doc:"What is there. Texts of several lines are shown as a difference. What a secret in after takes the place of is not shown."`
-	After      cty.Value `hcl:"after,optional" doc:"What will be there."`
-	Data       cty.Value `hcl:"data,optional" doc:"Whatever else apply wants to know; it is not shown."`
-	Host       string    `hcl:"host,optional" doc:"In a module for the whole cluster, where it happens; the first of the hosts otherwise."`
+	Before     cty.Value `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. It is hidden if a secret replaces it."`
+	After      cty.Value `hcl:"after,optional" doc:"The new value."`
+	Data       cty.Value `hcl:"data,optional" doc:"Any other data for apply; it is not shown."`
+	Host       string    `hcl:"host,optional" doc:"With cluster scope, the host to change, or its name; default: the first host. In apply and verify it is always a host object."`
 	Action     string    `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"What kind of change it is."`
-	Risk       string    `hcl:"risk,optional" oneof:"disruptive destructive" doc:"What it costs; what the module says otherwise."`
-	Imperative bool      `hcl:"imperative,optional" default:"false" doc:"Whether no look at the host could prove it done, as with a message that is sent. The plan after it may want it again."`
-	ID         string    `hcl:"id,optional" doc:"What tells it from the other changes of the host, the same in every plan; the summary otherwise."`
-	Predicted  string    `hcl:"predicted,optional" doc:"Why it is only expected: it rests on what an earlier task is going to change. It is planned again when its turn comes."`
-	Undo       *undo     `hcl:"undo,optional" doc:"How it is taken back, if it is temporary: pxrun release does that when a run could not."`
-	Undoes     words     `hcl:"undoes,optional" doc:"The ids of temporary changes of the host that this one takes back."`
+	Risk       string    `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's."`
+	Imperative bool      `hcl:"imperative,optional" default:"false" doc:"Set if the change cannot be verified on the host, such as sending a message. The next plan may list it again."`
+	ID         string    `hcl:"id,optional" doc:"Identifies the change on its host and is the same in every plan; default: the summary."`
+	Predicted  string    `hcl:"predicted,optional" doc:"Why the change is only predicted: it depends on an earlier task. It is planned again before it is applied."`
+	Undo       *undo     `hcl:"undo,optional" doc:"How to revert a temporary change: pxrun release does that when a run could not."`
+	Undoes     words     `hcl:"undoes,optional" doc:"The ids of temporary changes of the host that this one reverts."`
 }
 
 // undo is how a temporary change is taken back.
 type undo struct {
-	Summary string `hcl:"summary" doc:"What taking it back does."`
+	Summary string `hcl:"summary" doc:"What the revert does."`
 	Run     string `hcl:"run" doc:"A script for the host's sh that does it. It must be safe to run twice, and hold no secret."`
 }
 
@@ -65,7 +65,7 @@ func (m *scripted) changes(t module.Target, args any, values []lua.Value) ([]mod
 			return nil, m.failed("plan", err.Error())
 		}
 		if slices.ContainsFunc(all, func(other module.Change) bool { return other.ID == c.ID }) {
-			return nil, m.failed("plan", fmt.Sprintf("two changes are %q: give each an id of its own", c.ID))
+			return nil, m.failed("plan", fmt.Sprintf("two changes are %q: give each a unique id", c.ID))
 		}
 		all = append(all, c)
 	}
@@ -92,7 +92,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 		c.Host = t.Host().Name
 	}
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == c.Host }) {
-		return module.Change{}, fmt.Errorf("the task does not run on %q, where a change shall happen", c.Host)
+		return module.Change{}, fmt.Errorf("the task does not run on %q, the host of this change", c.Host)
 	}
 	if c.ID == "" {
 		c.ID = c.Summary
@@ -128,7 +128,7 @@ func (m *scripted) apply(ctx context.Context, t module.Target, args any, table m
 	if holds := first(values); holds != nil && holds != false {
 		return nil
 	}
-	why := "it was done and does not have its effect"
+	why := "the change was applied but did not take effect"
 	if len(values) > 1 {
 		why = fmt.Sprintf("%s: %v", why, masked(values[1]))
 	}

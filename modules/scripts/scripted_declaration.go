@@ -20,34 +20,34 @@ import (
 type declaration struct {
 	Summary string              `hcl:"summary" doc:"What the module does, in one sentence."`
 	Args    map[string]argument `hcl:"args,optional" doc:"Its arguments by their names."`
-	Plan    function            `hcl:"plan" doc:"Looks, and returns what has to be changed."`
+	Plan    function            `hcl:"plan" doc:"Reads the current state and returns the changes to make."`
 	Apply   function            `hcl:"apply" doc:"Makes one of these changes."`
-	Verify  *function           `hcl:"verify,optional" doc:"Says right after a change whether it took effect."`
+	Verify  *function           `hcl:"verify,optional" doc:"Checks right after a change whether it took effect."`
 	Scope   string              `hcl:"scope,optional" default:"host" oneof:"host cluster" doc:"Whether it works on each host of the task, or once for all of them."`
-	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"What its changes cost, unless they say so themselves: a service is interrupted, or something is lost for good."`
-	Outputs map[string]output   `hcl:"outputs,optional" doc:"What later tasks can ask for as task.NAME.OUTPUT, by their names."`
+	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of its changes: a service is interrupted, or data is lost permanently."`
+	Outputs map[string]output   `hcl:"outputs,optional" doc:"Values that later tasks can use as task.NAME.OUTPUT, by name."`
 	Read    *function           `hcl:"read,optional" doc:"Returns the outputs in a table."`
 	Limit   time.Duration       `hcl:"limit,optional" default:"5m" min:"1s" doc:"How long one call of a function may take."`
-	HTTP    bool                `hcl:"http,optional" default:"false" doc:"Whether it may ask servers, from the machine that pxrun runs on."`
-	Doc     string              `hcl:"doc,optional" doc:"More about it, which pxrun modules show prints."`
-	Name    string              `hcl:"name,optional" doc:"Its name, if the file is to say it too. It is that of the module block."`
+	HTTP    bool                `hcl:"http,optional" default:"false" doc:"Allow HTTP requests from the machine that runs pxrun."`
+	Doc     string              `hcl:"doc,optional" doc:"A longer description for pxrun modules show."`
+	Name    string              `hcl:"name,optional" doc:"Its name; if set, it must match the module block."`
 }
 
 // output declares an output, and what an argument has in common with it.
 type output struct {
-	Type string `hcl:"type,optional" default:"string" oneof:"string number integer boolean duration path secret list map" doc:"What it is."`
-	Of   string `hcl:"of,optional" doc:"What the elements of a list or map are; strings otherwise."`
+	Type string `hcl:"type,optional" default:"string" oneof:"string number integer boolean duration path secret list map" doc:"The type of the value."`
+	Of   string `hcl:"of,optional" doc:"The element type of a list or map; default: string."`
 	Doc  string `hcl:"doc" doc:"What it is for, in one sentence."`
 }
 
 // argument declares an argument.
 type argument struct {
 	output
-	Default  cty.Value `hcl:"default,optional" doc:"What it is when a task leaves it out."`
+	Default  cty.Value `hcl:"default,optional" doc:"The value if a task omits it."`
 	Optional bool      `hcl:"optional,optional" default:"false" doc:"Whether it may be left out without a default: it is nil then."`
-	OneOf    words     `hcl:"oneof,optional" doc:"The words that it can be."`
-	Min      bound     `hcl:"min,optional" doc:"The least number or duration, or the shortest text, list or map."`
-	Max      bound     `hcl:"max,optional" doc:"The most."`
+	OneOf    words     `hcl:"oneof,optional" doc:"The allowed values."`
+	Min      bound     `hcl:"min,optional" doc:"The minimum number or duration, or the minimum length of a string, list or map."`
+	Max      bound     `hcl:"max,optional" doc:"The maximum."`
 	Example  string    `hcl:"example,optional" doc:"An example for the documentation."`
 }
 
@@ -168,7 +168,7 @@ func (r *reader) declaration() declaration {
 		r.report("the summary must be one line", "summary")
 	}
 	if len(d.Outputs) > 0 && d.Read == nil {
-		r.report("there are outputs and no function read that returns them", "outputs")
+		r.report("outputs need a read function that returns them", "outputs")
 	}
 	return d
 }

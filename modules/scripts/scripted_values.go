@@ -124,7 +124,7 @@ func settled(v lua.Value) (kept lua.Value, err error) {
 			err = errors.New("a change cannot hold a function: apply is called later, in an interpreter of its own")
 		case float64:
 			if math.IsNaN(v) || math.IsInf(v, 0) {
-				err = errors.New("a change holds a number that is infinite or none")
+				err = errors.New("a change holds a number that is infinite or NaN")
 			}
 		case lua.Object:
 			return v.String()

@@ -67,13 +67,13 @@ func read(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("there is no file %s; a relative path starts at the folder of the file that it stands in", path)
+		return nil, fmt.Errorf("there is no file %s; a relative path starts at the folder of the file that contains it", path)
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
 		return nil, fmt.Errorf("%s is not a file", path)
 	case info.Size() > lua.MaxSource:
-		return nil, fmt.Errorf("%s has %d bytes, and a script may have %d", path, info.Size(), lua.MaxSource)
+		return nil, fmt.Errorf("%s has %d bytes, but the limit for a script is %d", path, info.Size(), lua.MaxSource)
 	}
 	return os.ReadFile(path)
 }

@@ -99,7 +99,7 @@ func TestReplicasOfPostgreSQL(t *testing.T) {
 		{[3]string{replica(1, "none"), replica(1, "none"), ""}, "", "retry", "there is no primary; db3 does not answer"},
 		{[3]string{primary, primary, fine}, "", "retry", "db1 and db2 are both primaries"},
 		{[3]string{primary, fine, strings.ReplaceAll(fine, "77222", "66111")}, "", "fail", "db3 belongs to another cluster"},
-		{[3]string{"(1 row)", primary, fine}, "", "error", "db1: psql printed what this script does not know"},
+		{[3]string{"(1 row)", primary, fine}, "", "error", "db1: psql printed unexpected output"},
 		{[3]string{"", "", ""}, `port = "5433"`, "retry", "there is no primary"},
 		{[3]string{}, `tag = "none"`, "fail", "no guest has the tag none"},
 		{[3]string{}, `group = "none"`, "fail", "no host is in the group none"},
@@ -180,8 +180,8 @@ func TestMembersOfEtcd(t *testing.T) {
 		{strings.ReplaceAll(fine, `"raftAppliedIndex":5000,`, ""), "", "pass", "3 of 3"}, // version 3.3
 		{"", "", "retry", "db3 does not answer: Failed to get the status of endpoint 127.0.0.1:2379 (context deadline exceeded)"},
 		{"", `size = "2"`, "pass", "2 of 3 members are healthy"},
-		{"[]", "", "error", "db3: etcdctl printed what this script does not know"},
-		{status(1, leader, 5000, ""), "", "error", "db1 and db3 tell of the same member"},
+		{"[]", "", "error", "db3: etcdctl printed unexpected output"},
+		{status(1, leader, 5000, ""), "", "error", "db1 and db3 report the same member"},
 		{fine, `options = "/etc/etcdctl.env"`, "error", "/etc/etcdctl.env"}, // there is no such file
 	} {
 		states(t, pve, status(1, leader, 5000, ""), status(2, leader, 5000, ""), c.third)

@@ -95,7 +95,7 @@ func TestScriptsAboutOneHost(t *testing.T) {
 	}
 
 	expect(t, pve1, "zfs_health", "", "pass", "tank is online and 1 % full")
-	expect(t, pve1, "zfs_health", `max_used = "90%"`, "error", "max_used is a number, and not 90%")
+	expect(t, pve1, "zfs_health", `max_used = "90%"`, "error", "max_used must be a number, got 90%")
 	expect(t, pve1, "zfs_health", `pools = "tank, other"`, "fail", "there is no pool other")
 	for what, want := range map[string][2]string{
 		"degraded": {"fail", "tank is DEGRADED"}, "resilvering": {"retry", "tank is being resilvered"}, "full": {"fail", "tank is 97 % full"},
@@ -105,15 +105,15 @@ func TestScriptsAboutOneHost(t *testing.T) {
 	}
 	during(t, pve1, broken("zpool"), func() { expect(t, pve1, "zfs_health", "", "error", "it is broken") })
 
-	expect(t, pve1, "smart_health", "", "pass", "3 disks are well")
+	expect(t, pve1, "smart_health", "", "pass", "3 disks are healthy")
 	for value, want := range map[string][2]string{
-		"sdb:failing": {"fail", "/dev/sdb says that it is failing, has a value at its limit"}, "sdb:pending": {"fail", "/dev/sdb has 8 bad sectors"},
-		"nvme0n1:worn": {"fail", "/dev/nvme0 has used 98 % of its life"}, "sdb:worn": {"fail", "/dev/sdb has used 98 % of its life"}, "sdb:silent": {"pass", "2 disks are well; /dev/sdb tell nothing"},
+		"sdb:failing": {"fail", "/dev/sdb fails its SMART health check, has an attribute at its threshold"}, "sdb:pending": {"fail", "/dev/sdb has 8 bad sectors"},
+		"nvme0n1:worn": {"fail", "/dev/nvme0 has used 98 % of its life"}, "sdb:worn": {"fail", "/dev/sdb has used 98 % of its life"}, "sdb:silent": {"pass", "2 disks are healthy; /dev/sdb without SMART data"},
 	} {
 		during(t, pve1, fault("disk-smart", value), func() { expect(t, pve1, "smart_health", "", want[0], want[1]) })
 	}
-	during(t, pve1, fault("disk-smart", "sdb:failing"), func() { expect(t, pve1, "smart_health", `except = "/dev/sdb"`, "pass", "2 disks are well") })
-	during(t, pve1, fault("disk-smart", "nvme0n1:worn"), func() { expect(t, pve1, "smart_health", `except = "/dev/nvme0n1"`, "pass", "2 disks are well") })
+	during(t, pve1, fault("disk-smart", "sdb:failing"), func() { expect(t, pve1, "smart_health", `except = "/dev/sdb"`, "pass", "2 disks are healthy") })
+	during(t, pve1, fault("disk-smart", "nvme0n1:worn"), func() { expect(t, pve1, "smart_health", `except = "/dev/nvme0n1"`, "pass", "2 disks are healthy") })
 	during(t, pve1, broken("smartctl"), func() { expect(t, pve1, "smart_health", "", "error", "it is broken") })
 
 	expect(t, pve1, "certificate_expiry", "", "pass", "certificates are valid for")
@@ -144,8 +144,8 @@ esac
 EOF
 chmod 755 /usr/local/bin/smartctl; echo "DELL or MegaRaid controller, please try adding '-d megaraid,N'" >/tmp/why`)
 	expect(t, pve1, "smart_health", "", "fail", "megaraid_disk_04 has used 97 % of its life; megaraid_disk_05 has used 96 % of its life")
-	expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are well; /dev/sda tell nothing")
-	expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 tells how it is")
+	expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are healthy; /dev/sda without SMART data")
+	expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 reports SMART data")
 	pve1.Must("pve1", "echo 'Unknown USB bridge' >/tmp/why")
 	expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To leave it out, name it in except")
 }
@@ -163,8 +163,8 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 	expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")
 	during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101"}, func() { expect(t, pve, "backup_freshness", "", "retry", "a backup is running") })
 	during(t, pve, lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesh", Every: true, Value: "5:it is broken"}, func() {
-		expect(t, pve, "backup_freshness", `except = "101"`, "fail", "pve1 does not tell its storages")
-		expect(t, pve, "orphaned_disks", "", "retry", "pve1 does not tell its storages")
+		expect(t, pve, "backup_freshness", `except = "101"`, "fail", "pve1 cannot list its storages")
+		expect(t, pve, "orphaned_disks", "", "retry", "pve1 cannot list its storages")
 	})
 
 	pve.Must("pve1", "echo '#see https://docs.example/' >>/etc/pve/qemu-server/100.conf") // a note is no disk
@@ -189,7 +189,7 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 	require.Contains(t, reading, "different versions")
 	_, reading = verdict(t, pve, "cluster_health", "")
 	require.NotContains(t, reading, "different versions", "an upgrade mends it, and must not wait for it")
-	expect(t, pve, "cluster_health", `severity = "grave"`, "error", "severity is critical, warning or info")
+	expect(t, pve, "cluster_health", `severity = "grave"`, "error", "severity must be critical, warning or info")
 	during(t, pve, lab.Fault{Kind: "corosync-down", Target: "pve2"}, func() {
 		pve.Eventually("pve1", "! pvecm status | grep -q 'Quorate:          Yes'")
 		expect(t, pve, "cluster_health", `severity = "critical"`, "retry", "nothing can be started or moved")

@@ -70,7 +70,7 @@ func Arguments(v lua.Value, wanted cty.Type) (cty.Value, error) {
 		return cty.BoolVal(v), nil
 	case float64:
 		if v != v || v-v != 0 {
-			return cty.NilVal, fmt.Errorf("%v is no number", v)
+			return cty.NilVal, fmt.Errorf("%v is not a finite number", v)
 		}
 		return cty.NumberFloatVal(v), nil
 	case secret.String:
@@ -99,7 +99,7 @@ func Arguments(v lua.Value, wanted cty.Type) (cty.Value, error) {
 	if host, ok := lua.HostOf(v); ok {
 		return cty.StringVal(host.Name()), nil
 	}
-	return cty.NilVal, fmt.Errorf("it must be a text, a number, true, false, a host, a secret or a table of them")
+	return cty.NilVal, fmt.Errorf("expected a string, a number, a boolean, a host, a secret or a table of them")
 }
 
 func objectOf(v map[string]lua.Value, wanted cty.Type) (cty.Value, error) {

@@ -3,9 +3,9 @@
 -- It looks at the backups on all storages of the cluster, Proxmox Backup Server among them. Templates need none. While a guest is being backed up it is waited for.
 -- Where storages are slow to list, give the task a longer `limit`.
 --
--- @arg max_hours how old the newest backup may be, in hours; otherwise 26, which fits a daily job
+-- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
 -- @arg tag       only guests with this tag
--- @arg except    ids of guests that need no backup, with commas between
+-- @arg except    ids of guests that need no backup, comma-separated
 local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 
 local limit = words.number("max_hours", 26)
@@ -38,7 +38,7 @@ for _, guest in ipairs(cluster():guests()) do
     running = running or guest.lock == "backup"
   end
 end
-if count == 0 then fail("there is no guest to look at") end
+if count == 0 then fail("there is no guest to check") end
 if #old == 0 then pass(string.format("%d guests have a backup of the last %g h", count, limit)) end
 local reading = string.format("%d of %d guests have no backup of the last %g h: %s", #old, count, limit, words.some(old))
 if #unread > 0 then reading = reading .. "; " .. table.concat(unread, "; ") end

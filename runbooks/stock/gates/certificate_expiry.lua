@@ -2,8 +2,8 @@
 --
 -- Without `files` it looks at those of Proxmox VE: the node's own, the one that was uploaded or ordered by ACME, and that of the cluster's authority.
 --
--- @arg days  how many days they must still be valid; otherwise 14
--- @arg files PEM files on the host, with commas between; patterns with * are fine
+-- @arg days  how many days they must still be valid; default: 14
+-- @arg files PEM files on the host, comma-separated; patterns with * are fine
 local words = require("pxrun.words")
 
 local days = words.number("days", 14)
@@ -28,5 +28,5 @@ for file, text in out:gmatch("(%S+) notAfter=([^\n]+)") do
   end
 end
 if #wrong > 0 then fail(table.concat(wrong, "; ")) end
-if count == 0 then fail(self.name .. " has no certificate to look at: name them with files in args") end
+if count == 0 then fail(self.name .. " has no certificate to check: name them with files in args") end
 pass(string.format("%d certificates are valid for %.0f days or more", count, math.floor(least)))

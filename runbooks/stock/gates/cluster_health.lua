@@ -1,14 +1,14 @@
 -- Nothing is wrong with the cluster: quorum, links, HA, Ceph, storages, time, guests.
 --
--- It judges as `pxrun status` does, tells every finding to the run's log with what to do about it, and waits for those that count to go away.
+-- It judges as `pxrun status` does, logs every finding with its remedy, and waits for those that count to go away.
 --
--- @arg severity the least severity that counts: critical, warning or info; otherwise warning
--- @arg ignore   checks that do not count, by the names that the log shows, with commas between; otherwise release: that nodes have different versions is what an upgrade is for
+-- @arg severity the least severity that counts: critical, warning or info; default: warning
+-- @arg ignore   checks that do not count, by the names that the log shows, comma-separated; default: release: that nodes have different versions is what an upgrade is for
 local words = require("pxrun.words")
 
 local rank = {info = 1, warning = 2, critical = 3}
 local least, ignore = rank[args.severity or "warning"], words.set(args.ignore or "release")
-if not least then error("severity is critical, warning or info, and not " .. args.severity, 0) end
+if not least then error("severity must be critical, warning or info, got " .. args.severity, 0) end
 
 local state, counting = cluster():snapshot(), {}
 for _, finding in ipairs(state.findings) do
@@ -22,6 +22,6 @@ for _, node in ipairs(state.nodes) do
   if node.online then online = online + 1 end
 end
 local summary = string.format("%d of %d nodes are online, with %d of %d votes", online, #state.nodes, state.votes.total, state.votes.expected)
-if state.ceph then summary = summary .. ", Ceph says " .. state.ceph.health end
+if state.ceph then summary = summary .. ", Ceph is " .. state.ceph.health end
 if #counting > 0 then retry(words.some(counting) .. "; " .. summary) end
 pass(summary)

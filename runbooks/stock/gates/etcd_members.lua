@@ -3,12 +3,12 @@
 -- It asks every member with `etcdctl` about itself. With `urls` it asks them by HTTP instead, from the machine that pxrun runs on: the task then needs `http = true`, and a member is
 -- healthy when its `/health` says so, which takes a leader and an up-to-date log.
 --
--- @arg group   the group of hosts that the members are, reached by SSH; otherwise the group etcd, if there is one
--- @arg tag     the tag of the guests that they run in, asked through the guest agent or pct; otherwise that of the gate's guests, or etcd
--- @arg urls    the members' client URLs, with commas between: http://10.0.0.1:2379,http://10.0.0.2:2379
--- @arg size    how many members must be healthy; otherwise all that are found
--- @arg max_lag how many entries of the log a member may still have to apply; otherwise 1000
--- @arg certs   a folder on the members with ca.crt, server.crt and server.key, as /etc/kubernetes/pki/etcd; otherwise no TLS
+-- @arg group   the group of hosts that the members are, reached by SSH; default: the group etcd, if there is one
+-- @arg tag     the tag of the guests that they run in, asked through the guest agent or pct; default: that of the gate's guests, or etcd
+-- @arg urls    the members' client URLs, comma-separated: http://10.0.0.1:2379,http://10.0.0.2:2379
+-- @arg size    how many members must be healthy; default: all that are found
+-- @arg max_lag how many entries of the log a member may still have to apply; default: 1000
+-- @arg certs   a folder on the members with ca.crt, server.crt and server.key, as /etc/kubernetes/pki/etcd; default: no TLS
 -- @arg options a file on the members with variables for etcdctl, as a shell reads them: ETCDCTL_USER='reader:password', or ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 where a member does not listen on 127.0.0.1
 local members, words = require("pxrun.members"), require("pxrun.words")
 
@@ -50,9 +50,9 @@ local function by_etcdctl()
     if answer then
       local list = json.decode(answer)
       local state = type(list) == "table" and list[1] and list[1].Status
-      if not state then error(name .. ": etcdctl printed what this script does not know: " .. answer, 0) end
+      if not state then error(name .. ": etcdctl printed unexpected output: " .. answer, 0) end
       local id = state.header.member_id
-      if tellers[id] then error(tellers[id] .. " and " .. name .. " tell of the same member: ETCDCTL_ENDPOINTS must name each one's own address", 0) end
+      if tellers[id] then error(tellers[id] .. " and " .. name .. " report the same member: ETCDCTL_ENDPOINTS must name each one's own address", 0) end
       states[name], tellers[id], newest = state, name, math.max(newest, state.raftIndex or 0)
     end
   end

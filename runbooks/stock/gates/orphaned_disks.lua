@@ -1,11 +1,11 @@
 -- No storage holds disks that belong to no guest.
 --
 -- A disk counts as orphaned when no config of a guest names it, snapshots and unused disks included, and on a node's own storage also when its guest is on another node and not replicated.
--- Such disks are left by migrations, moves and removals that were broken off. Look before you delete one
+-- Such disks are left by migrations, moves and removals that were aborted. Look before you delete one
 -- with `pvesm free`: another cluster may use the same storage. Where storages are slow to list, give the task a longer `limit`.
 --
--- @arg except storages that are not looked at, with commas between
--- @arg allow  how many orphaned disks are no reason to stop; otherwise 0
+-- @arg except storages to ignore, comma-separated
+-- @arg allow  how many orphaned disks are tolerated; default: 0
 local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 
 local except = words.set(args.except)
@@ -24,7 +24,7 @@ local named = reader:run([=[for dir in /etc/pve/nodes/*; do
   echo "$text" | grep -oE '[[:alnum:]_.-]+:[^[:space:],]+'
 done
 exit 0]=], {changes = false, check = false})
-if named.exit ~= 0 then retry("the guests' configs cannot be read, maybe since one moves: " .. named.stderr) end
+if named.exit ~= 0 then retry("the guests' configs cannot be read, possibly because a guest is migrating: " .. named.stderr) end
 
 -- Two storages may show the same disks: what they lie on is what counts.
 local lies_on, id = {}, nil

@@ -3,12 +3,12 @@
 -- It asks every server with `psql`, as the system user postgres, so there is no password. Exactly one server must be the primary. Each of the others must receive its stream
 -- and have replayed all but `max_lag` of it. Where some are late on purpose, or are fed from an archive, `replicas` says how many others there are.
 --
--- @arg group    the group of hosts that the servers are, reached by SSH; otherwise the group postgresql, if there is one
--- @arg tag      the tag of the guests that they run in, asked through the guest agent or pct; otherwise that of the gate's guests, or postgresql
--- @arg replicas how many replicas must have caught up; otherwise all servers that are found but the primary, and one at least
--- @arg max_lag  how many MiB of the log a replica may be behind; otherwise 16
--- @arg port     the port of the servers; otherwise psql's
--- @arg user     the system user that psql runs as; otherwise postgres. Its role must be allowed to read statistics, as pg_monitor is
+-- @arg group    the group of hosts that the servers are, reached by SSH; default: the group postgresql, if there is one
+-- @arg tag      the tag of the guests that they run in, asked through the guest agent or pct; default: that of the gate's guests, or postgresql
+-- @arg replicas how many replicas must have caught up; default: all servers that are found but the primary, and one at least
+-- @arg max_lag  how many MiB of the log a replica may be behind; default: 16
+-- @arg port     the port of the servers; default: psql's
+-- @arg user     the system user that psql runs as; default: postgres. Its role must be allowed to read statistics, as pg_monitor is
 local members, words = require("pxrun.members"), require("pxrun.words")
 
 -- What the server is, of which cluster, how far the log is written or replayed, in bytes from its beginning, and how a replica gets it.
@@ -29,7 +29,7 @@ for _, member in ipairs(found) do
   local answer = answers[member.name]
   if answer then
     local role, id, position, state = answer:match("^(%a+)|(%d+)|(%d*)|(%a+)%s*$")
-    if not role then error(member.name .. ": psql printed what this script does not know: " .. answer, 0) end
+    if not role then error(member.name .. ": psql printed unexpected output: " .. answer, 0) end
     if cluster_id and cluster_id ~= id then fail(member.name .. " belongs to another cluster than the servers before it") end
     cluster_id = id
     if role == "replica" then

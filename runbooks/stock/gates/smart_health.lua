@@ -1,10 +1,10 @@
--- The disks of the host are well, as far as SMART tells.
+-- The disks of the host are healthy according to SMART.
 --
--- It asks `smartctl` for every disk. Disks that tell nothing, such as those of virtual machines, are left out; when none tells anything, the gate is closed.
+-- It asks `smartctl` for every disk. Disks without SMART data, such as virtual ones, are skipped; if no disk has any, the gate is closed.
 --
--- @arg max_wear how much of its life an SSD may have used, in percent; otherwise 90
--- @arg max_bad  how many sectors may be pending, uncorrectable or have had errors; otherwise 0
--- @arg except   disks that are not looked at, such as /dev/sdb or megaraid_disk_00, with commas between
+-- @arg max_wear how much of its life an SSD may have used, in percent; default: 90
+-- @arg max_bad  how many sectors may be pending, uncorrectable or have had errors; default: 0
+-- @arg except   disks to ignore, such as /dev/sdb or megaraid_disk_00, comma-separated
 local words = require("pxrun.words")
 
 local max_wear, max_bad, except = words.number("max_wear", 90), words.number("max_bad", 0), words.set(args.except)
@@ -28,15 +28,15 @@ end
 
 local function problems_of(disk, exit)
   local problems, bad = {}, 0
-  if not disk.smart_status.passed then problems[1] = "says that it is failing" end
+  if not disk.smart_status.passed then problems[1] = "fails its SMART health check" end
   -- Bit 4 of the exit status: an attribute that foretells a failure has reached its limit.
-  if math.floor(exit / 16) % 2 == 1 then problems[#problems + 1] = "has a value at its limit" end
+  if math.floor(exit / 16) % 2 == 1 then problems[#problems + 1] = "has an attribute at its threshold" end
   for _, attribute in ipairs((disk.ata_smart_attributes or {}).table or {}) do
     if attribute.id == 197 or attribute.id == 198 then bad = math.max(bad, attribute.raw.value) end
   end
   local nvme = disk.nvme_smart_health_information_log or {}
   bad = bad + (nvme.media_errors or 0)
-  if (nvme.critical_warning or 0) ~= 0 then problems[#problems + 1] = "warns of its state" end
+  if (nvme.critical_warning or 0) ~= 0 then problems[#problems + 1] = "reports a critical warning" end
   if bad > max_bad then problems[#problems + 1] = string.format("has %d bad sectors", bad) end
   local wear = wear_of(disk) or 0
   if wear > max_wear then problems[#problems + 1] = string.format("has used %d %% of its life", wear) end
@@ -71,7 +71,7 @@ for _, device in ipairs(json.decode(self:run({"smartctl", "--scan", "-j"}, {chan
   end
 end
 if #wrong > 0 then fail(table.concat(wrong, "; ")) end
-if read == 0 then fail("no disk of " .. self.name .. " tells how it is") end
-local reading = read .. " disks are well"
-if #silent > 0 then reading = reading .. "; " .. table.concat(silent, ", ") .. " tell nothing" end
+if read == 0 then fail("no disk of " .. self.name .. " reports SMART data") end
+local reading = read .. " disks are healthy"
+if #silent > 0 then reading = reading .. "; " .. table.concat(silent, ", ") .. " without SMART data" end
 pass(reading)

@@ -2,13 +2,13 @@
 --
 -- Without one the enterprise repository refuses the node, and an upgrade ends before it begins.
 --
--- @arg days how many days it must still last; otherwise 14
+-- @arg days how many days it must still last; default: 14
 local words = require("pxrun.words")
 
 local days = words.number("days", 14)
 local info = {}
 for key, value in self:run({"pvesubscription", "get"}, {changes = false}).stdout:gmatch("(%w+): ([^\n]*)") do info[key] = value end
-if not info.status then error("pvesubscription does not tell a status", 0) end
+if not info.status then error("pvesubscription reports no status", 0) end
 if info.status ~= "active" then fail("the subscription of " .. self.name .. " is not active: " .. info.status .. (info.message and " (" .. info.message .. ")" or "")) end
 local product = info.productname or "the subscription"
 if not info.nextduedate then pass(product .. " is active") end

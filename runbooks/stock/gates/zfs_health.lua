@@ -1,16 +1,16 @@
--- The ZFS pools of the host are online, without errors, and have room.
+-- The ZFS pools of the host are online, without errors, and have free space.
 --
 -- A pool that is being resilvered is waited for. A host without any pool passes, unless `pools` names one.
 --
--- @arg pools    pools that must be there, with commas between
--- @arg max_used how full a pool may be, in percent; otherwise 85
+-- @arg pools    pools that must be there, comma-separated
+-- @arg max_used how full a pool may be, in percent; default: 85
 local words = require("pxrun.words")
 
 local limit = words.number("max_used", 85)
 local missing, wrong, waiting, fine = words.set(args.pools), {}, {}, {}
 for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes = false}).stdout:gmatch("[^\n]+") do
   local pool, health, used = line:match("^(%S+)\t(%S+)\t(%S+)$") -- a pool that cannot be opened has "-" for what is used
-  if not pool then error("zpool printed what this script does not know: " .. line, 0) end
+  if not pool then error("zpool printed unexpected output: " .. line, 0) end
   missing[pool] = nil
   local status = self:run({"zpool", "status", "-p", pool}, {changes = false}).stdout
   local problems = {}
@@ -21,7 +21,7 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
     end
   end
   local errors = status:match("\nerrors: ([^\n]*)")
-  if not errors then error("zpool status of " .. pool .. " tells nothing of errors", 0) end
+  if not errors then error("zpool status of " .. pool .. " has no errors line", 0) end
   if errors ~= "No known data errors" then problems[#problems + 1] = "has damaged data: " .. errors end
   if (tonumber(used) or 0) > limit then problems[#problems + 1] = "is " .. used .. " % full" end
   if #problems == 0 then

@@ -8,7 +8,7 @@ local members = {}
 -- inside runs a command in a guest. Without an answer the second result says why.
 local function inside(guest, command)
   local node = hosts({name = guest.node})[1]
-  if not node then return nil, "its node " .. guest.node .. " is no host of the site" end
+  if not node then return nil, "its node " .. guest.node .. " is not a host of the site" end
   local argv = guest.kind == "vm" and {"qm", "guest", "exec", tostring(guest.id), "--timeout", "30", "--"} or {"pct", "exec", tostring(guest.id), "--"}
   for _, word in ipairs(command) do argv[#argv + 1] = word end
   local r = node:run(argv, {changes = false, check = false})

@@ -1,6 +1,6 @@
 -- What the storages of the cluster hold.
 --
--- `volumes.list({"backup"})` returns the volumes of those kinds of content: `volid`, `storage`, `content`, `size`, `node` where the storage is no shared one, and where Proxmox VE knows them `vmid` and `ctime`. The second result lists
+-- `volumes.list({"backup"})` returns the volumes of those kinds of content: `volid`, `storage`, `content`, `size`, `node` where the storage is not shared, and where Proxmox VE knows them `vmid` and `ctime`. The second result lists
 -- the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
 local volumes = {}
 
@@ -31,7 +31,7 @@ function volumes.list(kinds)
   local chosen, order = {}, {}
   for i, node in ipairs(nodes) do
     if type(places[i]) == "string" then
-      unread[#unread + 1] = node.name .. " does not tell its storages: " .. places[i]
+      unread[#unread + 1] = node.name .. " cannot list its storages: " .. places[i]
     else
       for _, storage in ipairs(places[i]) do
         local key = storage.shared == 1 and storage.storage or node.name .. "/" .. storage.storage

@@ -1,4 +1,4 @@
--- What the values of `args` mean, which are texts.
+-- Parses the values of `args`, which are strings.
 --
 -- `words.number("max_lag", 16)` is the number of that name, or 16 when there is none. `words.set("100, 101")` is a table with the keys 100 and 101, as texts. `words.some(list)` writes a list for a
 -- reading, shortened after ten.
@@ -6,7 +6,7 @@ local words = {}
 
 function words.number(name, otherwise)
   if args[name] == nil then return otherwise end
-  return tonumber(args[name]) or error(name .. " is a number, and not " .. args[name], 0)
+  return tonumber(args[name]) or error(name .. " must be a number, got " .. args[name], 0)
 end
 
 function words.set(text)
