@@ -138,7 +138,7 @@ func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 func (g *question) closed(v *lua.Verdict, err error) error {
 	r := &module.Refusal{
 		Host: g.host, Gate: g.name(), Want: "that the script says pass", Look: lookAt(g.args.Script),
-		Override: "remove the gate, or change the script",
+		Fix: "remove the gate, or change the script",
 	}
 	switch {
 	case err != nil:
@@ -158,7 +158,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 func (g *question) late(closed error) error {
 	if r, ok := errors.AsType[*module.Refusal](closed); ok {
 		r.Want += " within " + g.args.Within.String()
-		r.Override = "wait longer (within), " + r.Override
+		r.Fix = "wait longer (within), " + r.Fix
 	}
 	return closed
 }
