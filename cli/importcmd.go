@@ -1,15 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"strconv"
-	"strings"
 
 	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/siteimport"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -95,6 +95,9 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	for _, note := range append(notes, more...) {
 		a.note(note)
 	}
+	if o.out == "" && a.global.json {
+		return report.WriteObject(a.Out, importedObject{Type: "imported", Nodes: len(found.Nodes), HCL: string(text)})
+	}
 	if o.out == "" {
 		_, err := a.Out.Write(text)
 		return err
@@ -103,34 +106,33 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	if err := renameio.WriteFile(o.out, text, mode); err != nil {
 		return err
 	}
+	if a.global.json {
+		return report.WriteObject(a.Out, importedObject{Type: "imported", Nodes: len(found.Nodes), File: o.out})
+	}
 	_, err = fmt.Fprintf(a.Out, "Wrote %s: %d nodes. Check it with: pxrun plan %s\n", o.out, len(found.Nodes), o.out)
 	return err
+}
+
+// importedObject is the result of import --json: the file that was written, or its text.
+type importedObject struct {
+	Type  string `json:"type"` // imported
+	Nodes int    `json:"nodes"`
+	File  string `json:"file,omitempty"`
+	HCL   string `json:"hcl,omitempty"`
 }
 
 // target reads the argument.
 func (o importOptions) target() (inventory.Host, error) {
 	h := inventory.Host{}
-	rest := o.host
-	if user, host, ok := strings.Cut(rest, "@"); ok {
-		h.SSH.User, rest = user, host
+	to, err := input.ParseLogin(o.host)
+	if err != nil {
+		return h, invalid("%w", err)
 	}
-	if host, port, err := net.SplitHostPort(rest); err == nil {
-		n, err := strconv.ParseUint(port, 10, 16)
-		if err != nil || n == 0 {
-			return h, invalid("%q is no port", port)
-		}
-		rest, h.SSH.Port = host, int(n)
-	}
-	if rest == "" || h.SSH.User == "" && strings.Contains(o.host, "@") {
-		return h, invalid("%q is no host: write [USER@]HOST[:PORT]", o.host)
-	}
-	if h.SSH.User == "" {
-		h.SSH.User = "root"
-	}
+	h.SSH.User, h.SSH.Port = cmp.Or(to.User, "root"), to.Port
 	if o.hostKeys != string(inventory.HostKeysStrict) && o.hostKeys != string(inventory.HostKeysAcceptNew) {
 		return h, invalid("invalid --host-keys %q: use strict or accept_new", o.hostKeys)
 	}
-	h.Name, h.Address, h.SSH.HostKeys = rest, strings.Trim(rest, "[]"), inventory.HostKeyPolicy(o.hostKeys)
+	h.Name, h.Address, h.SSH.HostKeys = to.Host, to.Host, inventory.HostKeyPolicy(o.hostKeys)
 	if o.identity != "" {
 		h.SSH.IdentityFiles = []string{o.identity}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // Select returns the hosts that a pattern stands for, in the site's order. It is what --limit, exec and texts in a
@@ -27,11 +28,7 @@ func Select(site *Site, pattern string) ([]string, error) {
 	}
 	var in, out map[string]bool
 	terms := 0
-	for term := range strings.SplitSeq(pattern, ",") {
-		term = strings.TrimSpace(term)
-		if term == "" {
-			continue
-		}
+	for _, term := range input.List(pattern) {
 		terms++
 		name, without := strings.CutPrefix(term, "!")
 		found, err := site.term(strings.TrimSpace(name))

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/input"
 )
@@ -24,4 +25,12 @@ func checkLink(text string) (netip.Addr, string) {
 		return netip.Addr{}, fmt.Sprintf("%s holds a zone. Corosync needs an address that is valid on its own.", text)
 	}
 	return a, ""
+}
+
+// canonicalAddress is the same for all spellings of an address.
+func canonicalAddress(address string) string {
+	if a, err := input.IP(address); err == nil {
+		return a.Unmap().String()
+	}
+	return strings.ToLower(strings.TrimSuffix(address, "."))
 }

@@ -77,7 +77,7 @@ func (a *arguments) follows(e *schema.Error, diags diag.List) bool {
 		}
 		name, isBlock, ok := p.nameAt(d)
 		last, isAttr := e.Path[len(e.Path)-1].(cty.GetAttrStep)
-		if ok && isAttr && (name == last.Name || diag.Suggest(name, p.known(isBlock)) == last.Name) {
+		if ok && isAttr && (name == last.Name || intended(name, p.known(isBlock)) == last.Name) {
 			return true
 		}
 	}

@@ -149,6 +149,8 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	values, missing := bu.givenTo(b, declared)
+	call := callSite{values: values, at: b.DefRange}
+	defer l.relocate(len(l.diags), call)
 	inner.bind(declared, values, missing, called.Labels[0])
 	inner.collectTasks(content.Blocks)
 	if l.taskCount += len(inner.all); l.taskCount > maxExpandedTasks {
@@ -157,7 +159,12 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	steps, _ := inner.steps(content.Blocks, position{})
 	inner.hooksDone()
-	bu.checks = append(bu.checks, inner.checks...)
+	bu.checks = append(bu.checks, func() {
+		defer l.relocate(len(l.diags), call)
+		for _, check := range inner.checks {
+			check()
+		}
+	})
 	for _, name := range inner.all {
 		bu.info.Tasks = append(bu.info.Tasks, label+"/"+name)
 	}
@@ -178,9 +185,9 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 	}
 	values = map[string]given{}
 	a := bu.attributes(content)
-	for name := range content.Attributes {
+	for name, attr := range content.Attributes {
 		if v, at, ok := a.value(name); ok {
-			values[name] = given{value: v, from: "the task", at: at}
+			values[name] = given{value: v, from: "the task", at: at, wider: refersToObject(attr.Expr)}
 		}
 	}
 	return values, missing

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ func (p bodyPlace) meant(diags diag.List) []string {
 	var names []string
 	for _, d := range diags {
 		if name, isBlock, ok := p.nameAt(d); ok {
-			names = append(names, diag.Suggest(name, p.known(isBlock)))
+			names = append(names, intended(name, p.known(isBlock)))
 		}
 	}
 	return names
@@ -106,7 +107,7 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 	if home, exists := homes[name]; exists && isBlock {
 		return problem("A %s block cannot stand here: it stands %s.", name, home)
 	}
-	hint := diag.DidYouMean(name, p.known(isBlock))
+	hint := cmp.Or(p.equivalent(name), diag.DidYouMean(name, p.known(isBlock)))
 	if other := diag.Suggest(name, p.known(!isBlock)); hint == "" && other != "" {
 		hint = fmt.Sprintf(" Did you mean %s?", p.form(other, !isBlock))
 	}

@@ -76,19 +76,10 @@ func placesIn(expr hcl.Expression) placesOf {
 // come in the order in which they are written, each once.
 func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, diag.List) {
 	var (
-		at    = places.whole
-		seen  = map[string]bool{}
-		names []string
-		diags diag.List
+		at     = places.whole
+		chosen inventory.Selection
+		diags  diag.List
 	)
-	add := func(more ...string) {
-		for _, name := range more {
-			if !seen[name] {
-				seen[name] = true
-				names = append(names, name)
-			}
-		}
-	}
 	var collect func(v cty.Value)
 	collect = func(v cty.Value) {
 		v, _ = v.Unmark()
@@ -98,6 +89,9 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 		case !v.IsKnown():
 			return // reported where it comes from, or deferred by the caller
 		case t.IsTupleType(), t.IsListType(), t.IsSetType():
+			if v.LengthInt() == 0 {
+				chosen.Include() // an empty group next to an exclusion is not all hosts
+			}
 			outer := at == places.whole && len(places.elements) == v.LengthInt()
 			for i, item := range v.AsValueSlice() {
 				if outer {
@@ -106,11 +100,9 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 				collect(item)
 			}
 		case t == cty.String:
-			found, err := inventory.Select(site, v.AsString())
-			if err != nil {
+			if err := chosen.Add(site, v.AsString()); err != nil {
 				diags = append(diags, diag.Error("No such host", sentence(err.Error()), at)...)
 			}
-			add(found...)
 		case t.IsObjectType() && t.HasAttribute("nodes"):
 			collect(v.GetAttr("nodes"))
 		case t.IsObjectType() && t.HasAttribute("hosts"):
@@ -122,7 +114,7 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 		}
 	}
 	collect(v)
-	return names, diags
+	return chosen.Hosts(), diags
 }
 
 // sentence begins with a capital and ends with a full stop.

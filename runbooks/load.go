@@ -195,6 +195,8 @@ func (l *loader) loadSite() {
 	}
 	l.connections()
 	l.checkAddresses()
+	l.checkNameCase()
+	l.warnOfJinja()
 	for _, c := range l.skeleton.clusters {
 		l.checkNodes(c)
 	}
@@ -286,7 +288,7 @@ func (l *loader) checkAddresses() {
 		if h.host.Address == "" {
 			continue
 		}
-		e := endpoint{h.host.Address, h.host.SSH.Port}
+		e := endpoint{canonicalAddress(h.host.Address), h.host.SSH.Port}
 		if e.port == 0 {
 			e.port = 22
 		}

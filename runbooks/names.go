@@ -3,6 +3,7 @@ package runbooks
 import (
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -37,4 +38,20 @@ func checkName(kind, name string, at hcl.Range) diag.List {
 		return wrong("The name %q has a meaning of its own in expressions and in --limit. Choose another.", name)
 	}
 	return nil
+}
+
+// checkNameCase finds names that differ only in case. In one cluster they are one host name; elsewhere they are only easy to mix up.
+func (l *loader) checkNameCase() {
+	seen := map[string]*hostDecl{}
+	for _, h := range l.skeleton.hosts {
+		key := strings.ToLower(h.name)
+		if other := seen[key]; other != nil {
+			problem := diag.Warning
+			if h.cluster != nil && h.cluster == other.cluster {
+				problem = diag.Error
+			}
+			l.report(problem("Names differ only in case", fmt.Sprintf("%q and %q (%s) are the same host name. Rename one of them.", h.name, other.name, place(other.block.DefRange)), h.block.LabelRanges[0]))
+		}
+		seen[key] = h
+	}
 }

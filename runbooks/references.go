@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -135,10 +136,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	if len(sc.args) > 0 {
 		known = append(known, "arg")
 	}
-	hint := diag.DidYouMean(root, known)
-	if hint == "" {
-		hint = l.rootHint(root)
-	}
+	hint := cmp.Or(l.rootHint(root), referenceEquivalent(root), diag.DidYouMean(root, known), " A string must be in quotes.")
 	return diag.Error("Unknown reference", fmt.Sprintf("%q is nothing that can be referred to here. References start with %s.%s", root, enumerate(known), hint), t[0].SourceRange())
 }
 
@@ -149,7 +147,7 @@ func (l *loader) rootHint(name string) string {
 			return fmt.Sprintf(" Did you mean %s.%s?", prefix, name)
 		}
 	}
-	return " A text must be written in quotes."
+	return ""
 }
 
 // checkStep checks the first name after the root: var.<name>.

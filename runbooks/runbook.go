@@ -132,7 +132,10 @@ func (l *loader) loadRunbook(b *hcl.Block) {
 	if l.opts.Runbook == rb.Name {
 		at = b.DefRange
 	}
-	bu.bind(declared, l.directArguments(declared, rb.Name, b.DefRange), at, rb.Name)
+	first := len(l.diags)
+	values := l.directArguments(declared, rb.Name, b.DefRange)
+	defer l.relocate(first, callSite{values: values})
+	bu.bind(declared, values, at, rb.Name)
 	info.known = at != hcl.Range{}
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()

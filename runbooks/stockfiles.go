@@ -18,7 +18,7 @@ func (l *loader) stockRunbook(name string) (*hcl.Block, bool) {
 	if !ok {
 		return nil, false
 	}
-	file := "built-in/" + name + ".hcl"
+	file := builtInFolder + name + ".hcl"
 	parsed, diags := parse(text, file)
 	l.report(diags)
 	if parsed == nil {

@@ -6,13 +6,20 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // explainSyntax makes the parser's complaints about the commonest slips say what to do, and drops those that only follow:
 // one quotation mark too few makes a text of every line after it.
 func explainSyntax(diags diag.List, src []byte) diag.List {
 	if i := slices.IndexFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == "Invalid character encoding" }); i >= 0 {
+		if _, err := input.Content(src); err != nil {
+			diags[i].Detail = sentence(err.Error())
+		}
 		return clean(diags[i : i+1])
+	}
+	if habit := explainHabit(diags, src); habit != nil {
+		return habit
 	}
 	var better diag.List
 	quote := false

@@ -1,10 +1,12 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
@@ -84,7 +86,8 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 		return nil, false // what is wrong with it was said at its block
 	}
 	known := slices.Concat(bu.l.opts.Modules.Names(), bu.l.decls.modules.order, stockNames())
-	hint := diag.DidYouMean(name, known)
+	short := strings.TrimPrefix(name, "ansible.builtin.")
+	hint := cmp.Or(moduleEquivalents.hint(short), diag.DidYouMean(short, known))
 	if hint == "" {
 		hint = " The command `pxrun modules` lists what there is."
 	}

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -87,6 +88,7 @@ func (v *Variable) setDefault(val cty.Value, typed bool, at diag.Range) diag.Lis
 		v.typ, v.Type = val.Type(), typeexpr.TypeString(val.Type())
 	}
 	converted, err := v.convert(val)
+	err = cmp.Or(rejectUnknownAttributes(val, v.typ), err)
 	if err != nil {
 		return diag.Error("Wrong type of default", fmt.Sprintf("The default does not fit the type %s: %s.", v.Type, err), at)
 	}
@@ -105,6 +107,9 @@ func (v *Variable) convert(val cty.Value) (cty.Value, error) {
 // accept converts a given value, checks it against the variable's rules, and makes it the variable's value.
 func (v *Variable) accept(g given, functions map[string]function.Function) diag.List {
 	val, err := v.convert(g.value)
+	if !g.wider {
+		err = cmp.Or(rejectUnknownAttributes(g.value, v.typ), err)
+	}
 	if err != nil {
 		return diag.Error("Wrong type of value", fmt.Sprintf("The value of %s %q from %s does not fit the type %s: %s.", v.word(), v.Name, g.from, v.Type, err), g.at)
 	}
@@ -222,13 +227,20 @@ func step(t hcl.Traversal, i int) (string, bool) {
 // parseText reads a value that came as text: from --var or the environment. Text for a string is taken as it is;
 // anything else is an HCL expression.
 func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List) {
+	shape := v.typ
+	if shape == cty.DynamicPseudoType && !v.Default.IsNull() {
+		shape = v.Default.Type()
+	}
+	if list, ok := plainList(text, shape); ok {
+		return list, nil
+	}
 	// Without a type, a default that is a collection shows that brackets are meant as one.
 	collection := !v.Default.IsNull() && !v.Default.Type().IsPrimitiveType() && strings.IndexAny(strings.TrimSpace(text), "[{") == 0
 	if v.typ == cty.String || v.typ == cty.DynamicPseudoType && !collection {
 		return cty.StringVal(text), nil
 	}
 	if v.typ.IsPrimitiveType() {
-		return cty.StringVal(text), nil // "8" and "true" convert
+		return cty.StringVal(strings.TrimSpace(text)), nil // "8" and "true" convert
 	}
 	wrong := func(why string) diag.List {
 		return diag.Error("Invalid value for "+v.word(), fmt.Sprintf("The value of %s %q from %s is no HCL expression of type %s: %s", v.word(), v.Name, from, v.Type, why), diag.Range{})
@@ -239,6 +251,9 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 	expr, diags := hclsyntax.ParseExpression([]byte(text), filename, hcl.InitialPos)
 	if diags.HasErrors() {
 		return cty.NilVal, wrong(diags[0].Detail)
+	}
+	if len(expr.Variables()) > 0 {
+		return cty.NilVal, wrong(`strings need double quotes, and the shell removes them unless the whole is in single quotes: 'name=["a", "b"]'.`)
 	}
 	val, diags := budget.New(context.Background(), budget.Default()).Evaluate(expr, nil)
 	if diags.HasErrors() {

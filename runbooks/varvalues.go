@@ -18,6 +18,7 @@ type given struct {
 	value cty.Value
 	from  string
 	at    diag.Range
+	wider bool // it may have more attributes than the type
 }
 
 // environPrefix is what the name of an environment variable that sets a variable begins with.
@@ -129,7 +130,7 @@ func readVarFile(name string, src *sources, functions map[string]function.Functi
 		}
 		*diags = append(*diags, more...)
 		if !more.HasErrors() {
-			values[a.Name] = given{val, name, a.Expr.Range()}
+			values[a.Name] = given{value: val, from: name, at: a.Expr.Range()}
 		}
 	}
 	return values
@@ -154,7 +155,7 @@ func parseVarJSON(name string, text []byte, diags *diag.List) map[string]given {
 	}
 	values := map[string]given{}
 	for key, v := range val.AsValueMap() {
-		values[key] = given{v, name, at}
+		values[key] = given{value: v, from: name, at: at}
 	}
 	return values
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -112,19 +112,21 @@ func sensitive(doc *runbooks.Document, name string) bool {
 
 // OpenPlan reads a saved plan. ok is false when the file is something else, such as a site.
 func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
-	f, err := os.Open(file)
-	if err != nil {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the path
 	}
-	defer f.Close()
-	head := make([]byte, 1)
-	if _, err := io.ReadFull(f, head); err != nil || head[0] != '{' {
-		return nil, false, nil
+	raw, err := input.ReadFile(file, input.MaxFile)
+	if err != nil || !bytes.HasPrefix(bytes.TrimSpace(input.Normalize(raw)), []byte("{")) || !bytes.Contains(raw, []byte(`"`+savedPlanType+`"`)) {
+		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the file
 	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, false, err
+	text, err := input.Text(raw)
+	if err == nil {
+		err = json.Unmarshal(text, &saved)
 	}
-	if err := json.NewDecoder(io.LimitReader(f, 256<<20)).Decode(&saved); err != nil || saved.Type != savedPlanType {
+	if err != nil {
+		return nil, true, Invalid("the saved plan %s is truncated or damaged: %w\nFix: copy it again, or make a new one with pxrun plan --out", file, err)
+	}
+	if saved.Type != savedPlanType {
 		return nil, false, nil
 	}
 	saved.plan, err = engine.LoadPlan(bytes.NewReader(saved.Plan))

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -111,15 +112,21 @@ func (s *scriptRun) hostsOf(v lua.Value) ([]string, error) {
 			return nil, nil
 		}
 	case []lua.Value:
-		var all []string
+		var all inventory.Selection
 		for _, item := range v {
+			if pattern, ok := item.(string); ok {
+				if err := all.Add(s.doc.Site, pattern); err != nil {
+					return nil, Invalid("%w", err)
+				}
+				continue
+			}
 			hosts, err := s.hostsOf(item)
 			if err != nil {
 				return nil, err
 			}
-			all = append(all, hosts...)
+			all.Include(hosts...)
 		}
-		return all, nil
+		return all.Hosts(), nil
 	}
 	if host, ok := lua.HostOf(v); ok {
 		return []string{host.Name()}, nil

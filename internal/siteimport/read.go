@@ -46,6 +46,8 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		return nil, nil, fmt.Errorf("%s is not a Proxmox VE node (look: pveversion)", host)
 	case !s.Mounted:
 		return nil, nil, fmt.Errorf("%s has no /etc/pve now (look: systemctl status pve-cluster)", host)
+	case s.Conf == nil && s.LocalConf != nil, s.Conf != nil && (s.Conf.ClusterName == "" || len(s.Conf.Nodes) == 0):
+		return nil, nil, fmt.Errorf("%s: /etc/pve/corosync.conf is missing, empty or incomplete; compare it with /etc/corosync/corosync.conf and repair it before importing", host)
 	}
 	f = &Found{First: s.Hostname, Conf: s.Conf.Resolved(s), Members: s.Members, Nodes: []pve.NodeState{s}}
 	if err := f.shared(ctx, s.Hostname, conn); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 )
@@ -98,7 +99,7 @@ func (s *poolSettings) validate(at string) error {
 		}
 	}
 	if s.TargetSize != "" {
-		if _, err := ceph.ParseSize(s.TargetSize); err != nil {
+		if _, err := input.Size(s.TargetSize); err != nil {
 			return schema.At(at+"target_size", err)
 		}
 	}
@@ -143,7 +144,7 @@ func (s poolSettings) wanted(data, metadata bool, have ceph.Pool) ceph.Wanted {
 	if data {
 		w.Autoscale, w.PGs, w.PGsMin, w.TargetRatio = s.Autoscale, s.PGNum, s.PGNumMin, s.TargetRatio
 		if s.TargetSize != "" {
-			bytes, _ := ceph.ParseSize(s.TargetSize) // checked by validate
+			bytes, _ := input.Size(s.TargetSize) // checked by validate
 			w.TargetBytes = &bytes
 		}
 	}

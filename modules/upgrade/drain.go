@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -84,7 +85,7 @@ func reserveOf(text string) (rolling.Reserve, error) {
 		}
 		return rolling.Reserve{Percent: n}, nil
 	}
-	bytes, err := guest.ParseBytes(text)
+	bytes, err := input.Size(text)
 	if err != nil {
 		return rolling.Reserve{}, err
 	}

@@ -3,6 +3,7 @@ package ceph_test
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -65,7 +66,7 @@ func FuzzVolumes(f *testing.F) {
 func FuzzSize(f *testing.F) {
 	f.Add("100G")
 	f.Fuzz(func(t *testing.T, text string) {
-		if n, err := ceph.ParseSize(text); err == nil && n < 0 {
+		if n, err := input.Size(text); err == nil && n < 0 {
 			t.Errorf("%q is %d", text, n)
 		}
 	})

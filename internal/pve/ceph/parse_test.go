@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
@@ -232,12 +233,12 @@ func TestVolumes(t *testing.T) {
 
 func TestSize(t *testing.T) {
 	for text, want := range map[string]int64{"100G": 100 << 30, "1": 1, "2T": 2 << 40, "1.5K": 1536, "10 MiB": 10 << 20} {
-		n, err := ceph.ParseSize(text)
+		n, err := input.Size(text)
 		require.NoError(t, err, text)
 		require.Equal(t, want, n, text)
 	}
 	for _, text := range []string{"", "x", "-1G", "1P", "99999999999999999999T"} {
-		_, err := ceph.ParseSize(text)
+		_, err := input.Size(text)
 		require.Error(t, err, text)
 	}
 }

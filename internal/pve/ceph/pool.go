@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,25 +109,6 @@ func (w Wanted) Compare(p Pool, rules []Rule) []Setting {
 		out = append(out, Setting{Option: "target_size_ratio", Before: p.TargetRatio, After: *w.TargetRatio, Value: strconv.FormatFloat(*w.TargetRatio, 'g', -1, 64)})
 	}
 	return out
-}
-
-var sizeForm = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)\s*([KMGT])?(?:i?B)?$`)
-
-// ParseSize reads a size such as "100G" in bytes. Units are powers of 1024, as Proxmox means them.
-func ParseSize(text string) (int64, error) {
-	m := sizeForm.FindStringSubmatch(strings.TrimSpace(text))
-	if m == nil {
-		return 0, fmt.Errorf("invalid size %q: use 100G, 512M or 2T", text)
-	}
-	n, err := strconv.ParseFloat(m[1], 64)
-	if err != nil {
-		return 0, fmt.Errorf("invalid size %q: %w", text, err)
-	}
-	n *= float64(int64(1) << (10 * (strings.Index("KMGT", m[2]) + len(m[2]))))
-	if n > math.MaxInt64/2 {
-		return 0, fmt.Errorf("size %q is too large", text)
-	}
-	return int64(n), nil
 }
 
 // Pool returns the pool of a name.

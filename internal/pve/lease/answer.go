@@ -13,6 +13,7 @@ import (
 type answer struct {
 	boot   string // id of the host's boot
 	number int    // of the lease, if it is higher than the caller's
+	alias  string // another name under which the run has this host's lease
 	later  bool   // the cluster's lease was left out
 	// local and cluster are how it stands there: ok, new, none or away; "" when nothing was said.
 	local, cluster string
@@ -29,6 +30,9 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		switch place {
 		case "boot":
 			said.boot = word
+			continue
+		case "alias":
+			said.alias = word
 			continue
 		case "number":
 			said.number, _ = strconv.Atoi(word) // the script has checked it

@@ -68,6 +68,9 @@ func (h *holding) step(ctx context.Context, verb, host string) (answer, error) {
 		return answer{}, fmt.Errorf("%s: lease: %w", host, err)
 	}
 	said, err := h.l.verdict(host, verb, r)
+	if twice := h.rejectAlias(host, said.alias); twice != nil {
+		return said, twice
+	}
 	if err == nil && (verb == "take" || verb == "claim") {
 		h.note(host, said)
 	}

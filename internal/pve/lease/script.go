@@ -16,7 +16,7 @@ import (
 // lease of this run; "cluster away" while pmxcfs cannot be written; "cluster none" on a
 // host without a cluster; "cluster later" where claim and leave left out a cluster; "local held LEFT" or "cluster held
 // LEFT" with the seconds that the lease has to go, followed by the file of whoever has it; "… busy" when the guard stayed
-// taken.
+// taken; "alias NAME" when this run has the local lease under another host name.
 //
 // A lease is the caller's if run and holder match. Taking one that has run out raises its number, which the line "number N" reports. A
 // renewal with a lower number than the file's is refused. Files without holder and number, of older versions, count as "" and 0.
@@ -60,13 +60,14 @@ clock() {
 	now=${now%%.*}
 }
 
-# fields: whose lease it is, when it ends and in which boot, in r, h, e and b; its number in g
+# fields: whose lease it is, when it ends and in which boot, in r, h, e and b; its number in g; the host's name in w
 fields() {
 	while IFS= read -r line; do
 		case $line in
 		'"expires": '*,) e=${line#*: } e=${e%,};;
 		'"run": "'*'",') r=${line#*: \"} r=${r%\",};;
 		'"holder": "'*'",') h=${line#*: \"} h=${h%\",};;
+		'"host": "'*'",') w=${line#*: \"} w=${w%\",};;
 		'"number": '*,) g=${line#*: } g=${g%,}; case $g in ''|0*|*[!0-9]*) g=0;; esac;;
 		'"boot": "'*'",') b=${line#*: \"} b=${b%\",}; return;; # the shell reads byte by byte
 		esac
@@ -75,7 +76,7 @@ fields() {
 
 # judge: at the time now, the state of the file is free, empty, mine, stale (at its end) or held
 judge() {
-	r='' h='' g=0 e='' b='' left='' state=held
+	r='' h='' w='' g=0 e='' b='' left='' state=held
 	if [ ! -e "$file" ]; then state=free; return; fi
 	{ fields <"$file"; } 2>/dev/null
 	case $e in
@@ -97,7 +98,7 @@ judge() {
 	esac
 }
 
-text() { printf '{\n"expires": %s,\n"run": "%s",\n"holder": "%s",\n"number": %s,\n"boot": "%s",\n"owner": %s\n}\n' "$((now + ttl))" "$run" "$holder" "$number" "$boot" "$owner"; }
+text() { printf '{\n"expires": %s,\n"run": "%s",\n"holder": "%s",\n"number": %s,\n"host": "%s",\n"boot": "%s",\n"owner": %s\n}\n' "$((now + ttl))" "$run" "$holder" "$number" "$host" "$boot" "$owner"; }
 answer() { echo "$place $1"; said=$1; }
 held() { answer "held $left"; cat "$file"; }
 
@@ -181,6 +182,7 @@ local_lease() {
 			if [ ! -e "$file" ] && [ $n -gt 5 ]; then answer away; return; fi
 			continue;;
 		take.mine)
+			[ "$w" = "$host" ] || echo "alias $w"
 			if [ "$left" -gt "$margin" ]; then
 				if replace; then answer ok; else answer away; fi
 				return

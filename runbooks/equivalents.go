@@ -1,0 +1,108 @@
+package runbooks
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/diag"
+)
+
+// equivalents maps names from Terraform and Ansible, separated by spaces, to what pxrun has instead.
+type equivalents map[string]string
+
+// hint is a sentence to append to a message, or "".
+func (e equivalents) hint(name string) string {
+	for names, text := range e {
+		if slices.Contains(strings.Fields(names), name) {
+			return " " + text
+		}
+	}
+	return ""
+}
+
+// keywordEquivalents are for arguments and blocks, wherever they are written.
+var keywordEquivalents = equivalents{
+	"count":                               "To repeat a task use for_each = range(3) and each.value; to make it optional use when = <condition>.",
+	"loop with_items with_dict with_list": "To repeat a task use for_each = [ … ] and each.value.",
+	"depends_on":                          "Tasks run in the order of the file: put a task below those that it needs. To react to one, use when = task.<name>.changed.",
+	"become become_user become_method sudo ansible_become": `To run as root, put become { method = "sudo" } in an ssh block: of the host, of the cluster, or at the top level.`,
+	"register":                                 "Later tasks can use every result without it: task.<name>.stdout, task.<name>.changed.",
+	"notify handler handlers triggers":         "Instead of a handler, add a later task with when = task.<name>.changed.",
+	"ignore_errors failed_when":                `A command accepts more exit codes with ok_exit = [0, 1]. on_failure = "continue" continues without the hosts that failed.`,
+	"changed_when":                             "A command that changes nothing takes read_only = true; creates, removes, unless and only_if decide whether it runs.",
+	"retries until":                            "Use a retry block with attempts and delay in the task, or a wait_for task.",
+	"serial max_fail_percentage":               `Put the tasks in rolling "<name>" { … } with over, max_unavailable and max_failed.`,
+	"gather_facts":                             "Facts are read when a task uses self.facts.",
+	"check_mode":                               "pxrun plan shows the changes without making them.",
+	"vars_files":                               "Declare variable blocks and pass --var-file, or use yamldecode(file(…)) in a locals block.",
+	"resource provisioner tasks play playbook": `Work is written as task "<module>" "<name>" { … } inside runbook "<name>" { … }; pxrun modules lists the modules.`,
+	"role roles include_tasks import_tasks include_role":                 `Put shared tasks in a runbook and call it with task "<runbook>" "<name>" { … }.`,
+	"provider connection":                                                "pxrun connects over SSH: declare cluster or host blocks, and put the login in an ssh block.",
+	"remote_user ansible_user ansible_port ansible_ssh_private_key_file": "The login goes in an ssh block: user, port, identity_file.",
+	"terraform backend required_providers":                               "pxrun has no providers and no state file. To require a version, use pxrun { required_version = … }.",
+	"data":                                                               "To read from a host use self.facts, or a command task with read_only = true.",
+	"output":                                                             "Results are available to later tasks as task.<name>, and to other programs with --json.",
+	"lifecycle":                                                          "pxrun has no state file: removing a task destroys nothing. For a precondition use an assert task.",
+	"dynamic":                                                            "Write each block out, or repeat the task with for_each.",
+}
+
+var moduleEquivalents = equivalents{
+	"shell raw exec remote-exec": `Use task "command" with run = "…".`,
+	"copy":                       `Use task "file" with path, and source or content.`,
+	"apt yum dnf":                `Use task "package" with names = [ … ].`,
+	"apt_repository":             `Use task "repository".`,
+	"systemd systemd_service":    `Use task "service".`,
+	"lineinfile blockinfile":     `Manage the whole file with task "file" or "template", or use task "command" with unless.`,
+	"set_fact":                   "Use a locals block, or the result of an earlier task: task.<name>.",
+	"fail":                       `Use task "assert".`,
+}
+
+var referenceEquivalents = equivalents{
+	"yes no on off True False":       "Booleans are true and false; a string needs quotes.",
+	"item count":                     "In a task with for_each, the item is each.value and its key or index is each.key.",
+	"inventory_hostname":             "The current host is self.name.",
+	"ansible_facts ansible_hostname": "Facts are in self.facts.",
+	"hostvars":                       "Use self.vars or host.<name>.vars.",
+	"path":                           "Relative paths already start at the folder of this file, so path.module is not needed.",
+	"data module":                    "The result of an earlier task is task.<name>.",
+}
+
+// synonyms are other tools' names for arguments. One applies only in a block that has the argument.
+var synonyms = map[string]string{
+	"ip": "address", "ip_address": "address", "host": "address", "hostname": "address", "ansible_host": "address",
+	"username": "user", "private_key": "identity_file", "bastion_host": "jump", "proxy_jump": "jump",
+	"src": "source", "dest": "path", "destination": "path", "cmd": "run", "command": "run", "inline": "run", "chdir": "dir",
+	"environment": "env", "no_log": "sensitive", "serial": "max_unavailable", "retries": "attempts", "hosts": "over",
+}
+
+// intended is the known name that was probably meant, or "".
+func intended(name string, known []string) string {
+	if ours := synonyms[name]; slices.Contains(known, ours) {
+		return ours
+	}
+	return diag.Suggest(name, known)
+}
+
+// equivalent is the hint for an unknown argument or block that another tool has, or "".
+func (p bodyPlace) equivalent(name string) string {
+	switch {
+	case slices.Contains(p.known(false), synonyms[name]):
+		return fmt.Sprintf(" Did you mean %q?", synonyms[name])
+	case slices.Contains(p.known(true), "ssh") && slices.Contains(bodyPlace{schema: sshSchema}.known(false), name):
+		return fmt.Sprintf(" It belongs in an ssh block: ssh { %s = … }.", name)
+	case name == "source" && slices.Contains(p.known(true), "task"):
+		return " All .hcl files of a folder are read together." + keywordEquivalents.hint("role")
+	}
+	return keywordEquivalents.hint(name)
+}
+
+var shellVariable = regexp.MustCompile(`^[A-Z][A-Z0-9_]+$`)
+
+func referenceEquivalent(name string) string {
+	if shellVariable.MatchString(name) {
+		return fmt.Sprintf(" For a shell variable on the host write $${%s}; for pxrun's own environment, env(%q). A string needs quotes.", name, name)
+	}
+	return referenceEquivalents.hint(name)
+}

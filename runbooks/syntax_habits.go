@@ -1,0 +1,84 @@
+package runbooks
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+var (
+	heredocSpace      = regexp.MustCompile(`(<<-?\w+)[ \t]+$`)
+	heredocShell      = regexp.MustCompile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)
+	yamlPair          = regexp.MustCompile(`^\s*(\w+):(\s|$)`)
+	bareInterpolation = regexp.MustCompile(`^[^"]*\$\{?((?:var|local|arg|secret|self|each|task|host|group|cluster)\.[\w.]+)`)
+	bareJinja         = regexp.MustCompile(`^[^"]*\{\{\s*(\w+)`)
+	jinjaVariable     = regexp.MustCompile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
+	invisible         = regexp.MustCompile(`^(?:[^"]|"[^"]*")*?([\x{a0}\x{200b}\x{202f}\x{feff}])`)
+)
+
+// explainHabit recognizes a first syntax error that comes from the habits of another language, or from a character that cannot be
+// seen. The parser's further errors mostly follow from it.
+func explainHabit(diags diag.List, src []byte) diag.List {
+	if len(diags) == 0 {
+		return nil
+	}
+	first := diag.Sort(diags)[0]
+	if first.Subject == nil || first.Subject.Start.Byte > len(src) {
+		return nil
+	}
+	at := *first.Subject
+	line, _, _ := bytes.Cut(src[bytes.LastIndexByte(src[:at.Start.Byte], '\n')+1:], []byte("\n"))
+	if m := heredocSpace.FindSubmatch(line); m != nil {
+		return diag.Error("Space after heredoc marker", fmt.Sprintf("The line must end right after %s. Remove the trailing space.", m[1]), at)
+	}
+	if m := heredocShell.FindSubmatch(line); m != nil {
+		return diag.Error("Invalid heredoc marker", fmt.Sprintf("Write %s%s, without spaces or quotes. Inside it, $${ gives a literal ${.", m[1], m[2]), at)
+	}
+	if m := yamlPair.FindSubmatch(line); m != nil && first.Summary == "Argument or block definition required" {
+		return diag.Error("YAML syntax", "pxrun reads HCL, not YAML: an argument is name = value, with strings in quotes."+keywordEquivalents.hint(string(m[1])), at)
+	}
+	if m := bareInterpolation.FindSubmatch(line); m != nil && bytes.HasPrefix(src[at.Start.Byte:], []byte("$")) {
+		return diag.Error("Interpolation outside a string", fmt.Sprintf(`Write %s alone, or "${%s}" in quotes.`, m[1], m[1]), at)
+	}
+	if m := bareJinja.FindSubmatch(line); m != nil {
+		return diag.Error("Jinja syntax", fmt.Sprintf(`pxrun does not expand {{ … }}. Write var.%s alone, or "${var.%s}" in quotes.`, m[1], m[1]), at)
+	}
+	if m := invisible.FindSubmatch(line); m != nil {
+		return diag.Error("Invisible character", fmt.Sprintf("This line contains %U, probably copied from a web page or a document. Replace it with a plain space.", bytes.Runes(m[1])[0]), at)
+	}
+	return nil
+}
+
+// warnOfJinja finds {{ name }} in strings, which would reach a host as it is. Only names that pxrun could fill in count: Proxmox VE
+// has templates of its own in this form.
+func (l *loader) warnOfJinja() {
+	for _, name := range l.src.order {
+		file := l.src.files[name]
+		body, ok := file.Body.(*hclsyntax.Body)
+		if !ok || !bytes.Contains(file.Bytes, []byte("{{")) {
+			continue
+		}
+		l.report(hclsyntax.VisitAll(body, func(n hclsyntax.Node) hcl.Diagnostics {
+			literal, ok := n.(*hclsyntax.LiteralValueExpr)
+			if !ok || literal.Val.Type() != cty.String || !literal.Val.IsKnown() {
+				return nil
+			}
+			for _, m := range jinjaVariable.FindAllStringSubmatch(literal.Val.AsString(), -1) {
+				ours := map[string]string{"item": "each.value", "inventory_hostname": "self.name"}[m[1]]
+				if l.variableBy[m[1]] != nil && !slices.Contains([]string{"{{cluster}}", "{{node}}", "{{vmid}}", "{{guestname}}"}, m[0]) {
+					ours = "var." + m[1]
+				}
+				if ours != "" {
+					return diag.Warning("Jinja syntax", fmt.Sprintf("%s is not expanded and stays in the string. To insert the value, write ${%s}.", m[0], ours), literal.Range())
+				}
+			}
+			return nil
+		}))
+	}
+}
