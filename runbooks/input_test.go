@@ -44,6 +44,7 @@ func TestFilesFromWindowsAreReadOrNamed(t *testing.T) {
 		{block: "# Z\xfcrich\rlocals { a = \"hunter2\" }", expr: "local.a"},
 		{block: `secret "s" { file = "data" }`, expr: "secret.s", data: "\ufeffhunter2\r\n"},
 		{block: `secret "s" { file = "data" }`, expr: "secret.s", data: "h\x00u\x00n\x00", problem: "UTF-16"},
+		{block: `secret "s" { file = "data" }`, expr: "secret.s", data: "hunter2 \n\n", problem: "White space"},
 		{block: sealed, expr: "secret.s", data: "\ufeff" + strings.ReplaceAll(seal(t, "hunter2", true, id.Recipient()), "\n", "\r\n")},
 		{block: sealed, expr: "secret.s", data: "hunter2\n", problem: "not encrypted"},
 		{block: sealed, expr: "secret.s", data: "age-encryption.org/v1\nhunter2\n", problem: "damaged"},

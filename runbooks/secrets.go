@@ -145,6 +145,9 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 		l.report(diag.Error("Secret is empty", fmt.Sprintf("The secret %q was read, but there is nothing in it.", s.name), s.at))
 		return unknown
 	}
+	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {
+		l.report(diag.Warning("White space in a secret", fmt.Sprintf("The secret %q starts or ends with spaces or empty lines, which are used as part of it. Remove them at its source if that is not intended.", s.name), s.at))
+	}
 	l.hidden.addText(text)
 	l.secretText[s.name] = secret.New(text)
 	return cty.StringVal(text).Mark(secret.Mark)

@@ -1,14 +1,12 @@
 package budget
 
 import (
-	"cmp"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 // The parser and the evaluator call themselves for each level of nesting and for each operator of a chain. Go ends the
@@ -58,7 +56,7 @@ func checkTokens(tokens hclsyntax.Tokens) diag.List {
 				top.operators = 0
 			}
 		case hclsyntax.TokenNumberLit:
-			if tooLarge(string(t.Bytes)) {
+			if input.NumberTooLarge(string(t.Bytes)) {
 				return diag.Error("Number too large", fmt.Sprintf("Numbers may have up to %d digits.", maxDigits), t.Range)
 			}
 		case hclsyntax.TokenComma, hclsyntax.TokenEqual:
@@ -75,11 +73,4 @@ func checkTokens(tokens hclsyntax.Tokens) diag.List {
 		}
 	}
 	return nil
-}
-
-// tooLarge tells whether a number would fill the memory when it is written out: 1e999999999.
-func tooLarge(number string) bool {
-	mantissa, exponent, _ := strings.Cut(strings.ToLower(number), "e")
-	n, err := strconv.Atoi(cmp.Or(strings.TrimLeft(exponent, "+-"), "0"))
-	return len(mantissa) > maxDigits || err != nil || n > maxDigits
 }

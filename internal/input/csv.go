@@ -61,6 +61,7 @@ func csvReader(text string) *csv.Reader {
 	}
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.Comma, reader.FieldsPerRecord = comma, -1
+	reader.TrimLeadingSpace = comma != '\t' && strings.Contains(header, string(comma)+" ") // typed as "name, address"
 	return reader
 }
 
@@ -68,7 +69,7 @@ func csvReader(text string) *csv.Reader {
 func nameColumns(header []string, rows [][]string) (columns []string, kept [][]string, _ error) {
 	kept, seen := make([][]string, len(rows)), map[string]bool{}
 	for i, name := range header {
-		switch {
+		switch name = strings.TrimSpace(name); {
 		case name == "" && !slices.ContainsFunc(rows, func(row []string) bool { return row[i] != "" }):
 			continue
 		case name == "" && i > 0: // the first may be an index

@@ -98,7 +98,8 @@ func TestCSV(t *testing.T) {
 		return fmt.Sprintf("%q %q", columns, rows), err
 	}, map[string]string{
 		"\ufeffa,b\r1,\"2,5\"\r": table, "a;b\r\n1;2,5\r\n;\r\n": table, "sep=;\na;b;;\n1;2,5;;": table, "\na\tb\n1\t2,5": table,
-		"Hosts\na,b": "!line 2 has 2 fields", "Hosts,\na,b": "!title", "a,a": "!duplicate", "a,b\na,b": "!repeats", "": "!missing header",
+		"a , b\n1, \"2,5\"": table,
+		"Hosts\na,b":        "!line 2 has 2 fields", "Hosts,\na,b": "!title", "a,a": "!duplicate", "a,b\na,b": "!repeats", "": "!missing header",
 	})
 }
 

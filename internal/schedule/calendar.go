@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -13,11 +14,14 @@ import (
 	"github.com/teambition/rrule-go"
 )
 
+// trailingSpace is white space at the end of a line that is not continued. With it, "VEVENT " would be an unknown component, and skipped.
+var trailingSpace = regexp.MustCompile(`\s*(?:\n(\S)|\z)`)
+
 // ParseCalendar reads the events of an iCalendar file. Dates, and times without a zone, are in loc. An event that cannot be read
 // is an error: skipping it would let a run start on a holiday.
 func ParseCalendar(text []byte, loc *time.Location) (Blackout, error) {
 	var all Blackout
-	decoder := ical.NewDecoder(bytes.NewReader(text))
+	decoder := ical.NewDecoder(bytes.NewReader(trailingSpace.ReplaceAll(text, []byte("\n$1"))))
 	for range max(1, bytes.Count(bytes.ToUpper(text), []byte("BEGIN:VCALENDAR"))) {
 		var calendar *ical.Calendar
 		var err error

@@ -59,3 +59,11 @@ func FuzzParseCalendar(f *testing.F) {
 		}
 	})
 }
+
+func TestTrailingSpacesHideNoEvent(t *testing.T) {
+	text := strings.ReplaceAll(string(calendar("SUMMARY:New | Year|DTSTART:20270101 ")), "VEVENT\n", "VEVENT \n  \n") + "  "
+	b, err := ParseCalendar([]byte(text), time.UTC)
+	require.NoError(t, err)
+	require.Len(t, b, 1)
+	require.Equal(t, "New Year", b[0].Name)
+}

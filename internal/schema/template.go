@@ -72,6 +72,9 @@ func templateError(diags hcl.Diagnostics) error {
 		if d.Severity != hcl.DiagError {
 			continue
 		}
+		if d.Summary == "Unknown variable" {
+			d.Detail += " A template sees only the vars of its task: pass vars = { x = var.x } and write ${x}. For a literal ${ write $${."
+		}
 		at := ""
 		if d.Subject != nil {
 			at = fmt.Sprintf("%s:%d: ", d.Subject.Filename, d.Subject.Start.Line)
