@@ -119,7 +119,7 @@ func (s *Site) glob(pattern string) ([]string, error) {
 func nobody(kind, name string, known []string) error {
 	hint := diag.DidYouMean(name, known)
 	if hint == "" && len(known) > 0 && len(known) <= 12 {
-		hint = " There is " + strings.Join(known, ", ") + "."
+		hint = " Available: " + strings.Join(known, ", ") + "."
 	}
 	if hint != "" {
 		hint = "." + hint

@@ -18,11 +18,11 @@ func checkLink(text string) (netip.Addr, string) {
 		}
 		return netip.Addr{}, fmt.Sprintf("%q is a name. Corosync links need IP addresses: a name that does not resolve during a failure would take the cluster down with it.", text)
 	case a.IsUnspecified(), a.IsMulticast():
-		return netip.Addr{}, fmt.Sprintf("%s is the address of no single host.", text)
+		return netip.Addr{}, fmt.Sprintf("%s is not the address of a single host.", text)
 	case a.IsLoopback():
 		return netip.Addr{}, fmt.Sprintf("%s is a loopback address, which other nodes cannot reach.", text)
 	case a.Zone() != "":
-		return netip.Addr{}, fmt.Sprintf("%s holds a zone. Corosync needs an address that is valid on its own.", text)
+		return netip.Addr{}, fmt.Sprintf("%s includes a zone. Corosync needs an address that is valid on its own.", text)
 	}
 	return a, ""
 }

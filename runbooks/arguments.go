@@ -200,7 +200,7 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 		}
 		if _, hidden := marks[secret.Mark]; hidden {
 			return nil, nil, diag.Error("Secret items", "The keys of for_each are shown in plans and reports, and these are secret. "+
-				"Go over something that is not, and look the secret up by each.key.", at)
+				"Iterate over values that are not secret, and look the secret up by each.key.", at)
 		}
 		items, diags := itemsOf(v, marks, at)
 		return items, nil, diags
@@ -221,7 +221,7 @@ func itemsOf(v cty.Value, marks cty.ValueMarks, at hcl.Range) ([]engine.Item, di
 		}
 		text, err := convert.Convert(key, cty.String)
 		if err != nil || text.IsNull() || !text.IsKnown() || text.IsMarked() {
-			return nil, diag.Error("Invalid for_each", "Items of a set are told apart by their values, which must be texts or numbers here. Use a map or a list.", at)
+			return nil, diag.Error("Invalid for_each", "Items of a set are identified by their values, which must be strings or numbers here. Use a map or a list.", at)
 		}
 		items = append(items, engine.Item{Key: text.AsString(), Value: item.WithMarks(marks)})
 	}
@@ -264,7 +264,7 @@ func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items 
 		before := len(diags)
 		for _, d := range evaluate(s) {
 			if d.Subject == nil || !overlaps(diags[:before], *d.Subject) {
-				d.Detail += " It is so for " + who + "."
+				d.Detail += " This applies to " + who + "."
 				diags = append(diags, d)
 			}
 		}

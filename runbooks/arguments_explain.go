@@ -108,7 +108,7 @@ func (a *arguments) checkName(args any) diag.List {
 		return nil
 	}
 	if err := judge.ValidateTask(a.task); err != nil {
-		return diag.Error("Unusable name", fmt.Sprintf("The name of the task is that of what it makes: %v.", err), a.label)
+		return diag.Error("Unusable name", fmt.Sprintf("The task's name is also the name of what it creates: %v.", err), a.label)
 	}
 	return nil
 }

@@ -197,7 +197,7 @@ func (c *attributeCheck) steps(s *shape, t hcl.Traversal, from int, before func(
 			c.report(t[i], "%s is a list and has no attribute %q. Write [0] for its first element, or [*] for all of them.", before(i), name)
 			return nil
 		case s.kind >= shapeText:
-			c.report(t[i], "%s is %s and has no parts.", before(i), s.what())
+			c.report(t[i], "%s is %s and has no attributes or elements.", before(i), s.what())
 			return nil
 		default:
 			return nil
@@ -232,7 +232,7 @@ func (c *attributeCheck) unknownHost(at hcl.Traverser, s *shape, name, before st
 	if s.elem != nil && s.elem.attrs != nil {
 		if _, output := s.elem.attrs[name]; output {
 			before, _, _ := strings.Cut(before, "[")
-			hint = fmt.Sprintf(" Say of which host: %s[self.name].%s.", before, name)
+			hint = fmt.Sprintf(" Name the host: %s[self.name].%s.", before, name)
 		}
 	}
 	c.report(at, "%s has one entry for each host, and there is no host %q.%s", before, name, hint)

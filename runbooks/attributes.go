@@ -46,7 +46,7 @@ func (a attributes) wrong(name string, at hcl.Range, wanted string, got cty.Valu
 }
 
 func wrongType(name, wanted string, got cty.Value, at hcl.Range) diag.List {
-	return diag.Error("Wrong type", fmt.Sprintf("%s wanted %s, got %s.", name, wanted, describe(got)), at)
+	return diag.Error("Wrong type", fmt.Sprintf("%s must be %s, not %s.", name, wanted, describe(got)), at)
 }
 
 // describe says what a value is without saying what it holds.
@@ -73,7 +73,7 @@ func (a attributes) text(name string, into *string) (at hcl.Range, ok bool) {
 	plain, _ := v.Unmark()
 	s, err := convert.Convert(plain, cty.String)
 	if err != nil {
-		a.wrong(name, at, "a text", v)
+		a.wrong(name, at, "a string", v)
 		return at, false
 	}
 	*into = s.AsString()
@@ -88,7 +88,7 @@ func (a attributes) secretText(name string, into *secret.String) {
 	}
 	plain, _ := v.UnmarkDeep()
 	if plain.Type() != cty.String {
-		a.wrong(name, at, "a text", v)
+		a.wrong(name, at, "a string", v)
 		return
 	}
 	if !secret.Is(v) {
@@ -136,7 +136,7 @@ func wholeNumber(name string, v cty.Value, least, most int, at hcl.Range) (int, 
 	}
 	n, exact := num.AsBigFloat().Int64()
 	if exact != big.Exact {
-		return 0, diag.Error("Wrong type", fmt.Sprintf("%s wanted a whole number, got a fraction.", name), at)
+		return 0, diag.Error("Wrong type", fmt.Sprintf("%s must be a whole number, not a fraction.", name), at)
 	}
 	if n < int64(least) || n > int64(most) {
 		return 0, diag.Error("Value out of bounds", fmt.Sprintf("%s must be from %d to %d, not %d.", name, least, most, n), at)
@@ -197,7 +197,7 @@ func textList(name string, v cty.Value, at hcl.Range) ([]string, diag.List) {
 	for _, item := range items {
 		s, err := convert.Convert(item, cty.String)
 		if err != nil || s.IsNull() || !s.IsKnown() {
-			return nil, wrongType(name, "a text or a list of texts", v, at)
+			return nil, wrongType(name, "a string or a list of strings", v, at)
 		}
 		texts = append(texts, s.AsString())
 	}

@@ -133,7 +133,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	case l.taskCount > maxExpandedTasks, l.src.budget.Stopped() != nil:
 		return nil, wrong
 	case p.rolling != nil || p.parallel:
-		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot stand inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
+		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
 		return nil, wrong
 	case slices.Contains(bu.calls, called.Labels[0]):
 		l.report(diag.Error("Runbook inside itself", fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))

@@ -113,13 +113,13 @@ func TestWrongUsesOfRunbooks(t *testing.T) {
     greeting = "a"
     times    = "many"
   }
-}`, `does not fit the type number`},
+}`, `does not match the type number`},
 		{"inside a block", `runbook "o" {
   hosts = [host.a]
   parallel {
     task "inner" "x" { greeting = "a" }
   }
-}`, `cannot stand inside a parallel or rolling block`},
+}`, `cannot be used inside a parallel or rolling block`},
 		{"inside itself", `runbook "o" {
   hosts = [host.a]
   task "o" "x" {}
@@ -131,7 +131,7 @@ func TestWrongUsesOfRunbooks(t *testing.T) {
 		{"a point that does not exist", `hook "inner" "before_sy" {
   task "command" "x" { run = "true" }
 }`, `The runbook "inner" has no point "before_sy". Did you mean "before_say"?`},
-		{"a point of nothing", `hook "health_check" "sometimes" {}`, `these are before_<task>, after_<task> and between_nodes`},
+		{"a point of nothing", `hook "health_check" "sometimes" {}`, `The points are before_<task>, after_<task> and between_nodes`},
 		{"a runbook that does not exist", `hook "iner" "before_say" {}`, `Did you mean "inner"?`},
 		{"no such window", `runbook "o" {
   rolling "r" {
@@ -259,7 +259,7 @@ runbook "greet" {
 	_, diags = load(t, fmt.Sprintf(src, "arg"), give("0"))
 	require.ErrorContains(t, diags, `Invalid value for argument; Say it once at least, not 0 times. (argument "times", from --arg)`)
 	_, diags = load(t, fmt.Sprintf(src, "arg"), give("many"))
-	require.ErrorContains(t, diags, `The value of argument "times" from --arg does not fit the type number`)
+	require.ErrorContains(t, diags, `The value of argument "times" from --arg does not match the type number`)
 	_, diags = load(t, fmt.Sprintf(src, "var"), give("3"))
 	require.ErrorContains(t, diags, "A validation can refer only to its own argument, arg.times. There is no var.times here.")
 }

@@ -111,7 +111,7 @@ func (l *loader) checkIDs(c *clusterDecl) {
 			continue
 		}
 		if first, twice := seen[n.host.Node.ID]; twice {
-			l.report(diag.Error("Duplicate node id", fmt.Sprintf("%s has the id %d of %s.", n.name, n.host.Node.ID, first.name), attributeRange(n.content, "id", n.block.DefRange)))
+			l.report(diag.Error("Duplicate node id", fmt.Sprintf("%s has the same id %d as %s.", n.name, n.host.Node.ID, first.name), attributeRange(n.content, "id", n.block.DefRange)))
 			continue
 		}
 		seen[n.host.Node.ID] = n

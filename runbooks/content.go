@@ -105,7 +105,7 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 		return problem("%q is a block, not an argument: write %s, without an equals sign.", name, p.header(name))
 	}
 	if home, exists := homes[name]; exists && isBlock {
-		return problem("A %s block cannot stand here: it stands %s.", name, home)
+		return problem("A %s block is not allowed here: it belongs %s.", name, home)
 	}
 	hint := cmp.Or(p.equivalent(name), diag.DidYouMean(name, p.known(isBlock)))
 	if other := diag.Suggest(name, p.known(!isBlock)); hint == "" && other != "" {
@@ -127,11 +127,11 @@ func (p bodyPlace) list(blocks bool) string {
 	case len(known) == 0 && blocks:
 		return " It takes no blocks."
 	case len(known) == 0:
-		return " Only blocks stand here: " + enumerate(p.known(true)) + "."
+		return " Only blocks are allowed here: " + enumerate(p.known(true)) + "."
 	case p.more != "" && !blocks:
 		return p.more
 	}
-	return " There is " + enumerate(known) + "."
+	return " Available: " + enumerate(known) + "."
 }
 
 func (p bodyPlace) form(name string, block bool) string {
@@ -161,24 +161,24 @@ func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
 	if !ok || d.Subject == nil || !missing && !extra || !slices.Contains(p.known(true), name) {
 		return d
 	}
-	what := "Here one of the labels is missing."
+	what := "A label is missing."
 	if extra {
-		what = "Here is a label too many."
+		what = "There is an extra label."
 	}
 	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s block is written %s. %s", name, p.header(name), what), *d.Subject)[0]
 }
 
 // homes say where the blocks stand that may be found in the wrong place.
 var homes = map[string]string{
-	"node": "inside of a cluster block", "validation": "inside of a variable or argument block", "become": "inside of an ssh block",
-	"task": "inside of a runbook block", "parallel": "inside of a runbook block", "rolling": "inside of a runbook block",
-	"between": "inside of a rolling block", "argument": "inside of a runbook block", "hook": atTop, "gate": atTop,
-	"retry": "inside of a task block", "ssh": "at the top of a file, or inside of a cluster, node or host block",
+	"node": "inside a cluster block", "validation": "inside a variable or argument block", "become": "inside an ssh block",
+	"task": "inside a runbook block", "parallel": "inside a runbook block", "rolling": "inside a runbook block",
+	"between": "inside a rolling block", "argument": "inside a runbook block", "hook": atTop, "gate": atTop,
+	"retry": "inside a task block", "ssh": "at the top of a file, or inside a cluster, node or host block",
 	"cluster": atTop, "host": atTop, "group": atTop, "variable": atTop, "locals": atTop, "secret": atTop, "runbook": atTop,
-	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop, "blackout": "inside of a schedule block", "approval": "inside of a schedule block",
+	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop, "blackout": "inside a schedule block", "approval": "inside a schedule block",
 }
 
-const atTop = "at the top of a file, outside of all other blocks"
+const atTop = "at the top of a file, outside all other blocks"
 
 // between is the first part of a text that stands between two marks.
 func between(text, left, right string) string {

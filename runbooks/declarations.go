@@ -140,5 +140,5 @@ func identifier(kind, name string, at hcl.Range) diag.List {
 	if hclsyntax.ValidIdentifier(name) {
 		return nil
 	}
-	return diag.Error("Invalid name", fmt.Sprintf("%q is no valid name for a %s: a name starts with a letter and holds letters, digits, _ and -.", name, kind), at)
+	return diag.Error("Invalid name", fmt.Sprintf("%q is not a valid name for a %s: a name starts with a letter and contains only letters, digits, _ and -.", name, kind), at)
 }

@@ -15,7 +15,7 @@ func written(_ context.Context, file module.Script) (module.Module, diag.List) {
 	file.Uses("shared.lua", []byte("shared"))
 	switch string(file.Text) {
 	case "wrong":
-		return nil, append(diag.Error("Wrong module", "one thing", diag.Line(file.Path, file.Text, 1)), diag.Error("Wrong module", "another", diag.Range{})...)
+		return nil, append(diag.Error("Invalid module", "one thing", diag.Line(file.Path, file.Text, 1)), diag.Error("Invalid module", "another", diag.Range{})...)
 	case "careless":
 		return define[struct {
 			When string `hcl:"when" doc:"When."`
@@ -47,7 +47,7 @@ runbook "mine" {
 
 func TestMistakesInModulesAreToldAtTheirPlace(t *testing.T) {
 	for src, want := range map[string]string{
-		`module "mine" { source = "wrong.lua" }`:    "/wrong.lua:1,1\n  one thing\nerror: Wrong module\n  at site.hcl:1,26 \"wrong.lua\"\n  another\n",
+		`module "mine" { source = "wrong.lua" }`:    "/wrong.lua:1,1\n  one thing\nerror: Invalid module\n  at site.hcl:1,26 \"wrong.lua\"\n  another\n",
 		`module "mine" { source = "careless.lua" }`: "The module \"mine\" declares the argument \"when\", which every task has. Give it another name.",
 		`module "mine" {}`:                          "error: No such module\n  at site.hcl:1,8 \"mine\"\n",
 		`module "command" {}`:                       `"command" is the name of a built-in module.`,

@@ -166,10 +166,10 @@ func (l *loader) get(r ref, at hcl.Range) cty.Value {
 
 func cycle(path []ref, at hcl.Range) diag.List {
 	if len(path) == 2 {
-		return diag.Error("Reference to itself", fmt.Sprintf("%s cannot be defined by itself.", path[0]), at)
+		return diag.Error("Self-reference", fmt.Sprintf("%s cannot refer to itself.", path[0]), at)
 	}
-	return diag.Error("References in a circle", fmt.Sprintf("Each of these needs the next one first, and the last is the first again: %s. "+
-		"Break the circle by writing one of them without the other.", strings.Join(valuesOf(path, ref.String), " → ")), at)
+	return diag.Error("Reference cycle", fmt.Sprintf("These values depend on each other: %s. "+
+		"Remove one of the references.", strings.Join(valuesOf(path, ref.String), " → ")), at)
 }
 
 func (l *loader) compute(r ref) cty.Value {

@@ -16,7 +16,7 @@ import (
 func network(text string, index int) (*net.IPNet, error) {
 	p, err := netip.ParsePrefix(text)
 	if err != nil {
-		return nil, function.NewArgErrorf(index, "%q is no network such as 10.0.1.0/24", text)
+		return nil, function.NewArgErrorf(index, "%q is not a valid network such as 10.0.1.0/24", text)
 	}
 	p = p.Masked()
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}, nil
@@ -122,7 +122,7 @@ func nextSubnet(base, last *net.IPNet, length int) (*net.IPNet, error) {
 	}
 	next, over := cidr.NextSubnet(last, length)
 	if over || !base.Contains(next.IP) {
-		return nil, fmt.Errorf("there is no room left in %s", base)
+		return nil, fmt.Errorf("there is no address space left in %s", base)
 	}
 	return next, nil
 }
@@ -131,7 +131,7 @@ func nextSubnet(base, last *net.IPNet, length int) (*net.IPNet, error) {
 var cidrContainsFunc = stringFunc(cty.Bool, []string{"prefix", "address"}, func(a []string) (cty.Value, error) {
 	outer, err := netip.ParsePrefix(a[0])
 	if err != nil {
-		return cty.NilVal, function.NewArgErrorf(0, "%q is no network such as 10.0.1.0/24", a[0])
+		return cty.NilVal, function.NewArgErrorf(0, "%q is not a valid network such as 10.0.1.0/24", a[0])
 	}
 	if addr, err := netip.ParseAddr(a[1]); err == nil {
 		return cty.BoolVal(outer.Contains(addr.Unmap())), nil

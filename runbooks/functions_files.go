@@ -105,7 +105,7 @@ func readText(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("there is no file %q; a relative path starts at the folder of the file that it stands in", name)
+		return nil, fmt.Errorf("there is no file %q; a relative path starts at the folder of the file that contains it", name)
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
@@ -159,7 +159,7 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 		}
 		for name, v := range vars.AsValueMap() {
 			if !hclsyntax.ValidIdentifier(name) {
-				return cty.NilVal, function.NewArgErrorf(1, "%q is no name that a template could use", name)
+				return cty.NilVal, function.NewArgErrorf(1, "%q is not a valid name for a template variable", name)
 			}
 			ctx.Variables[name] = v.WithMarks(marks)
 		}
@@ -204,9 +204,9 @@ func renderTemplate(b *budget.Budget, text []byte, name string, ctx *hcl.EvalCon
 		return cty.UnknownVal(cty.String).WithMarks(marks), nil
 	case plain.Type() != cty.String:
 		if secret.Is(v) {
-			return cty.NilVal, fmt.Errorf("%s: the template gives no text", name)
+			return cty.NilVal, fmt.Errorf("%s: the template does not produce a string", name)
 		}
-		return cty.NilVal, fmt.Errorf("%s: the template gives a %s, no text", name, plain.Type().FriendlyName())
+		return cty.NilVal, fmt.Errorf("%s: the template produces a %s, not a string", name, plain.Type().FriendlyName())
 	}
 	return v, nil
 }

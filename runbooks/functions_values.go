@@ -79,7 +79,7 @@ var (
 			return cty.NilVal, function.NewArgErrorf(0, "not base64")
 		}
 		if !utf8.Valid(raw) {
-			return cty.NilVal, function.NewArgErrorf(0, "the decoded bytes are no UTF-8 text")
+			return cty.NilVal, function.NewArgErrorf(0, "the decoded bytes are not valid UTF-8")
 		}
 		return cty.StringVal(string(raw)), nil
 	})
@@ -215,7 +215,7 @@ var indexFunc = function.New(&function.Spec{
 				return cty.NumberIntVal(int64(i)), nil
 			}
 		}
-		return cty.NilVal, errors.New("the list does not hold the value")
+		return cty.NilVal, errors.New("the list does not contain the value")
 	},
 })
 
@@ -338,7 +338,7 @@ func timestampFunc(now time.Time) function.Function {
 		Type: function.StaticReturnType(cty.String),
 		Impl: func([]cty.Value, cty.Type) (cty.Value, error) {
 			if now.IsZero() {
-				return cty.NilVal, errors.New("there is no clock here")
+				return cty.NilVal, errors.New("the current time is not available here")
 			}
 			return cty.StringVal(now.UTC().Format(time.RFC3339)), nil
 		},

@@ -125,7 +125,7 @@ func (l *loader) checkGates() {
 		b := l.decls.gates.byName[name]
 		attributes, _ := b.Body.JustAttributes()
 		if _, bound := attributes["guests"]; !bound {
-			l.report(diag.Error("Missing argument", fmt.Sprintf("The gate %q is bound to no guests: write guests = tag(\"…\"). A gate for every host is a check block in a rolling block.", name), b.DefRange))
+			l.report(diag.Error("Missing argument", fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). A gate for every host is a check block in a rolling block.", name), b.DefRange))
 		}
 		if len(l.skeleton.clusters) == 0 {
 			l.report(diag.Error("Gate without a cluster", "A gate block is about the guests of a cluster, and the files declare none.", b.DefRange))

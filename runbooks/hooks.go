@@ -97,7 +97,7 @@ func (l *loader) checkHooks() {
 			l.report(diag.Error("Unknown runbook", fmt.Sprintf("There is no runbook %q.%s", b.Labels[0], suggestion(b.Labels[0], known)), b.LabelRanges[0]))
 		}
 		if !strings.HasPrefix(b.Labels[1], "before_") && !strings.HasPrefix(b.Labels[1], "after_") && b.Labels[1] != betweenNodes {
-			l.report(diag.Error("Unknown point", fmt.Sprintf("%q is no point of a runbook: these are before_<task>, after_<task> and %s.", b.Labels[1], betweenNodes), b.LabelRanges[1]))
+			l.report(diag.Error("Unknown point", fmt.Sprintf("%q is not a hook point. The points are before_<task>, after_<task> and %s.", b.Labels[1], betweenNodes), b.LabelRanges[1]))
 		}
 	}
 }

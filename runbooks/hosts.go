@@ -95,7 +95,7 @@ func linkOf(v cty.Value, at hcl.Range) (inventory.Link, diag.List) {
 				}
 				link.Priority = n
 			default:
-				return link, diag.Error("Unknown attribute", fmt.Sprintf("A link has an address and a priority, no %q.%s", name, diag.DidYouMean(name, []string{"address", "priority"})), at)
+				return link, diag.Error("Unknown attribute", fmt.Sprintf("A link has an address and a priority, but no %q.%s", name, diag.DidYouMean(name, []string{"address", "priority"})), at)
 			}
 		}
 		var given bool
@@ -172,8 +172,8 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 		diags = append(diags, diag.Error("Missing device", "An OSD needs a device, named by its path in /dev/disk/by-id.", at)...)
 	}
 	if osd.Wipe != "" && !inventory.WipeWord(osd.Wipe) {
-		diags = append(diags, diag.Error("Invalid permission to wipe", fmt.Sprintf("wipe is for what lies on the disk now, not for whatever may lie there one day: leave it out, and the plan "+
-			"prints the word to write, such as wipe = \"ext4-3f9a1c2e\", not %q.", osd.Wipe), at)...)
+		diags = append(diags, diag.Error("Invalid permission to wipe", fmt.Sprintf("wipe must name the current content of the disk, so that it cannot erase later data. Leave it out, and the plan "+
+			"prints the value to use, such as wipe = \"ext4-3f9a1c2e\", not %q.", osd.Wipe), at)...)
 	}
 	for name, path := range map[string]string{"device": osd.Device, "db_device": osd.DBDevice, "wal_device": osd.WALDevice} {
 		switch {
@@ -181,7 +181,7 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 		case !strings.HasPrefix(path, "/dev/"):
 			diags = append(diags, diag.Error("Invalid device", fmt.Sprintf("%s must be a path in /dev, not %q.", name, path), at)...)
 		case !strings.HasPrefix(path, "/dev/disk/by-"):
-			diags = append(diags, diag.Warning("Unstable device name", fmt.Sprintf("%s is %q, which may name another disk after the next start. Use its path in /dev/disk/by-id.", name, path), at)...)
+			diags = append(diags, diag.Warning("Unstable device name", fmt.Sprintf("%s is %q, which may name another disk after a reboot. Use its path in /dev/disk/by-id.", name, path), at)...)
 		}
 	}
 	return osd, diags
@@ -244,7 +244,7 @@ func valuesOf[T, V any](list []T, value func(T) V) []V {
 func checkHostKey(line string) string {
 	fields := strings.Fields(line)
 	if len(fields) < 2 {
-		return `A host key has a type and a key: "ssh-ed25519 AAAA…". It stands in /etc/ssh/ssh_host_ed25519_key.pub on the host.`
+		return `A host key has a type and a key: "ssh-ed25519 AAAA…". It is in /etc/ssh/ssh_host_ed25519_key.pub on the host.`
 	}
 	raw, err := base64.StdEncoding.DecodeString(fields[1])
 	if err != nil || len(raw) < 4 {
@@ -252,7 +252,7 @@ func checkHostKey(line string) string {
 	}
 	n := binary.BigEndian.Uint32(raw)
 	if uint64(n) > uint64(len(raw)-4) || string(raw[4:4+n]) != fields[0] {
-		return fmt.Sprintf("The key is not of the type %q that stands before it. Was it cut off?", fields[0])
+		return fmt.Sprintf("The key does not match its type %q. Is it truncated?", fields[0])
 	}
 	return ""
 }

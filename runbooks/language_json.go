@@ -14,7 +14,7 @@ type jsonObject = map[string]any
 func (b *BlockType) JSON() ([]byte, error) {
 	w := &schemaWriter{definitions: jsonObject{"expression": jsonObject{
 		"type": []string{"string", "null"}, "pattern": `[$%]\{|^-?[0-9]+(\.[0-9]+)?$|^(true|false)$`,
-		"description": `An expression, "${var.name}", or a number or truth value as a text.`,
+		"description": `An expression, "${var.name}", or a number or boolean as a string.`,
 	}}, names: map[definition]string{}}
 	root := w.body(b)
 	root["$schema"] = "https://json-schema.org/draft/2020-12/schema"

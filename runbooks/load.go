@@ -122,7 +122,7 @@ func clean(diags diag.List) diag.List {
 	for _, d := range diags {
 		d.Expression, d.EvalContext = nil, nil
 		if d.Summary == "Invalid template interpolation value" {
-			d.Summary, d.Detail = "Not a text", d.Detail+interpolationHint(d.Detail)
+			d.Summary, d.Detail = "Not a string", d.Detail+interpolationHint(d.Detail)
 		}
 	}
 	return diags
@@ -134,7 +134,7 @@ func interpolationHint(detail string) string {
 	case strings.HasSuffix(detail, "have object."):
 		return " Take one of its attributes, such as its name."
 	case strings.HasSuffix(detail, "have tuple."), strings.Contains(detail, "have list of"):
-		return ` Make one text of its elements: join(", ", …).`
+		return ` Join its elements: join(", ", …).`
 	}
 	return ""
 }
@@ -297,7 +297,7 @@ func (l *loader) checkAddresses() {
 			seen[e] = h
 			continue
 		}
-		l.report(diag.Error("Duplicate address", fmt.Sprintf("%s has the address %s of %s, which is defined at %s. Two names for one machine would be changed twice.",
+		l.report(diag.Error("Duplicate address", fmt.Sprintf("%s has the same address %s as %s, which is defined at %s. Two names for one machine would be changed twice.",
 			h.name, h.host.Address, first.name, place(first.block.DefRange)), h.content.Attributes["address"].Expr.Range()))
 	}
 }

@@ -67,7 +67,7 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 		return nil
 	}
 	if l.opts.Scripted == nil {
-		l.report(diag.Error("No Lua here", fmt.Sprintf("The module %q is written in Lua, which is not available here.", name), at))
+		l.report(diag.Error("Lua not available", fmt.Sprintf("The module %q is written in Lua, which is not available here.", name), at))
 		return nil
 	}
 	m, wrong := l.opts.Scripted(l.ctx, module.Script{Module: name, Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
@@ -82,7 +82,7 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 	}
 	for _, f := range m.Args().Fields() {
 		if ofEveryTask(f) {
-			l.report(diag.Error("Wrong module", fmt.Sprintf("The module %q declares the argument %q, which every task has. Give it another name.", name, f.Name), at))
+			l.report(diag.Error("Invalid module", fmt.Sprintf("The module %q declares the argument %q, which every task has. Give it another name.", name, f.Name), at))
 		}
 	}
 	return m

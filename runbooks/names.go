@@ -27,15 +27,15 @@ func checkName(kind, name string, at hcl.Range) diag.List {
 	const rule = "letters, digits and hyphens, and begins and ends with a letter or a digit"
 	switch {
 	case kind == "host" && !hostName.MatchString(name):
-		return wrong("%q is no valid name for a host: a name consists of letters, digits, dots, hyphens and underscores, and begins and ends with a letter or a digit.", name)
+		return wrong("%q is not a valid name for a host: a name consists of letters, digits, dots, hyphens and underscores, and begins and ends with a letter or a digit.", name)
 	case kind != "host" && !nodeName.MatchString(name):
-		return wrong("%q is no valid name for a %s: Proxmox VE wants a name that consists of %s.", name, kind, rule)
+		return wrong("%q is not a valid name for a %s: Proxmox VE requires a name that consists of %s.", name, kind, rule)
 	case kind == "cluster" && len(name) > 15:
 		return wrong("%q has %d characters; Proxmox VE accepts up to 15 in the name of a cluster.", name, len(name))
 	case len(name) > 63:
 		return wrong("%q has %d characters; a host name may have up to 63.", name, len(name))
 	case reserved[name]:
-		return wrong("The name %q has a meaning of its own in expressions and in --limit. Choose another.", name)
+		return wrong("The name %q is reserved in expressions and in --limit. Choose another.", name)
 	}
 	return nil
 }

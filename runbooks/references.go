@@ -78,7 +78,7 @@ func (l *loader) checkCalls(expr hcl.Expression) diag.List {
 func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	root, at := t.RootName(), t.SourceRange()
 	if sc.constant && (root == "cluster" || root == "host" || root == "group") {
-		return diag.Error("Reference not possible here", fmt.Sprintf("Only var, local and secret can be used here, not %s.", root), at)
+		return diag.Error("Reference not allowed here", fmt.Sprintf("Only var, local and secret can be used here, not %s.", root), at)
 	}
 	name, _ := step(t, 1)
 	switch root {
@@ -121,7 +121,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		}
 		return l.checkStep(t, "argument", sc.args)
 	case "runbook":
-		return diag.Error("Reference not possible here", "runbook.<name> can be used only as the runbook of a schedule.", at)
+		return diag.Error("Reference not allowed here", "runbook.<name> can be used only as the runbook of a schedule.", at)
 	}
 	known := []string{"var", "local", "secret", "cluster", "host", "group"}
 	if sc.self {
@@ -137,7 +137,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		known = append(known, "arg")
 	}
 	hint := cmp.Or(l.rootHint(root), referenceEquivalent(root), diag.DidYouMean(root, known), " A string must be in quotes.")
-	return diag.Error("Unknown reference", fmt.Sprintf("%q is nothing that can be referred to here. References start with %s.%s", root, enumerate(known), hint), t[0].SourceRange())
+	return diag.Error("Unknown reference", fmt.Sprintf("%q is not defined here. References start with %s.%s", root, enumerate(known), hint), t[0].SourceRange())
 }
 
 // rootHint guesses what a bare name was meant to be.
@@ -190,7 +190,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 				hint = fmt.Sprintf(" Add cluster = cluster.%s to the runbook, or write cluster.%s.%s.", l.skeleton.clusters[0].name, l.skeleton.clusters[0].name, name)
 			}
 		}
-		return diag.Error("Which cluster?", fmt.Sprintf("cluster.%s is that of the runbook's own cluster, and there is none here.%s", name, hint), t.SourceRange())
+		return diag.Error("Which cluster?", fmt.Sprintf("cluster.%s refers to the runbook's own cluster, and there is none here.%s", name, hint), t.SourceRange())
 	}
 	if diags := l.checkStep(t, "cluster", l.skeleton.clusterNames()); diags != nil {
 		return diags
@@ -218,12 +218,12 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if _, visible := sc.tasks.visible.get(name); !visible {
 		switch {
 		case name == sc.tasks.current:
-			return diag.Error("Reference to itself", fmt.Sprintf("The task %q cannot use its own result.", name), at)
+			return diag.Error("Self-reference", fmt.Sprintf("The task %q cannot use its own result.", name), at)
 		case sc.tasks.beside.has(name):
 			return diag.Error("Task runs at the same time", fmt.Sprintf("The task %q is in the same parallel block, so it runs at the same time and its result is not known yet. "+
 				"Move one of the two out of the block.", name), at)
 		case sc.tasks.later(name):
-			return diag.Error("Task runs later", fmt.Sprintf("The task %q stands further down, so its result is not known here. Only results of earlier tasks can be used.", name), at)
+			return diag.Error("Task runs later", fmt.Sprintf("The task %q comes later, so its result is not known here. Only results of earlier tasks can be used.", name), at)
 		}
 		return diag.Error("Unknown task", fmt.Sprintf("The runbook has no task %q.%s", name, suggestion(name, sc.tasks.names())), at)
 	}
@@ -239,7 +239,7 @@ func suggestion(name string, known []string) string {
 	case n == 0:
 		return " None is defined."
 	case n <= 12:
-		return " There is " + enumerate(known) + "."
+		return " Available: " + enumerate(known) + "."
 	}
 	return ""
 }

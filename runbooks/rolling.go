@@ -24,7 +24,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	content, diags := contentOf(b, rollingSchema)
 	bu.l.report(diags)
 	if p.rolling != nil {
-		bu.l.report(diag.Error("Rolling inside rolling", "A rolling block goes from host to host already; another one inside it has no hosts left to go over.", b.DefRange))
+		bu.l.report(diag.Error("Rolling inside rolling", "Rolling blocks cannot be nested: the outer one already runs host by host.", b.DefRange))
 	}
 	r := &engine.Rolling{Name: b.Labels[0], Range: b.DefRange, MaxUnavailable: engine.Amount{N: 1}}
 	bu.l.report(identifier("rolling block", r.Name, b.LabelRanges[0]))
@@ -98,7 +98,7 @@ func (bu *builder) between(r *engine.Rolling, blocks hcl.Blocks, p position) {
 	p.hook = true
 	for i, b := range blocks {
 		if i > 0 {
-			bu.l.report(diag.Error("Duplicate between block", "There can be one between block.", b.DefRange))
+			bu.l.report(diag.Error("Duplicate between block", "There can be only one between block.", b.DefRange))
 		}
 		content, diags := contentOf(b, parallelSchema)
 		bu.l.report(diags)

@@ -79,13 +79,13 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 
 func (l scheduleLoader) timing(s *Schedule, a attributes) {
 	if at, ok := a.text("cron", &s.Cron); ok && !gronx.IsValid(s.Cron) {
-		l.report(diag.Error("Invalid cron expression", fmt.Sprintf("%q is no cron expression such as \"0 2 * * SUN\": minute, hour, day of month, month, day of week.", s.Cron), at))
+		l.report(diag.Error("Invalid cron expression", fmt.Sprintf("%q is not a valid cron expression such as \"0 2 * * SUN\": minute, hour, day of month, month, day of week.", s.Cron), at))
 	}
 	at, _ := a.text("timezone", &s.Timezone)
 	if s.Location = l.zones[s.Timezone]; s.Location == nil {
 		zone, err := time.LoadLocation(s.Timezone)
 		if err != nil {
-			l.report(diag.Error("Unknown time zone", fmt.Sprintf("%q is no time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
+			l.report(diag.Error("Unknown time zone", fmt.Sprintf("%q is not a known time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
 		}
 		l.zones[s.Timezone], s.Location = zone, cmp.Or(zone, time.UTC)
 	}

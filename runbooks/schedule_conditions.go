@@ -62,10 +62,10 @@ func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
 			list = []hcl.Expression{attr.Expr}
 		}
 		for _, expr := range list {
-			approval.Ask = append(approval.Ask, l.nameReference(expr, "notify", l.decls.notifies.order, "Who is asked is written ask = [notify.<name>]."))
+			approval.Ask = append(approval.Ask, l.nameReference(expr, "notify", l.decls.notifies.order, "Name the recipients with ask = [notify.<name>]."))
 		}
 	} else if len(l.decls.notifies.order) == 0 {
-		l.report(diag.Warning("Nobody is asked", "The site has no notify block, so the request for an approval reaches nobody.", b.DefRange))
+		l.report(diag.Warning("No recipient for approvals", "The site has no notify block, so the approval request is not sent. Add one.", b.DefRange))
 	}
 	return approval
 }

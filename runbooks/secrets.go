@@ -96,7 +96,7 @@ func (l *loader) secretSource(s *secretDecl) []string {
 		l.report(diags)
 		return nil
 	case s.source != "command" && isList:
-		a.wrong(s.source, at, "a text", v)
+		a.wrong(s.source, at, "a string", v)
 		return nil
 	case len(words) == 0 || words[0] == "":
 		l.report(diag.Error("Empty source", fmt.Sprintf("%s is empty.", s.source), at))

@@ -61,7 +61,7 @@ func shapeOf(t cty.Type) *shape {
 func (s *shape) what() string {
 	switch s.kind {
 	case shapeText:
-		return "a text"
+		return "a string"
 	case shapeNumber:
 		return "a number"
 	case shapeBool:

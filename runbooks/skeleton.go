@@ -136,7 +136,7 @@ func (s *skeleton) addHost(b *hcl.Block, c *clusterDecl) diag.List {
 	h.content = content
 	diags = append(diags, more...)
 	if first, twice := s.hostBy[h.name]; twice {
-		return append(diags, diag.Error("Duplicate "+h.kind(), fmt.Sprintf("The name %q is already that of the %s at %s. Names of nodes and hosts are unique over all files.",
+		return append(diags, diag.Error("Duplicate "+h.kind(), fmt.Sprintf("The name %q is already used by the %s at %s. Names of nodes and hosts are unique over all files.",
 			h.name, first.kind(), place(first.block.DefRange)), b.LabelRanges[0])...)
 	}
 	if other, taken := s.clusterBy[h.name]; taken {

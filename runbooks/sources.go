@@ -91,9 +91,9 @@ func (s *sources) expand(path string) []string {
 	names = append(names, s.newIn(path, names)...)
 	switch {
 	case len(names) == 0:
-		s.add(diag.Error("Empty folder", fmt.Sprintf("The folder %q holds no file that ends in .hcl.", path), diag.Range{}))
+		s.add(diag.Error("Empty folder", fmt.Sprintf("The folder %q contains no .hcl files.", path), diag.Range{}))
 	case len(names) > maxFiles:
-		s.add(diag.Error("Too many files", fmt.Sprintf("The folder %q holds %d files that end in .hcl; the limit is %d.", path, len(names), maxFiles), diag.Range{}))
+		s.add(diag.Error("Too many files", fmt.Sprintf("The folder %q contains %d .hcl files; the limit is %d.", path, len(names), maxFiles), diag.Range{}))
 		return nil
 	}
 	return names
@@ -171,8 +171,8 @@ func readLimited(name, path string) ([]byte, diag.List) {
 	}
 	src, err := input.ReadFile(path, maxFileSize)
 	if _, large := errors.AsType[*input.SizeError](err); large {
-		return nil, diag.Error("File too large", fmt.Sprintf("%q is larger than %d KiB, which no runbook or inventory needs to be. "+
-			"Split it into several files of one folder, or read large data from where it lies.", name, maxFileSize>>10), place)
+		return nil, diag.Error("File too large", fmt.Sprintf("%q is larger than %d KiB. "+
+			"Split it into several files of one folder, or read large data with file().", name, maxFileSize>>10), place)
 	}
 	if err != nil {
 		return nil, diag.Error("File not read", fmt.Sprintf("%q cannot be read: %v.", name, errors.Unwrap(err)), place)
@@ -211,7 +211,7 @@ func notText(src []byte, name string) diag.List {
 	line := 1 + bytes.Count(src[:at], []byte("\n"))
 	place.Start = hcl.Pos{Line: line, Column: 1 + at - (bytes.LastIndexByte(src[:at], '\n') + 1), Byte: at}
 	place.End = place.Start
-	return diag.Error("Not a text file", "The file holds a NUL byte, so it is no text. Was it cut off, or is it the wrong file?", place)
+	return diag.Error("Not a text file", "The file contains a NUL byte. Is it damaged, or is it the wrong file?", place)
 }
 
 // bodies are the files in order.

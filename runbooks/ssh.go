@@ -89,7 +89,7 @@ func (l *loader) readSSH(b *hcl.Block, single bool) sshLayer {
 	}
 	for i, b := range content.Blocks {
 		if i > 0 {
-			l.report(diag.Error("Duplicate become block", "There can be one become block.", b.DefRange))
+			l.report(diag.Error("Duplicate become block", "There can be only one become block.", b.DefRange))
 			break
 		}
 		layer.become = true
@@ -153,7 +153,7 @@ func (l *loader) jumps(expr hcl.Expression) []string {
 			want := map[string]int{"host": 2, "cluster": 3}[t.RootName()]
 			name, ok := step(t, want-1)
 			if _, known := l.skeleton.hostBy[name]; !ok || len(t) != want || !known {
-				l.report(diag.Error("Invalid jump", "A jump is one host: host.<name>, cluster.<name>.<node>, or a text such as \"user@gate.example.com:22\".", item.Range()))
+				l.report(diag.Error("Invalid jump", "A jump is one host: host.<name>, cluster.<name>.<node>, or a string such as \"user@gate.example.com:22\".", item.Range()))
 				continue
 			}
 			hops = append(hops, name)
@@ -180,7 +180,7 @@ func (l *loader) checkHop(text string, at hcl.Range) diag.List {
 		return nil
 	}
 	if !strings.ContainsAny(text, "@.:") {
-		return diag.Error("Unknown host", fmt.Sprintf("There is no host %q to jump over.%s For a machine that is not in the files write user@%s.",
+		return diag.Error("Unknown host", fmt.Sprintf("There is no host %q to use as a jump host.%s For a machine that is not in the files write user@%s.",
 			text, diag.DidYouMean(text, l.skeleton.hostNames()), text), at)
 	}
 	to, err := input.ParseLogin(text)
@@ -263,7 +263,7 @@ func (l *loader) connections() {
 		}
 		if i := slices.Index(layer.set.Jump, h.name); i >= 0 {
 			if own.jump {
-				l.report(diag.Error("Jump over itself", fmt.Sprintf("%s cannot be reached over itself.", h.name), own.jumpAt))
+				l.report(diag.Error("Host is its own jump host", fmt.Sprintf("%s cannot be reached through itself.", h.name), own.jumpAt))
 			}
 			// The jump host of a whole cluster, or site, is reached by the hops before it.
 			layer.set.Jump = layer.set.Jump[:i:i]
@@ -296,7 +296,7 @@ func (l *loader) expandJumps(layers map[string]sshLayer) {
 		}
 		layer := layers[name]
 		if i := slices.Index(path, name); i >= 0 {
-			l.report(diag.Error("Jumps in a circle", fmt.Sprintf("To reach one of these hosts the next must be reached first: %s.",
+			l.report(diag.Error("Jump host cycle", fmt.Sprintf("To reach one of these hosts the next must be reached first: %s.",
 				strings.Join(append(path[i:len(path):len(path)], name), " → ")), layer.jumpAt))
 			for _, p := range path {
 				full[p] = nil // reported once

@@ -27,17 +27,17 @@ func explainSyntax(diags diag.List, src []byte) diag.List {
 		switch d.Summary {
 		case "Invalid multi-line string", "Unterminated template string":
 			if heredoc := d.Subject != nil && d.Summary == "Unterminated template string" && !quote && emptyAt(src, *d.Subject); heredoc {
-				d.Detail = "A text that begins with << ends with its marker on a line of its own. The marker is missing."
+				d.Detail = "A heredoc (<<) ends with its marker on a line of its own. The marker is missing."
 				break
 			}
 			if quote {
 				continue
 			}
 			quote = true
-			d.Summary = "Text without end"
-			d.Detail = "The quotation mark that opens this text has no other that closes it on the same line. For a text of several lines write \\n in it, or <<-EOT and the lines and EOT."
+			d.Summary = "Unterminated string"
+			d.Detail = "The closing quote is missing on this line. For several lines use \\n, or a heredoc: <<-EOT, the lines, EOT."
 		case "Missing newline after argument":
-			d.Detail = "The argument ends here, and something follows on the same line. A text stands in quotes, and each argument on a line of its own."
+			d.Detail = "The argument ends here, and something follows on the same line. Put strings in quotes, and each argument on a line of its own."
 		case "Argument or block definition required":
 			d.Detail += hintAt(src, d.Subject)
 		}

@@ -89,7 +89,7 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 	short := strings.TrimPrefix(name, "ansible.builtin.")
 	hint := cmp.Or(moduleEquivalents.hint(short), diag.DidYouMean(short, known))
 	if hint == "" {
-		hint = " The command `pxrun modules` lists what there is."
+		hint = " The command `pxrun modules` lists the available ones."
 	}
 	bu.l.report(diag.Error("Unknown module", fmt.Sprintf("%q is not a module.%s", name, hint), b.LabelRanges[0]))
 	return nil, false
@@ -115,7 +115,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 	at, _ := a.texts("tags", &t.Tags)
 	for _, tag := range t.Tags {
 		if !tagForm.MatchString(tag) {
-			bu.l.report(diag.Error("Invalid tag", fmt.Sprintf("%q is no tag: a tag consists of letters, digits, dots, hyphens and underscores.", tag), at))
+			bu.l.report(diag.Error("Invalid tag", fmt.Sprintf("%q is not a valid tag: a tag consists of letters, digits, dots, hyphens and underscores.", tag), at))
 		}
 		if !slices.Contains(bu.info.Tags, tag) {
 			bu.info.Tags = append(bu.info.Tags, tag)
@@ -124,7 +124,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 	if v, at, ok := a.value("delegate_to"); ok {
 		names, diags := selectHosts(bu.l.site, v, placesIn(content.Attributes["delegate_to"].Expr))
 		if len(names) != 1 && !diags.HasErrors() {
-			diags = diag.Error("One host needed", fmt.Sprintf("delegate_to names the one host that acts instead, and here it is %d.", len(names)), at)
+			diags = diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), at)
 		}
 		bu.l.report(diags)
 		if !diags.HasErrors() {
@@ -137,7 +137,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 			continue
 		}
 		if seen {
-			bu.l.report(diag.Error("Duplicate retry block", "There can be one retry block.", b.DefRange))
+			bu.l.report(diag.Error("Duplicate retry block", "There can be only one retry block.", b.DefRange))
 		}
 		seen = true
 		bu.retry(t, b)
@@ -172,7 +172,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nodes, nil, nil }
 	}
 	if !bu.clusterIsWrong() {
-		bu.l.report(diag.Error("Task without hosts", "Nothing says where this task runs. Add hosts = … to it or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
+		bu.l.report(diag.Error("Task without hosts", "This task has no hosts. Add hosts = … to it or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
 	}
 	return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 }
@@ -210,7 +210,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		names, unknown, diags := evaluate(engine.Scope{})
 		bu.l.report(diags)
 		if len(names) == 0 && unknown == nil && !diags.HasErrors() {
-			bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s gives no host, so nothing will be done here.", attr.Name), places.whole))
+			bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s selects no host, so nothing will be done here.", attr.Name), places.whole))
 		}
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return names, unknown, diags }
 	}

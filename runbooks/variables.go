@@ -90,7 +90,7 @@ func (v *Variable) setDefault(val cty.Value, typed bool, at diag.Range) diag.Lis
 	converted, err := v.convert(val)
 	err = cmp.Or(rejectUnknownAttributes(val, v.typ), err)
 	if err != nil {
-		return diag.Error("Wrong type of default", fmt.Sprintf("The default does not fit the type %s: %s.", v.Type, err), at)
+		return diag.Error("Wrong type of default", fmt.Sprintf("The default does not match the type %s: %s.", v.Type, err), at)
 	}
 	v.Default = converted
 	return nil
@@ -111,7 +111,7 @@ func (v *Variable) accept(g given, functions map[string]function.Function) diag.
 		err = cmp.Or(rejectUnknownAttributes(g.value, v.typ), err)
 	}
 	if err != nil {
-		return diag.Error("Wrong type of value", fmt.Sprintf("The value of %s %q from %s does not fit the type %s: %s.", v.word(), v.Name, g.from, v.Type, err), g.at)
+		return diag.Error("Wrong type of value", fmt.Sprintf("The value of %s %q from %s does not match the type %s: %s.", v.word(), v.Name, g.from, v.Type, err), g.at)
 	}
 	if val.IsNull() && !v.nullable {
 		if v.Default == cty.NilVal {
@@ -243,7 +243,7 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 		return cty.StringVal(strings.TrimSpace(text)), nil // "8" and "true" convert
 	}
 	wrong := func(why string) diag.List {
-		return diag.Error("Invalid value for "+v.word(), fmt.Sprintf("The value of %s %q from %s is no HCL expression of type %s: %s", v.word(), v.Name, from, v.Type, why), diag.Range{})
+		return diag.Error("Invalid value for "+v.word(), fmt.Sprintf("The value of %s %q from %s is not a valid HCL expression (type %s): %s", v.word(), v.Name, from, v.Type, why), diag.Range{})
 	}
 	if diags := budget.CheckSource([]byte(text), filename); diags != nil {
 		return cty.NilVal, wrong(diags[0].Detail)
@@ -271,7 +271,7 @@ func explainType(expr hcl.Expression, diags diag.List) diag.List {
 		known := []string{"any", "bool", "list", "map", "number", "object", "set", "string", "tuple"}
 		hint := diag.DidYouMean(hcl.ExprAsKeyword(expr), known)
 		if hint == "" {
-			hint = " There is string, number, bool, any, list(…), set(…), map(…), object({ … }) and tuple([ … ])."
+			hint = " Available: string, number, bool, any, list(…), set(…), map(…), object({ … }) and tuple([ … ])."
 		}
 		d.Detail += hint
 	}

@@ -126,7 +126,7 @@ func readVarFile(name string, src *sources, functions map[string]function.Functi
 	for _, a := range attrs {
 		val, more := a.Expr.Value(&hcl.EvalContext{Functions: functions})
 		if len(a.Expr.Variables()) > 0 {
-			more = diag.Error("Value not constant", "A file of variables holds constants: they cannot refer to other values.", a.Expr.Range())
+			more = diag.Error("Value not constant", "A variable file holds constants: they cannot refer to other values.", a.Expr.Range())
 		}
 		*diags = append(*diags, more...)
 		if !more.HasErrors() {
@@ -139,7 +139,7 @@ func readVarFile(name string, src *sources, functions map[string]function.Functi
 func parseVarJSON(name string, text []byte, diags *diag.List) map[string]given {
 	at := diag.Range{Filename: name, Start: hcl.InitialPos, End: hcl.InitialPos}
 	fail := func(why string) map[string]given {
-		*diags = append(*diags, diag.Error("Invalid JSON", fmt.Sprintf("%q does not hold one JSON object of variables: %s.", name, why), at)...)
+		*diags = append(*diags, diag.Error("Invalid JSON", fmt.Sprintf("%q is not a JSON object of variables: %s.", name, why), at)...)
 		return nil
 	}
 	data, err := input.JSON(text)

@@ -41,11 +41,11 @@ func (v version) meets(constraints string) (bool, error) {
 	for c := range strings.SplitSeq(constraints, ",") {
 		m := constraintForm.FindStringSubmatch(strings.TrimSpace(c))
 		if m == nil {
-			return false, fmt.Errorf("%q is no version constraint such as \">= 0.2\"", c)
+			return false, fmt.Errorf("%q is not a valid version constraint such as \">= 0.2\"", c)
 		}
 		want, parts, ok := parseVersion(m[2])
 		if !ok {
-			return false, fmt.Errorf("%q is no version such as 0.2 or 1.4.1", m[2])
+			return false, fmt.Errorf("%q is not a valid version such as 0.2 or 1.4.1", m[2])
 		}
 		all = all && v.holds(m[1], want, parts)
 	}

@@ -47,7 +47,7 @@ func (d *decoder) value(f *Field, v cty.Value, into reflect.Value, path cty.Path
 		return
 	}
 	if v.IsNull() {
-		d.report(path, "Wrong type", "%s wanted %s, got null.", d.subject(path), article(f.typeName(into.Type())))
+		d.report(path, "Wrong type", "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
 		return
 	}
 	if k == kindCustom {
@@ -85,7 +85,7 @@ func (d *decoder) mapping(f *Field, v cty.Value, into reflect.Value, path cty.Pa
 
 func (d *decoder) element(f *Field, v cty.Value, into reflect.Value, path cty.Path) {
 	if k := kindOf(into.Type()); isNull(v) && k != kindValue && k != kindPointer {
-		d.report(path, "Wrong type", "%s is null, and wanted %s.", d.subject(path), article(f.typeName(into.Type())))
+		d.report(path, "Wrong type", "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
 		return
 	}
 	if isNull(v) && kindOf(into.Type()) == kindPointer {
@@ -110,7 +110,7 @@ func (d *decoder) secretText(f *Field, v cty.Value, into reflect.Value, path cty
 		return
 	}
 	if v.Type() != cty.String || v.IsNull() {
-		d.report(path, "Wrong type", "%s wanted %s, got %s.", d.subject(path), article(f.typeName(into.Type())), describe(v))
+		d.report(path, "Wrong type", "%s must be %s, not %s.", d.subject(path), article(f.typeName(into.Type())), describe(v))
 		return
 	}
 	if kindOf(into.Type()) == kindText {
@@ -123,7 +123,7 @@ func (d *decoder) secretText(f *Field, v cty.Value, into reflect.Value, path cty
 	}
 	if !marked && !f.literalOK && !d.trusted && v.AsString() != "" {
 		d.report(path, "Literal secret",
-			"%s is a literal secret: whoever reads the files could read it. Declare it with a secret block and write secret.<name> here.", d.subject(path))
+			"%s is a literal secret: anyone with the files could read it. Declare it with a secret block and write secret.<name> here.", d.subject(path))
 		return
 	}
 	into.Set(reflect.ValueOf(secret.New(v.AsString())))
@@ -138,7 +138,7 @@ func (d *decoder) scalar(f *Field, k kind, v cty.Value, into reflect.Value, path
 		wantType = cty.Number
 	}
 	if v.Type() != wantType {
-		d.report(path, "Wrong type", "%s wanted %s, got %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), typeHint(k, v))
+		d.report(path, "Wrong type", "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), typeHint(k, v))
 		return
 	}
 	wrong := ""
@@ -170,25 +170,25 @@ func (d *decoder) setText(k kind, into reflect.Value, text string) string {
 	case kindDuration:
 		v, err := input.Duration(text)
 		if err != nil || v < 0 {
-			return quote(text) + ` is no duration. Write a number and a unit, such as "90s", "5m" or "1h30m"`
+			return quote(text) + ` is not a valid duration. Write a number and a unit, such as "90s", "5m" or "1h30m"`
 		}
 		into.SetInt(int64(v))
 	case kindAddr:
 		v, err := input.IP(text)
 		if err != nil {
-			return quote(text) + ` is no IP address. Write it without a mask, such as "192.0.2.10" or "2001:db8::10"`
+			return quote(text) + ` is not a valid IP address. Write it without a mask, such as "192.0.2.10" or "2001:db8::10"`
 		}
 		into.Set(reflect.ValueOf(v))
 	case kindPrefix:
 		v, err := input.Network(text)
 		if err != nil {
-			return quote(text) + ` is no network. Write the address and the length of its mask, such as "192.0.2.0/24"`
+			return quote(text) + ` is not a valid network. Write the address and the length of its mask, such as "192.0.2.0/24"`
 		}
 		into.Set(reflect.ValueOf(v))
 	case kindMode:
 		v, ok := parseMode(text)
 		if !ok {
-			return quote(text) + ` is no file mode. Write three or four octal digits, such as "0644" or "4755"`
+			return quote(text) + ` is not a valid file mode. Write three or four octal digits, such as "0644" or "4755"`
 		}
 		into.Set(reflect.ValueOf(v))
 	default:
@@ -237,7 +237,7 @@ func setNumber(into reflect.Value, n *big.Float) string {
 		return ""
 	}
 	if !n.IsInt() {
-		return "wanted a whole number, got " + n.Text('g', 10)
+		return "must be a whole number, not " + n.Text('g', 10)
 	}
 	if into.CanUint() {
 		v, acc := n.Uint64()

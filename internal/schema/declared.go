@@ -66,7 +66,7 @@ func Declared(attributes []Attribute) (*Body, []*Error) {
 	var wrong []*Error
 	fields := make([]reflect.StructField, len(attributes))
 	for i, a := range attributes {
-		why := "there are two of this name"
+		why := "duplicate name"
 		if !slices.ContainsFunc(attributes[:i], func(b Attribute) bool { return b.Name == a.Name }) {
 			fields[i], why = a.field(i)
 		}
@@ -86,7 +86,7 @@ func (a Attribute) field(i int) (field reflect.StructField, wrong string) {
 	switch {
 	case wrong != "":
 	case !hclsyntax.ValidIdentifier(a.Name):
-		wrong = "a name starts with a letter and holds letters, digits, _ and -"
+		wrong = "a name starts with a letter and contains only letters, digits, _ and -"
 	case a.Doc == "":
 		wrong = "its doc is missing: say in a sentence what it is"
 	case slices.ContainsFunc(a.OneOf, func(word string) bool { return word == "" || strings.ContainsAny(word, " \t\r\n") }):
@@ -94,7 +94,7 @@ func (a Attribute) field(i int) (field reflect.StructField, wrong string) {
 	case len(a.OneOf) > 0 && leafOf(t) != reflect.TypeFor[string]():
 		wrong = "oneof is for strings"
 	case a.Default != cty.NilVal && leafOf(t) == typeSecret:
-		wrong = "a secret has no default: whoever reads the file could read it"
+		wrong = "a secret has no default: anyone with the file could read it"
 	}
 	if wrong != "" {
 		return field, wrong
@@ -139,7 +139,7 @@ func (a Attribute) goType() (t reflect.Type, wrong string) {
 		if composed {
 			known = known[:len(attributeTypes)]
 		}
-		return nil, fmt.Sprintf("there is no type %q here, but %s.%s", single, strings.Join(known, ", "), diag.DidYouMean(single, known))
+		return nil, fmt.Sprintf("unknown type %q; available: %s.%s", single, strings.Join(known, ", "), diag.DidYouMean(single, known))
 	}
 	switch a.Type {
 	case "list":
@@ -163,10 +163,10 @@ func (a Attribute) defaultTag(t reflect.Type) (text, wrong string) {
 	})
 	switch {
 	case !writable:
-		return "", "its default is nothing that could be written in a file"
+		return "", "its default is not a valid HCL value"
 	case (&Field{typ: t}).writtenAsText():
 		if a.Default.Type() != cty.String || a.Default.IsNull() {
-			return "", "its default must be a text, in quotes"
+			return "", "its default must be a string, in quotes"
 		}
 		return a.Default.AsString(), ""
 	case a.Default.Type().IsObjectType() && !a.Default.IsNull():

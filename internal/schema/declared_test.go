@@ -62,19 +62,19 @@ func TestDeclaredAttributesAreReadLikeThoseOfAStruct(t *testing.T) {
 
 func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	for want, a := range map[string]schema.Attribute{
-		`there is no type "strin" here, but string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?`: {Type: "strin"},
-		`there is no type "list" here`:                 {Type: "list", Of: "list"},
-		"of says what the elements":                    {Type: "string", Of: "string"},
-		"oneof is for strings":                         {Type: "integer", OneOf: []string{"1"}},
-		"the words of oneof have no spaces":            {Type: "string", OneOf: []string{"a b"}},
-		"a secret has no default":                      {Type: "secret", Default: cty.StringVal("x")},
-		"its default must be a text, in quotes":        {Type: "duration", Default: cty.NumberIntVal(5)},
-		"default: Invalid value":                       {Type: "duration", Default: cty.StringVal("5 apples")},
-		"default: Wrong type":                          {Type: "integer", Default: cty.StringVal("5")},
-		"a path on the host begins with a slash":       {Type: "path", Default: cty.StringVal("etc")},
-		"its default is nothing that could be written": {Type: "list", Default: cty.TupleVal([]cty.Value{cty.UnknownVal(cty.String)})},
-		`bound "x"`:                           {Type: "integer", Min: "x"},
-		"min and max mean nothing for a bool": {Type: "boolean", Min: "1"},
+		`unknown type "strin"; available: string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?`: {Type: "strin"},
+		`unknown type "list"`:                            {Type: "list", Of: "list"},
+		"of says what the elements":                               {Type: "string", Of: "string"},
+		"oneof is for strings":                                    {Type: "integer", OneOf: []string{"1"}},
+		"the words of oneof have no spaces":                       {Type: "string", OneOf: []string{"a b"}},
+		"a secret has no default":                                 {Type: "secret", Default: cty.StringVal("x")},
+		"its default must be a string, in quotes":                 {Type: "duration", Default: cty.NumberIntVal(5)},
+		"default: Invalid value":                                  {Type: "duration", Default: cty.StringVal("5 apples")},
+		"default: Wrong type":                                     {Type: "integer", Default: cty.StringVal("5")},
+		"a path on the host begins with a slash":                  {Type: "path", Default: cty.StringVal("etc")},
+		"its default is not a valid HCL value":                    {Type: "list", Default: cty.TupleVal([]cty.Value{cty.UnknownVal(cty.String)})},
+		`bound "x"`:                                               {Type: "integer", Min: "x"},
+		"min and max mean nothing for a bool":                     {Type: "boolean", Min: "1"},
 		`default: Invalid value: The value: "c" is not one of a.`: {Type: "string", Default: cty.StringVal("c"), OneOf: []string{"a"}},
 	} {
 		a.Name, a.Doc = "x", "It is something."

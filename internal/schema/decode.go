@@ -98,7 +98,7 @@ func (d *decoder) attributes(v cty.Value, path cty.Path, wanted, shape string) (
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsObjectType() && !t.IsMapType():
-		d.report(path, "Wrong type", "%s wanted %s, got %s. Write it in braces: %s.", d.subject(path), wanted, describe(whole), shape)
+		d.report(path, "Wrong type", "%s must be %s, not %s. Write it in braces: %s.", d.subject(path), wanted, describe(whole), shape)
 		return nil, false
 	}
 	attrs := make(map[string]cty.Value, whole.LengthInt())
@@ -191,7 +191,7 @@ func (d *decoder) elements(v cty.Value, path cty.Path) ([]cty.Value, bool) {
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsTupleType() && !t.IsListType() && !t.IsSetType():
-		d.report(path, "Wrong type", "%s wanted a list, got %s. Write it in brackets: [ … ].", d.subject(path), describe(whole))
+		d.report(path, "Wrong type", "%s must be a list, not %s. Write it in brackets: [ … ].", d.subject(path), describe(whole))
 		return nil, false
 	}
 	var list []cty.Value

@@ -172,7 +172,7 @@ func (b *Body) suggest(name string) string {
 	if hint := diag.DidYouMean(name, b.names()); hint != "" {
 		return hint
 	}
-	return " There is " + strings.Join(b.names(), ", ") + "."
+	return " Available: " + strings.Join(b.names(), ", ") + "."
 }
 
 func (b *Body) names() []string {

@@ -41,7 +41,7 @@ func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, secre
 	}
 	text, err := convert.Convert(v, cty.String)
 	if err != nil || text.IsNull() {
-		return secret.Text{}, fmt.Errorf("%s: the template gives %s, not a text", name, describe(v))
+		return secret.Text{}, fmt.Errorf("%s: the template gives %s, not a string", name, describe(v))
 	}
 	if hidden {
 		return secret.Hidden(text.AsString()), nil

@@ -145,7 +145,7 @@ func TestArguments(t *testing.T) {
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "b"))), "leave it out"},
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "c")), fmt.Sprintf("wal_device = %q", byIDOf("a", "c"))), "leave wal_device out"},
 		{cephOSD(), "disk {\n  node = [\"pve1\", \"pve2\"]\n  device = \"" + byIDOf("a", "b") + "\"\n}", "a disk is in one node"},
-		{cephOSD(), one(byIDOf("a", "b"), "wipe = true"), "wipe wanted a string, got a bool"},
+		{cephOSD(), one(byIDOf("a", "b"), "wipe = true"), "wipe must be a string, not a bool"},
 		{cephOSD(), one(byIDOf("a", "b"), `wipe = "all"`), "the plan prints the token for the disk's content"},
 		{cephOSD(), "ensure = \"absent\"\nids = [1]\nstart_stopped = true", "only when OSDs are created"},
 		{cephInstall(), `version = "hammer"`, `"hammer" is not a release of Ceph`},

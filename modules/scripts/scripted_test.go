@@ -127,7 +127,7 @@ func TestWhatAPlanReturnsIsChecked(t *testing.T) {
 		`"x"`:                                   "m.lua:1: plan: it must return a change, a list of changes, or nothing",
 		`{"x"}`:                                 `plan: a change is a table: { summary = "write /etc/motd" }`,
 		`{sumary = "x"}`:                        `plan: a change: "sumary" is not an argument here. Did you mean "summary"?`,
-		`{summary = 5}`:                         "summary wanted a string, got a number",
+		`{summary = 5}`:                         "summary must be a string, not a number",
 		`{summary = "a\nb"}`:                    "the summary of a change must be one line",
 		`{summary = "x", action = "rebot"}`:     `Did you mean "reboot"?`,
 		`{summary = "x", data = print}`:         "a change cannot hold a function",
@@ -254,10 +254,10 @@ func TestOutputsAreReadAndChecked(t *testing.T) {
 	for returned, want := range map[string]string{
 		`5`:                    "m.lua:1: read: it must return a table with the outputs",
 		`{versoin = "1"}`:      `Did you mean "version"?`,
-		`{version = 1}`:        "version wanted a string, got a number",
-		`{version = {x = 1}}`:  "version wanted a string, got an object",
-		`{ports = {1.5}}`:      "wanted a whole number",
-		`{ports = {"a", "b"}}`: "wanted a whole number",
+		`{version = 1}`:        "version must be a string, not a number",
+		`{version = {x = 1}}`:  "version must be a string, not an object",
+		`{ports = {1.5}}`:      "must be a whole number",
+		`{ports = {"a", "b"}}`: "must be a whole number",
 	} {
 		m := scripted(t, outputs+`read = function() return `+returned+` end`)
 		_, err := m.Read(t.Context(), target, m.NewArgs())
@@ -291,15 +291,15 @@ m.lua:8: this must be a function.`)
 		`return { summary = "x", name = "n", ` + functions:                                                 `the module's name is "n" here, and "m" in its module block`,
 		`return { summary = "a\nb", ` + functions:                                                          "the summary must be one line",
 		`return { summary = "x", outputs = {a = {doc = "x"}}, ` + functions:                                "outputs need a read function that returns them",
-		`return { summary = "x", args = {a = {type = "map", of = "map", doc = "x"}}, ` + functions:         `there is no type "map" here`,
-		`return { summary = "x", args = {a = {default = 5, doc = "x"}}, ` + functions:                      "its default must be a text, in quotes",
-		`return { summary = "x", args = {a = {type = "list", default = {print}, doc = "x"}}, ` + functions: "its default is nothing that could be written",
+		`return { summary = "x", args = {a = {type = "map", of = "map", doc = "x"}}, ` + functions:         `unknown type "map"`,
+		`return { summary = "x", args = {a = {default = 5, doc = "x"}}, ` + functions:                      "its default must be a string, in quotes",
+		`return { summary = "x", args = {a = {type = "list", default = {print}, doc = "x"}}, ` + functions: "its default is not a valid HCL value",
 		`return { summary = "x", args = {a = {type = "number", default = 1/0, doc = "x"}}, ` + functions:   "m.lua:1: a: default:",
 		`return { summary = "x", args = {a = {type = "number", default = -1/0, doc = "x"}}, ` + functions:  "m.lua:1: a: ",
 		`return { summary = "x", args = {["a b"] = {doc = "x"}}, ` + functions:                             "a name starts with a letter",
-		`return { summary = "x", args = {{doc = "x"}}, ` + functions:                                       "args wanted a map, got a list",
+		`return { summary = "x", args = {{doc = "x"}}, ` + functions:                                       "args must be a map, not a list",
 		`return { summary = "x", args = {a = {min = {}, doc = "x"}}, ` + functions:                         `write a number, or a duration such as "90s"`,
-		`return { summary = "x", limit = 5, ` + functions:                                                  "limit wanted a duration, got a number",
+		`return { summary = "x", limit = 5, ` + functions:                                                  "limit must be a duration, not a number",
 	} {
 		_, err := declare(t, src)
 		require.ErrorContains(t, err, want, src)

@@ -58,7 +58,7 @@ func TestArgumentsThatMakeNoSenseAreRefused(t *testing.T) {
 		{"file", `path = "/x"` + "\n" + `content = "a"` + "\n" + `source = "b"`, `source: give either content or source.`},
 		{"file", `path = "/x"` + "\n" + `content = "a"` + "\n" + `state = "directory"`, `state: only a file has content`},
 		{"file", `path = "/x"` + "\n" + `state = "link"`, `target: it belongs to`},
-		{"file", `path = "/x"` + "\n" + `mode = 644`, `mode: mode wanted a file mode, got a number. Write it in quotes: "0644".`},
+		{"file", `path = "/x"` + "\n" + `mode = 644`, `mode: mode must be a file mode, not a number. Write it in quotes: "0644".`},
 		{"file", `path = "/x"` + "\n" + `owner = "a b"`, `owner: "a b" is not a valid user or group name.`},
 		{"file", `path = "/etc/pve/x"` + "\n" + `mode = "0644"`, `path: /etc/pve sets modes and owners itself`},
 		{"package", `names = []`, `names: names must have at least 1 element, and has none`},
@@ -72,7 +72,7 @@ func TestArgumentsThatMakeNoSenseAreRefused(t *testing.T) {
 		{"wait_for", `port = 70000`, `port: port must be between 1 and 65535, and is 70000`},
 		{"wait_for", `port = 1` + "\n" + `address = "-x"`, `address: it must be an address or a name.`},
 		{"assert", `that = []`, `that: that must have at least 1 element, and has none`},
-		{"assert", `that = ["yes"]`, `that[0]: that[0] wanted a bool, got a string. Write it without quotes.`},
+		{"assert", `that = ["yes"]`, `that[0]: that[0] must be a bool, not a string. Write it without quotes.`},
 		{"pause", ``, `give either duration or prompt.`},
 		{"pause", `duration = "1m"` + "\n" + `prompt = "x"`, `give either duration or prompt.`},
 	} {
