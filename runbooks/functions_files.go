@@ -88,14 +88,14 @@ func (r fileReader) absolute(p string) string {
 	return filepath.ToSlash(abs)
 }
 
-func (r fileReader) read(p string) (string, error) {
+func (r fileReader) read(p string, decode func([]byte) ([]byte, error)) (string, error) {
 	name := r.locate(p)
 	text, err := readText(name)
 	if err != nil {
 		return "", err
 	}
 	r.seen.add(name, text)
-	if text, err = input.Content(text); err != nil {
+	if text, err = decode(text); err != nil {
 		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use source in a file task", name, err)
 	}
 	return string(text), nil
@@ -120,7 +120,7 @@ func readText(name string) ([]byte, error) {
 
 func (r fileReader) fileFunc() function.Function {
 	return stringFunc(cty.String, []string{"path"}, func(a []string) (cty.Value, error) {
-		text, err := r.read(a[0])
+		text, err := r.read(a[0], input.Content)
 		if err != nil {
 			return cty.NilVal, function.NewArgError(0, err)
 		}
@@ -149,7 +149,7 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 	render := func(args []cty.Value) (cty.Value, error) {
 		path := args[0].AsString()
 		vars, marks := args[1].Unmark()
-		text, err := r.read(path)
+		text, err := r.read(path, input.Template)
 		if err != nil {
 			return cty.NilVal, function.NewArgError(0, err)
 		}

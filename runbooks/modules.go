@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schema"
 )
 
@@ -61,7 +62,7 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 	files := fileReader{dir: filepath.Dir(l.src.open(b.DefRange.Filename)), home: l.around.home, seen: l.around.seen}
 	path := files.locate(source)
 	l.modules = append(l.modules, ModuleDecl{Name: name, Source: path, Range: b.DefRange})
-	text, err := files.read(source)
+	text, err := files.read(source, input.Foreign)
 	if err != nil {
 		l.report(diag.Error("No such module", fmt.Sprintf("The module %q cannot be read: %v.", name, err), at))
 		return nil

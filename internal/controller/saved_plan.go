@@ -116,6 +116,12 @@ func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
 		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the path
 	}
 	raw, err := input.ReadFile(file, input.MaxFile)
+	if err == nil && len(raw) == 0 && filepath.Ext(file) != ".hcl" {
+		return nil, true, Invalid("%s is empty; if it is a saved plan, copy it again or make a new one with pxrun plan --out", file)
+	}
+	if err := input.RejectWide(raw); err != nil {
+		return nil, true, Invalid("%s: %w", file, err)
+	}
 	if err != nil || !bytes.HasPrefix(bytes.TrimSpace(input.Normalize(raw)), []byte("{")) || !bytes.Contains(raw, []byte(`"`+savedPlanType+`"`)) {
 		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the file
 	}

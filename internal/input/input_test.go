@@ -48,6 +48,7 @@ func TestEncodingsAndLineEnds(t *testing.T) {
 	}
 	check(t, onString(Text), map[string]string{"a\r\nb\rc\r\r\n": "a\nb\nc\n", "a\rZ\xfcrich": "!line 2 is not valid UTF-8"})
 	check(t, onString(Content), map[string]string{"a\r\nb\r": "a\r\nb\r", "Z\xfcrich": "!line 1"})
+	check(t, onString(Template), map[string]string{"a\r\n${b}\r": "a\r\n${b}\r", "a\r${b}": "!carriage return", "a\rb\n%{ if c }": "!carriage return"})
 	check(t, onString(Foreign), map[string]string{"# \xfc\r\ntr -d '\r'\r\n": "# \xfc\ntr -d '\r'\n", "a\rb\r": "a\nb\n", "exit\n\x00\r\n": "exit\n\x00\r\n"})
 }
 

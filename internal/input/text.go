@@ -4,9 +4,11 @@ package input
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"unicode/utf8"
 )
 
@@ -47,7 +49,7 @@ func ReadFile(path string, limit int) ([]byte, error) {
 // MaxFile is the limit for files that have no smaller one. It stops a disk image or a device from filling the memory.
 const MaxFile = 256 << 20
 
-// Load reads a file of up to MaxFile bytes and decodes it with Text, Content or Foreign.
+// Load reads a file of up to MaxFile bytes and decodes it with Text, Content, Template or Foreign.
 func Load(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	raw, err := ReadFile(path, MaxFile)
 	if err != nil {
@@ -78,6 +80,18 @@ func Content(raw []byte) ([]byte, error) {
 		}
 	}
 	return nil, &EncodingError{Line: number}
+}
+
+var directiveAfterCR = regexp.MustCompile(`(?s)\r(?:[^\n].*)?[$%]\{`)
+
+// Template is Content for an HCL template. HCL takes everything after a lone carriage return literally, so that is refused where
+// it would leave something unexpanded.
+func Template(raw []byte) ([]byte, error) {
+	text, err := Content(raw)
+	if err == nil && bytes.IndexByte(text, '\r') >= 0 && directiveAfterCR.Match(text) {
+		return nil, errors.New(`the template contains a carriage return without a line feed; save it with LF or CRLF line ends, or write ${"\r"}`)
+	}
+	return text, err
 }
 
 // Foreign decodes the file of a program that reads bytes, such as a shell or OpenSSH. It is like Text, but leaves alone what is

@@ -48,7 +48,7 @@ func newTemplate() module.Module {
 }
 
 func planTemplate(ctx context.Context, t module.Target, a templateArgs) ([]module.Change, error) {
-	text, err := input.Load(string(a.Source), input.Content)
+	text, err := input.Load(string(a.Source), input.Template)
 	if err != nil {
 		return nil, fmt.Errorf("template: %w", err)
 	}
