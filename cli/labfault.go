@@ -100,7 +100,7 @@ func (a *app) checkFault(f lab.Fault) error {
 func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List injected faults and the available kinds",
-		Long: long("Lists the faults of the running lab, if there is one, and the available kinds.", exitOK),
+		Long: long("Lists the available kinds of faults, and with -i those injected into the site's running lab.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runFaultList(cmd.Context(), a, *site) },
 	}

@@ -73,3 +73,12 @@ func (rs Refusals) Unwrap() []error {
 	}
 	return errs
 }
+
+// Listed is a refusal that is in a list already. Its fields can still be set, but it is no error that a caller must handle.
+type Listed Refusal
+
+// Add appends a refusal.
+func (rs *Refusals) Add(r *Refusal) *Listed {
+	*rs = append(*rs, r)
+	return (*Listed)(r)
+}

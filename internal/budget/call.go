@@ -42,7 +42,7 @@ func (c *call) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 		args = append(args[:last], args.list(last)...)
 	}
 	if m.failure != nil || !m.fits(estimate(c.Name, args, m.budget.limits.Memory), c.Range()) {
-		return cty.DynamicVal, nil
+		return cty.DynamicVal, nil //nolint:nilerr // the meter reports its failure once, at the end
 	}
 	if m.held-before < largeArguments {
 		return ready.Value(scope)

@@ -89,12 +89,12 @@ func (n *measured) UnwrapExpression() hcl.Expression { return n.Expression }
 func (n *measured) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	m := n.meter
 	if m.checkTime(); m.failure != nil {
-		return cty.DynamicVal, nil
+		return cty.DynamicVal, nil //nolint:nilerr // the meter reports its failure once, at the end
 	}
 	before := m.held
 	v, diags := n.Expression.Value(scope)
 	if m.failure != nil {
-		return cty.DynamicVal, nil
+		return cty.DynamicVal, nil //nolint:nilerr // the meter reports its failure once, at the end
 	}
 	diags = diags[:min(len(diags), maxErrors)]
 	m.held = before

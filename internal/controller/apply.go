@@ -96,7 +96,7 @@ func unexplained(err error) bool {
 // agree asks whether the plan is to be applied. Nobody is asked about nothing, or about a plan that cannot be.
 func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 	if s.req.AutoApprove || plan.Empty() || plan.Blocked() != nil {
-		return nil
+		return nil //nolint:nilerr // the engine refuses a blocked plan
 	}
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
 }

@@ -3,7 +3,7 @@ package sshx
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // the format of OpenSSH prescribes it
 	"encoding/base64"
 	"os"
 	"slices"

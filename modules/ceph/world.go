@@ -146,10 +146,8 @@ func (w *world) forecast(earlier []module.Planned) {
 	}
 }
 
-func (w *world) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
-	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
-	w.refusals = append(w.refusals, refusal)
-	return refusal
+func (w *world) refuse(host, gate, saw, want, look, fix string) *module.Listed {
+	return w.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 func (w *world) warn(host, format string, args ...any) {

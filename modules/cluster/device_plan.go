@@ -50,10 +50,8 @@ const (
 	stepProve          stepKind = "qdevice-votes"
 )
 
-func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
-	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
-	v.refusals = append(v.refusals, refusal)
-	return refusal
+func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Listed {
+	return v.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 // oddNodes refuses a QDevice for an odd number of nodes. There is no way around it: Proxmox VE would choose the algorithm

@@ -47,10 +47,8 @@ func (j *joining) unreachable() error {
 	return errors.Join(errs...)
 }
 
-func (j *joining) refuse(host, gate, saw, want, look, fix string) *module.Refusal {
-	refusal := &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
-	j.refusals = append(j.refusals, refusal)
-	return refusal
+func (j *joining) refuse(host, gate, saw, want, look, fix string) *module.Listed {
+	return j.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 func (j *joining) warn(format string, args ...any) {

@@ -131,10 +131,8 @@ func plannedStorage(planned []module.Planned, name string) string {
 // refuseDisk is what speaks against moving a disk (reference §6.2 and the refusals of qm move-disk).
 func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDiskArgs) module.Refusals {
 	var out module.Refusals
-	no := func(saw, want, look, fix string) *module.Refusal {
-		refusal := &module.Refusal{Host: g.Node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
-		out = append(out, refusal)
-		return refusal
+	no := func(saw, want, look, fix string) *module.Listed {
+		return out.Add(&module.Refusal{Host: g.Node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	if !there {
 		no(fmt.Sprintf("guest %d does not exist", args.Guest), "a guest of the cluster", "pvesh get /cluster/resources --type vm", "correct the id")
@@ -179,7 +177,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 }
 
 // refuseStorage is what speaks against the storage.
-func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Refusal, g guest.Guest, args moveDiskArgs) {
+func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Listed, g guest.Guest, args moveDiskArgs) {
 	content, look := "images", "pvesm status; cat /etc/pve/storage.cfg"
 	if g.Kind == guest.CT {
 		content = "rootdir"

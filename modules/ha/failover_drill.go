@@ -205,10 +205,8 @@ func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report, b pve.Ballot) module.Refusals {
 	var refusals module.Refusals
 	gate := "cut " + node + " off"
-	refuse := func(saw, want, look, fix string) *module.Refusal {
-		refusal := &module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix}
-		refusals = append(refusals, refusal)
-		return refusal
+	refuse := func(saw, want, look, fix string) *module.Listed {
+		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	for _, f := range r.Findings {
 		closed := f.Severity == pve.Critical || args.Findings == "warning" && f.Severity == pve.Warning || f.Check == "memory" && f.Node == node

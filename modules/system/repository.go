@@ -159,10 +159,8 @@ func (a repositoryArgs) wishes(s repositoryState) []pve.RepoWish {
 // refuse is about what would end in a broken or half-way upgraded node.
 func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	var out module.Refusals
-	add := func(saw, want, look, fix string) *module.Refusal {
-		refusal := &module.Refusal{Host: host, Gate: "choose the repositories", Saw: saw, Want: want, Look: look, Fix: fix}
-		out = append(out, refusal)
-		return refusal
+	add := func(saw, want, look, fix string) *module.Listed {
+		return out.Add(&module.Refusal{Host: host, Gate: "choose the repositories", Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	major := pve.Major(s.packages["pve-manager"])
 	want := map[int]string{8: "bookworm", 9: "trixie"}[major]

@@ -40,6 +40,6 @@ func show(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if to := path.Base(r.URL.Path); to != "discard" {
-		fmt.Printf("to %s: %s\n", to, text)
+		fmt.Fprintf(os.Stdout, "to %s: %s\n", to, text)
 	}
 }
