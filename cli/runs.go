@@ -128,10 +128,10 @@ func (a *app) aboutRun(r *journal.Record) error {
 	text := ""
 	switch r.State {
 	case journal.Running:
-		text = "The run is still going on.\n"
+		text = "The run is still running.\n"
 	case journal.Interrupted:
-		text = fmt.Sprintf("The run was cut off.\n%s", unknownOutcomes(r.History))
-		text += "Go on with: pxrun resume " + r.ID + a.stateFlag() + "\n"
+		text = fmt.Sprintf("The run was interrupted.\n%s", unknownOutcomes(r.History))
+		text += "To continue: pxrun resume " + r.ID + a.stateFlag() + "\n"
 	}
 	if r.OutputRemoved {
 		text += "The output of its commands was removed because of its age.\n"

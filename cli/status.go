@@ -153,7 +153,7 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 	err := report.Status(out, r, a.look())
 	for i, p := range left {
 		if i == 0 {
-			_, _ = fmt.Fprintln(out, "\nIn place for the time of a run, which takes it back; once the run is over, pxrun release does:")
+			_, _ = fmt.Fprintln(out, "\nTemporary changes (if their run has ended, revert them with pxrun release):")
 		}
 		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))
 	}

@@ -26,9 +26,9 @@ func TestAGuestIsLeftOver(t *testing.T) {
 
 		code, out = c.run("status", "-i", w.path("site.hcl"))
 		require.Equal(t, 7, code, out)
-		require.Contains(t, out, "bring vm 100 (guest100) back to pve1")
-		require.NotContains(t, out, "end the maintenance of pve1")
-		require.NotContains(t, out, "unset noout")
+		require.Contains(t, out, "vm 100 (guest100) is away from pve1")
+		require.NotContains(t, out, "pve1 is in maintenance")
+		require.NotContains(t, out, "noout is set")
 
 		code, out = c.run("release", "--all", "-i", w.path("site.hcl"))
 		require.Equal(t, partly, code, "it still cannot\n%s", out)

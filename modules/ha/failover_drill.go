@@ -270,6 +270,7 @@ func drillChange(args failoverDrillArgs, guests []string, predicted string, turn
 		how = "cut the power of " + node
 		// The password of its controller is not stored: until somebody has switched it on, the node does not answer, and this stays listed.
 		undo.Summary = "give " + node + " its power back (at its controller, " + args.Fence.Address + ") and see it in the cluster"
+		undo.State = node + " is powered off at its management controller, " + args.Fence.Address
 	}
 	// What it costs is the time of the guests, which run again: that is disruptive and can be taken back.
 	return module.Change{
