@@ -102,6 +102,10 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	}
 	o := m.Options
 	o.Mine = UnderWay(ctx, t, []guest.Guest{g})[g.ID]
+	if m.Mine && !o.Mine && g.Lock == "migrate" { // the job may have ended between the two reads
+		m.Mine = false
+		return m.Run(ctx, t)
+	}
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
 		return refusals
