@@ -23,6 +23,7 @@ require (
 	github.com/pkg/sftp v1.13.12 // indirect
 	github.com/skeema/knownhosts v1.3.3 // indirect
 	github.com/zclconf/go-cty v1.19.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/mod v0.41.0 // indirect
 	golang.org/x/sync v0.24.0 // indirect
 	golang.org/x/sys v0.49.0 // indirect

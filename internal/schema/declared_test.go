@@ -63,7 +63,7 @@ func TestDeclaredAttributesAreReadLikeThoseOfAStruct(t *testing.T) {
 func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	for want, a := range map[string]schema.Attribute{
 		`unknown type "strin"; available: string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?`: {Type: "strin"},
-		`unknown type "list"`:                            {Type: "list", Of: "list"},
+		`unknown type "list"`:                                     {Type: "list", Of: "list"},
 		"of says what the elements":                               {Type: "string", Of: "string"},
 		"oneof is for strings":                                    {Type: "integer", OneOf: []string{"1"}},
 		"the words of oneof have no spaces":                       {Type: "string", OneOf: []string{"a b"}},
