@@ -12,7 +12,7 @@ import (
 
 func main() {
 	if os.Getenv("GOGC") == "" {
-		keepSmall()
+		tuneCollector(os.Args[1:])
 	}
 	os.Exit(cli.Main(os.Args[1:], cli.SystemStreams(module.NewRegistry(modules.All()...))))
 }

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 )
 
 // How much garbage may lie about. Below heapFloor the collector has nothing to do: a small run would pay for collections
@@ -15,6 +16,18 @@ const (
 
 // runtimeMinimum is the heap below which Go does not collect at 100 percent; it goes with the percentage.
 const runtimeMinimum = 4 << 20
+
+// tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
+const tickPercent = 800
+
+// tuneCollector suits the collector to the command.
+func tuneCollector(args []string) {
+	if slices.Contains(args, "schedule") && slices.Contains(args, "tick") {
+		debug.SetGCPercent(tickPercent)
+		return
+	}
+	keepSmall()
+}
 
 // keepSmall sets the collector's percentage, and again after every collection.
 func keepSmall() {
