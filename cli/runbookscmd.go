@@ -16,7 +16,7 @@ func newRunbooksCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "runbooks", Short: "List the built-in runbooks, or show one", GroupID: groupLook,
-		Long: long(`Lists the runbooks that pxrun brings along. They are written in the same language as your own, with nothing hidden: "pxrun runbooks
+		Long: long(`Lists the built-in runbooks. They are written in the same language as your own, with nothing hidden: "pxrun runbooks
 show NAME" prints one. Run it by its name, or use it in a task of a runbook of yours.
 
   pxrun apply rolling_upgrade -i site.hcl`, exitOK),

@@ -101,7 +101,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		return err
 	}
 	if !s.site.AutoApprove && s.c.Prompter == nil {
-		return controller.Invalid("schedule run changes hosts, and nobody is there to be asked.\nSay --auto-approve")
+		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	w := &worker{Scheduler: s, sch: sch, board: s.store(sch.Cluster), signals: signals}
 	defer w.board.close()

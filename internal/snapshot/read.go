@@ -74,7 +74,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	case first.Err != nil:
 		return nil, first.Err
 	case !first.IsPVE():
-		return nil, fmt.Errorf("%s is no Proxmox VE node (look: pveversion)", host)
+		return nil, fmt.Errorf("%s is not a Proxmox VE node (look: pveversion)", host)
 	case !first.Mounted:
 		return nil, fmt.Errorf("%s has no /etc/pve now (look: systemctl status pve-cluster)", host)
 	case !first.Writable:
@@ -262,7 +262,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 		r.Ceph = cephOf(c, r.ceph, activeManager(ctx, conn))
 		for _, o := range r.Ceph.OSDs {
 			if o.Device == "" {
-				r.note("on which disk osd.%d lies could not be told", o.ID)
+				r.note("the disk of osd.%d could not be determined", o.ID)
 			}
 		}
 		if len(r.Ceph.Mons) == 0 {

@@ -143,7 +143,7 @@ func TestReadingToleratesWhatItDoesNotKnow(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s, again)
 	for text, want := range map[string]string{
-		`[]`:         "it is no snapshot",
+		`[]`:         "it is not a snapshot",
 		`{"run": 1}`: `"pxrun_snapshot" is missing`,
 		`{"pxrun_snapshot": 2, "nodes": [{"name": "a"}]}`:                                                       "it has format 2",
 		`{"pxrun_snapshot": 1}`:                                                                                 "it has no nodes",
