@@ -43,7 +43,7 @@ var pureFunctions = map[string]function.Function{
 	"tomap": stdlib.MakeToFunc(cty.Map(cty.DynamicPseudoType)), "tonumber": stdlib.MakeToFunc(cty.Number),
 	"toset": stdlib.MakeToFunc(cty.Set(cty.DynamicPseudoType)), "tostring": stdlib.MakeToFunc(cty.String),
 
-	"formatdate": stdlib.FormatDateFunc, "timeadd": stdlib.TimeAddFunc,
+	"formatdate": stdlib.FormatDateFunc, "timeadd": timeAddFunc,
 
 	"base64decode": base64DecodeFunc, "base64encode": base64EncodeFunc, "csvdecode": csvDecodeFunc,
 	"jsondecode": jsonDecodeFunc, "jsonencode": stdlib.JSONEncodeFunc, "sha256": sha256Func,

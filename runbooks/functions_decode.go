@@ -1,11 +1,11 @@
 package runbooks
 
 import (
-	"encoding/json"
-
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
+	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
 var (
@@ -14,43 +14,23 @@ var (
 	csvDecodeFunc  = stringFunc(cty.DynamicPseudoType, []string{"str"}, func(a []string) (cty.Value, error) { return decodeCSV(a[0]) })
 )
 
+// timeAddFunc takes durations as every other place does.
+var timeAddFunc = stringFunc(cty.String, []string{"timestamp", "duration"}, func(a []string) (cty.Value, error) {
+	d, err := input.Duration(a[1])
+	if err != nil {
+		return cty.NilVal, err
+	}
+	return stdlib.TimeAdd(cty.StringVal(a[0]), cty.StringVal(d.String()))
+})
+
 func decodeFunc(decode func([]byte) (any, error)) function.Function {
 	return stringFunc(cty.DynamicPseudoType, []string{"str"}, func(a []string) (cty.Value, error) {
 		data, err := decode([]byte(a[0]))
 		if err != nil {
 			return cty.NilVal, err
 		}
-		return dataValue(data)
+		return schema.DataValue(data)
 	})
-}
-
-// dataValue converts the result of input.JSON or input.YAML.
-func dataValue(data any) (_ cty.Value, err error) {
-	switch data := data.(type) {
-	case bool:
-		return cty.BoolVal(data), nil
-	case string:
-		return cty.StringVal(data), nil
-	case json.Number:
-		return cty.ParseNumberVal(string(data))
-	case []any:
-		items := make([]cty.Value, len(data))
-		for i, item := range data {
-			if items[i], err = dataValue(item); err != nil {
-				return cty.NilVal, err
-			}
-		}
-		return cty.TupleVal(items), nil
-	case map[string]any:
-		attrs := make(map[string]cty.Value, len(data))
-		for name, item := range data {
-			if attrs[name], err = dataValue(item); err != nil {
-				return cty.NilVal, err
-			}
-		}
-		return cty.ObjectVal(attrs), nil
-	}
-	return cty.NullVal(cty.DynamicPseudoType), nil
 }
 
 func decodeCSV(text string) (cty.Value, error) {

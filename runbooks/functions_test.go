@@ -52,6 +52,7 @@ func TestFunctions(t *testing.T) {
 		`zipmap(["a"], [1])`: `{"a":1}`, `one([])`: `null`, `one(["a"])`: `"a"`, `alltrue([true, false])`: `false`, `anytrue([true, false])`: `true`, `alltrue([])`: `true`,
 		`try(tonumber("x"), 7)`: `7`, `can(tonumber("x"))`: `false`, `tostring(5)`: `"5"`, `tobool("true")`: `true`, `toset(["b", "a", "b"])`: `["a","b"]`,
 		`tolist(toset(["a"]))`: `["a"]`, `tomap({ a = "1" })`: `{"a":"1"}`, `formatdate("YYYY-MM-DD", "2026-01-02T03:04:05Z")`: `"2026-01-02"`,
+		`timeadd("2026-01-02T03:04:05Z", "2d")`: `"2026-01-04T03:04:05Z"`, `timeadd("2026-01-02T03:04:05Z", "-1h")`: `"2026-01-02T02:04:05Z"`,
 		`timeadd("2026-01-02T03:04:05Z", "1h")`: `"2026-01-02T04:04:05Z"`, `timestamp()`: `"2026-01-02T03:04:05Z"`,
 		`csvdecode("a,b\n1,2")`: `[{"a":"1","b":"2"}]`, `jsondecode("{\"a\": [1]}").a[0]`: `1`, `yamldecode("a: [1, 2]").a[1]`: `2`, `yamlencode({ a = 1 })`: `"\"a\": 1\n"`,
 		`base64encode("hi")`: `"aGk="`, `base64decode("aGk=")`: `"hi"`, `urlencode("a b/ü")`: `"a+b%2F%C3%BC"`,

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 )
@@ -146,7 +147,7 @@ func parseVarJSON(name string, text []byte, diags *diag.List) map[string]given {
 	if err != nil {
 		return fail(err.Error())
 	}
-	val, err := dataValue(data)
+	val, err := schema.DataValue(data)
 	if err != nil {
 		return fail(err.Error())
 	}

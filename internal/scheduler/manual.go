@@ -3,8 +3,6 @@ package scheduler
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -49,11 +47,6 @@ func parseUntil(text string, now time.Time) (until time.Time, _ error) {
 	}
 	if d, err := input.Duration(text); err == nil {
 		until = now.Add(d)
-	}
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		if days, err := strconv.ParseUint(number, 10, 16); err == nil {
-			until = now.AddDate(0, 0, int(days))
-		}
 	}
 	switch {
 	case until.IsZero():
