@@ -48,6 +48,15 @@ func TestMixes(t *testing.T) {
 	mixes(t, *firstFlag, n)
 }
 
+// TestScenarioMixesThatOnceFailed keeps the seeds that found faults.
+func TestScenarioMixesThatOnceFailed(t *testing.T) {
+	if raceDetector() {
+		t.Skip(tooSlowWithRace)
+	}
+	mixes(t, 20247897, 1)  // without HA, a resume must still begin with the node that has noout
+	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
+}
+
 // mixes runs those of n seeds, several at once.
 func mixes(t *testing.T, first uint64, n int) {
 	t.Helper()

@@ -151,6 +151,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			continue
 		}
 		n := rolling.Node{Name: h.Name, Work: workOf(h), Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
+		n.Drained = slices.Contains(asked, h.Name) && w.keepsNoout(ctx, t, h.Name)
 		if host, ok := t.Site().Host(h.Name); ok {
 			n.Site = siteOf(host)
 		}

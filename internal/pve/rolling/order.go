@@ -4,7 +4,7 @@ package rolling
 type turn int
 
 const (
-	begun turn = iota // it is in maintenance already
+	begun turn = iota // it is out of service already
 	canary
 	anytime
 	cephManager
@@ -18,7 +18,7 @@ func (t turn) free() bool { return t >= anytime && t <= haMaster }
 // turn is that of a node.
 func (m *sim) turn(p *place) turn {
 	switch {
-	case p.maintained:
+	case p.maintained, p.node.Drained:
 		return begun
 	case p.name == m.s.Own.Node:
 		return ours
@@ -89,6 +89,9 @@ func (m *sim) because(p *place, through int64) string {
 	}
 	switch turn {
 	case begun:
+		if !p.maintained {
+			return "it is drained already"
+		}
 		return "it is in maintenance already"
 	case canary:
 		return "it is a canary"

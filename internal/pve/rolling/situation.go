@@ -65,6 +65,8 @@ type Node struct {
 	Idle string
 	// Site is the place that it stands in, for limits by site.
 	Site string
+	// Drained says that an earlier drain has left noout set for it, which keeps all other nodes from going.
+	Drained bool
 	// Canary says that it is to go first.
 	Canary bool
 	// ReserveBytes of memory are not for guests here: the ARC of ZFS, say.
