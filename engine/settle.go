@@ -22,10 +22,12 @@ func (e *Engine) settle(ctx context.Context, t *target) (waited bool) {
 		return false
 	}
 	until := e.cfg.Clock.Now().Add(settling)
+	recent := false
 	for _, u := range e.cfg.Past.Unknown {
 		if u.Step != t.n.task.Path {
 			continue
 		}
+		recent = recent || e.cfg.Clock.Now().Sub(u.Since) < settling
 		for told := false; ctx.Err() == nil && e.cfg.Clock.Now().Before(until); told = true {
 			k, err := t.link(ctx, u.Change.Host)
 			if err != nil {
@@ -45,6 +47,9 @@ func (e *Engine) settle(ctx context.Context, t *target) (waited bool) {
 				return false
 			}
 		}
+	}
+	if recent && !waited { // its job may have ended just now, after the host was read
+		waited = e.cfg.Clock.Sleep(ctx, settleEvery) == nil
 	}
 	if waited {
 		e.links.forget(everyHost) // what was half made is read again, wherever it was seen

@@ -253,7 +253,7 @@ func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
 		rb := w.runbook(task("one", kv{}, on("a"), acts(func(context.Context, module.Target) error { return half }, nil)))
 		looks := 0
 		resumed := func(step string) engine.HostPlan {
-			past := &event.History{Unknown: []event.Unfinished{{Step: step, Change: module.Change{ID: "a/osd", Host: "a", Summary: "make an OSD"}}}}
+			past := &event.History{Unknown: []event.Unfinished{{Step: step, Since: time.Now(), Change: module.Change{ID: "a/osd", Host: "a", Summary: "make an OSD"}}}}
 			g := w.engine(t, func(c *engine.Config) {
 				c.Past = past
 				c.AtWork = func(_ context.Context, _ transport.Conn, run string) ([]string, error) {
@@ -272,6 +272,9 @@ func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
 		start := time.Now()
 		require.Empty(t, resumed("site/one").Error)
 		require.Equal(t, 4*time.Second, time.Since(start))
+
+		half = errors.New("an OSD is half made")
+		require.Empty(t, resumed("site/one").Error, "the job ended between the plan and the look for it")
 	})
 }
 
