@@ -45,7 +45,7 @@ const (
 	takeUpWithin = 4 * time.Minute
 	lrmFresh     = 30 * time.Second
 	// haEvery is the longest pause between two looks at the HA manager: a node's turn waits for it four times.
-	haEvery = 250 * time.Millisecond
+	haEvery = 200 * time.Millisecond
 	// vainTries are how often it may fail to move a guest: it would go on forever.
 	vainTries = 3
 )
