@@ -1,0 +1,66 @@
+package moves
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Tail keeps the end of what a command printed.
+type Tail struct{ kept []string }
+
+func (l *Tail) Add(text string) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimRight(line, "\r\n"); line != "" {
+			l.kept = append(l.kept, line)
+		}
+	}
+	const most = 200
+	if over := len(l.kept) - most; over > 0 {
+		l.kept = l.kept[over:]
+	}
+}
+
+func (l *Tail) Text() []string { return l.kept }
+
+var (
+	logTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d `)
+	aborted  = regexp.MustCompile(`^migration aborted \(duration [0-9:]+\): `)
+	problems = regexp.MustCompile(`^migration finished with problems`)
+)
+
+// Because finds in the log of a migration why it failed. Lines that only say that it did are left out, and so is what the
+// node's QEMU has to say about everything.
+func Because(lines []string) string {
+	var causes, remote []string
+	last := "no output"
+	for _, line := range lines {
+		line = logTime.ReplaceAllString(line, "")
+		text, isError := strings.CutPrefix(line, "ERROR: ")
+		text = aborted.ReplaceAllString(text, "")
+		switch {
+		case isError && !problems.MatchString(text) && !slices.Contains(causes, text):
+			causes = append(causes, text)
+		case strings.HasPrefix(line, "can't migrate ") && !slices.Contains(causes, line):
+			causes = append(causes, line)
+		case strings.HasPrefix(line, "[") && strings.Contains(line, "] "):
+			remote = append(remote, line)
+		}
+		if line != "migration aborted" && line != "migration problems" {
+			last = line
+		}
+	}
+	if len(causes) == 0 {
+		return last
+	}
+	const most = 3
+	if len(remote) > most {
+		remote = remote[len(remote)-most:]
+	}
+	return strings.Join(append(causes, remote...), "; ")
+}
+
+func FirstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return line
+}
