@@ -111,7 +111,11 @@ func (st *store) close() {
 // update calls change with the board and the nodes' time, and stores the board if it was changed. After a conflict it begins
 // again, so only the last call of change counts.
 func (st *store) update(ctx context.Context, change func(b *schedule.Board, now time.Time) error) error {
-	st.turn <- struct{}{}
+	select {
+	case st.turn <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	defer func() { <-st.turn }()
 	revision := rand.Text()
 	for range maxConflicts {

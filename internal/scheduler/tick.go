@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc"
 )
 
@@ -95,6 +96,9 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 	if err != nil {
 		return err
 	}
+	if err := s.refuseSensitiveVars(); err != nil {
+		return err
+	}
 	dir, err := s.folder()
 	if err != nil {
 		return err
@@ -118,6 +122,19 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 		started(j.name, wait)
 	}
 	return err
+}
+
+// refuseSensitiveVars keeps secrets out of the arguments of the processes, which inherit --var and may run for hours.
+func (s *Scheduler) refuseSensitiveVars() error {
+	for _, v := range s.doc.Variables {
+		if v.Sensitive && slices.ContainsFunc(s.site.Vars, func(text string) bool {
+			given, err := runbooks.ParseAssignment(text)
+			return err == nil && given.Name == v.Name
+		}) {
+			return controller.Invalid("--var %s is sensitive, and other users can read a command line.\nUse --var-file or PXRUN_VAR_%[1]s", v.Name)
+		}
+	}
+	return nil
 }
 
 // pending lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come

@@ -113,3 +113,10 @@ func BenchmarkTickOfAHundredIdleSchedules(b *testing.B) {
 		require.Empty(b, tickAt(b, ticker, time.Hour))
 	}
 }
+
+func TestATickPassesNoSecretOnACommandLine(t *testing.T) {
+	ticker := fleet(t, 0)
+	require.NoError(t, os.WriteFile(ticker.Site.Files[0], []byte(`variable "token" { sensitive = true }`), 0o600))
+	ticker.Site.Vars = []string{"token=hunter22"}
+	require.ErrorContains(t, ticker.Tick(t.Context()), "PXRUN_VAR_token")
+}
