@@ -25,6 +25,8 @@ type Prefetch struct {
 	epoch   int // counts what may have changed the host; answers of an older epoch are not kept
 	changes int // under way; nothing is kept meanwhile
 	stats   PrefetchStats
+
+	overlapped bool // the changes under way have not been alone
 }
 
 type answer struct {
@@ -193,6 +195,7 @@ func (p *Prefetch) change() (follow []Command, uses map[string]int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.epoch++
+	p.overlapped = p.changes > 0
 	p.changes++
 	p.answers = map[string]*answer{}
 	uses = map[string]int{}
@@ -207,11 +210,14 @@ func (p *Prefetch) change() (follow []Command, uses map[string]int) {
 }
 
 // after ends a change. Reads that ran while it went on are not kept; those that followed it are, unless another change
-// goes on.
+// overlapped it: they may be older than that one.
 func (p *Prefetch) after(follow []Command, results []Result, uses map[string]int) {
 	p.mu.Lock()
 	p.epoch++
 	p.changes--
+	if p.overlapped {
+		results = nil
+	}
 	p.answers = map[string]*answer{}
 	epoch := p.epoch
 	p.stats.Trips++
