@@ -89,10 +89,15 @@ func TestShellThatDiesUnderAChangeIsLost(t *testing.T) {
 func TestLostBatchKeepsWhatEndedAndNamesTheChangeInDoubt(t *testing.T) {
 	s := newServer(t).serve()
 	c := connect(t, s)
+	var streams atomic.Int64 // a command has ended once both of its streams have
 	results, err := c.Batch(t.Context(), []transport.Command{
 		{Argv: []string{"echo", "1"}},
 		{Argv: []string{"echo", "2"}, Mutates: true},
-		{Script: "echo started; sleep 600", Output: func(transport.Stream, string) { s.drop() }},
+		{Script: "echo started; echo started >&2; sleep 600", Output: func(transport.Stream, string) {
+			if streams.Add(1) == 2 {
+				s.drop()
+			}
+		}},
 		{Argv: []string{"touch", "/nonexistent/x"}, Mutates: true},
 	})
 	var lost *transport.LostError
