@@ -58,13 +58,16 @@ func (w *waitState) deadlineNote(now time.Time) string {
 
 // obstacle is the reading, after the names of the closed gates if there are any.
 func (w *waitState) obstacle() string {
-	switch len(w.Gates) {
-	case 0:
-		return w.reading()
-	case 1:
-		return "closed gate " + Clean(w.Gates[0]) + ": " + w.reading()
+	reading, label := w.reading(), "closed gate"
+	switch {
+	case len(w.Gates) == 0:
+		return reading
+	case len(w.Gates) == 1:
+		reading = strings.TrimPrefix(reading, w.Gates[0]+": ")
+	default:
+		label += "s"
 	}
-	return "closed gates " + Clean(strings.Join(w.Gates, ", ")) + ": " + w.reading()
+	return label + " " + Clean(strings.Join(w.Gates, ", ")) + ": " + reading
 }
 
 // activity is what a host's row says: the latest reading while it waits, since the summary of a change tells how things were before it.
