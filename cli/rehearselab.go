@@ -42,6 +42,7 @@ func (c *copied) note(format string, args ...any) {
 func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint64) (*copied, error) {
 	c := &copied{surveyed: s.Nodes, spec: lab.Spec{Speed: speed, Seed: seed}, formed: lab.Formed{
 		Files: map[string]string{}, HA: map[string]string{}, Guests: map[string][]guest.Spec{}, Lists: map[string]time.Duration{}, Maintenance: s.Maintenance,
+		Master: s.Master,
 	}}
 	conf, err := s.Conf()
 	if err != nil {

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/internal/snapshot/synthetic"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -43,4 +45,27 @@ func TestCopiedCephStartsClean(t *testing.T) {
 		require.NoError(t, made.Form(t.Context(), c.formed))
 		require.Contains(t, string(runOnCopy(t.Context(), made.Machine("pve1"), "ceph -s")), "256 active+clean")
 	})
+}
+
+// An upgrade takes the HA master last, so another master would rehearse another order.
+func TestCopyHasTheHAMasterOfTheOriginal(t *testing.T) {
+	for _, master := range []string{"pve1", "pve2", "pve3"} {
+		s := synthetic.Cluster(synthetic.Size{Nodes: 3, Guests: 1, HA: 1})
+		s.Master = master
+		synctest.Test(t, func(t *testing.T) {
+			c, err := copyOf(s, nil, 1, 1)
+			require.NoError(t, err)
+			c.spec.Common = &copiedLabs
+			made, err := lab.New(c.spec)
+			require.NoError(t, err)
+			defer made.Close()
+			require.NoError(t, made.Form(t.Context(), c.formed))
+			again, err := snapshot.Read(t.Context(), "pve1", console{m: made.Machine("pve1")}, func(_ context.Context, name, _ string) (transport.Conn, error) {
+				require.Equal(t, "active\n", string(runOnCopy(t.Context(), made.Machine(name), "systemctl is-active pve-ha-crm")))
+				return console{m: made.Machine(name)}, nil
+			})
+			require.NoError(t, err)
+			require.Equal(t, master, again.Master)
+		})
+	}
 }

@@ -95,7 +95,7 @@ func copyFacts(ctx context.Context, made *lab.Lab, m *machine.Machine, u *snapsh
 	if !u.Has("lvm:autoactivation") {
 		runOnCopy(ctx, m, "/usr/share/pve-manager/migrations/pve-lvm-disable-autoactivation --assume-yes") // a failure shows as a difference
 	}
-	return errors.Join(err, copyBootSetup(made, m.Name(), u.Findings))
+	return errors.Join(err, copyBootSetup(ctx, made, m.Name(), u))
 }
 
 // bootFlaws are the lab's faults that cause findings, by their names.
@@ -104,10 +104,13 @@ var bootFlaws = map[string]string{
 	"network:service": "networking-disabled", "network:frr": "frr-post-up", "boot:disks": "grub-disk-gone",
 }
 
-func copyBootSetup(made *lab.Lab, node string, findings []snapshot.Finding) (err error) {
-	for _, f := range findings {
+func copyBootSetup(ctx context.Context, made *lab.Lab, node string, u *snapshot.Upgrade) (err error) {
+	for _, f := range u.Findings {
 		card, isCard := strings.CutPrefix(f.Name, "nic:")
+		driver, isDriver := strings.CutPrefix(f.Name, "dkms:")
 		switch {
+		case isDriver:
+			err = errors.Join(err, made.AddDriver(ctx, node, driver, !u.Has("headers")))
 		case isCard && !strings.Contains(card, ":"):
 			err = errors.Join(err, made.AddBridgePort(node, card))
 		case bootFlaws[f.Name] != "" && f.Kind != snapshot.Decision:

@@ -96,6 +96,8 @@ func TestScenarioCopyHasTheFindingsOfTheOriginal(t *testing.T) {
 		{finding: "boot:removable", fault: "grub-removable"},
 		{finding: "boot:systemd-boot", fault: "systemd-boot"},
 		{finding: "boot:disks", fault: "grub-disk-gone"},
+		{finding: "headers", fault: "dkms-no-headers"},
+		{finding: "dkms:r8125", fault: "dkms-no-headers", script: "apt-get -y install proxmox-default-headers"},
 		{finding: "network:service", fault: "networking-disabled"},
 		{finding: "network:frr", fault: "frr-post-up"},
 		{finding: "hold:lxcfs", fault: "apt-hold", value: "lxcfs"},

@@ -37,6 +37,8 @@ type Formed struct {
 	Lists map[string]time.Duration
 	// Maintenance are the nodes for which HA's maintenance is on, Off those that are switched off.
 	Maintenance, Off []string
+	// Master is the node of the HA manager; "" leaves that to chance.
+	Master string
 }
 
 // formers is how many nodes are worked on at once.
@@ -74,6 +76,7 @@ func (l *Lab) Form(ctx context.Context, f Formed) error {
 	for name, text := range f.HA {
 		high["ha/"+name] = text
 	}
+	l.rivalManagers(ctx, f.Master, "stop")
 	if err := first.writeFiles(high); err != nil {
 		return err
 	}
@@ -83,6 +86,7 @@ func (l *Lab) Form(ctx context.Context, f Formed) error {
 	if err := l.settleHA(ctx, first, f); err != nil {
 		return err
 	}
+	l.rivalManagers(ctx, f.Master, "start")
 	for _, name := range f.Off {
 		if h := l.net.host(name); h != nil {
 			h.machine.PowerOff()
@@ -103,6 +107,22 @@ func (l *Lab) firstNode() *host {
 		}
 	}
 	return nil
+}
+
+// rivalManagers stops or starts the HA managers of all nodes but master: the first to see a resource takes the lock.
+func (l *Lab) rivalManagers(ctx context.Context, master, verb string) {
+	if master == "" || l.net.host(master) == nil {
+		return
+	}
+	work := pool.New().WithMaxGoroutines(formers)
+	for _, h := range l.hosts {
+		if h.spec.PVE != "" && h.spec.Name != master {
+			work.Go(func() {
+				h.machine.Exec(ctx, machine.Proc{Argv: []string{"systemctl", verb, "pve-ha-crm"}, Dir: "/", Stdout: io.Discard, Stderr: io.Discard})
+			})
+		}
+	}
+	work.Wait()
 }
 
 // writeFiles writes below /etc/pve.

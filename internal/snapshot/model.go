@@ -35,9 +35,11 @@ type Snapshot struct {
 	Files map[string]string `json:"files"`
 	// Maintenance are the nodes in HA's maintenance.
 	Maintenance []string `json:"maintenance,omitempty"`
-	Nodes       []Node   `json:"nodes"`
-	Guests      []Guest  `json:"guests,omitempty"`
-	Ceph        *Ceph    `json:"ceph,omitempty"`
+	// Master is the node of the HA manager, which an upgrade takes last.
+	Master string  `json:"ha_master,omitempty"`
+	Nodes  []Node  `json:"nodes"`
+	Guests []Guest `json:"guests,omitempty"`
+	Ceph   *Ceph   `json:"ceph,omitempty"`
 }
 
 // Node is a member of the cluster. Of one that was away only the name and the address are known.

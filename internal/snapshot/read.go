@@ -126,7 +126,7 @@ func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error
 	}
 	if text, _ := answers["manager"].Found(); len(text) > 0 {
 		if m, err := ha.ParseManager(text); err == nil {
-			r.Maintenance = slices.Sorted(slices.Values(m.Maintenance))
+			r.Maintenance, r.Master = slices.Sorted(slices.Values(m.Maintenance)), m.Master
 		}
 	}
 	r.rows = storage.ParseRows(answers["rrd"].Text)

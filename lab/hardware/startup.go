@@ -25,6 +25,7 @@ type Startup struct {
 	// entry is the firmware's first choice, and started the one that it took last.
 	entry, started int
 	cards          []string // present names, by slot
+	drivers        []string // DKMS modules
 
 	defaultNames sync.Map // of added NICs, by slot
 }
@@ -52,7 +53,7 @@ func (s *Startup) Boot(kernel string) error {
 	switch {
 	case s.read(crypttab) != "" && s.trixie() && !s.has("systemd-cryptsetup"):
 		return errors.New("emergency mode: an encrypted volume did not appear")
-	case s.has(driverPackage) && !s.loader.exists(driverFile(kernel)):
+	case s.has(driverPackage) && !s.loader.exists(driverFile(nicDriver, kernel)):
 		return errors.New("the NIC has no driver")
 	case !unit.Enabled:
 		return errors.New("networking.service is disabled")

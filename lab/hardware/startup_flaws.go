@@ -105,11 +105,11 @@ func (s *Startup) restartFRR(context.Context) (func() error, error) {
 }
 
 func (s *Startup) driverWithoutHeaders(ctx context.Context) (func() error, error) {
-	return func() error { return s.m.Remove(context.WithoutCancel(ctx), driverPackage, true) }, s.installDriver(ctx)
+	return func() error { return s.m.Remove(context.WithoutCancel(ctx), driverPackage, true) }, s.InstallDriver(ctx, nicDriver, false)
 }
 
 func (s *Startup) brokenDriver(ctx context.Context) (func() error, error) {
-	return func() error { return s.m.FS.RemoveAll(driverLimit) }, errors.Join(s.installDriver(ctx), s.write(driverLimit, s.m.Kernel()))
+	return func() error { return s.m.FS.RemoveAll(driverLimit) }, errors.Join(s.InstallDriver(ctx, nicDriver, false), s.write(driverLimit, s.m.Kernel()))
 }
 
 func (s *Startup) encrypt(context.Context) (func() error, error) {
