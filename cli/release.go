@@ -14,14 +14,16 @@ import (
 func newReleaseCommand(a *app) *cobra.Command {
 	var o runOptions
 	var all bool
+	var unfinished []string
 	cmd := &cobra.Command{
 		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes that runs left in place", GroupID: groupRun,
 		Long: long(`A run that ends early may leave temporary changes in place, such as maintenance mode. Without arguments, release lists them. With
 runs, hosts or --all it reverts them, newest first, and removes the files of those runs' finished jobs. It connects with the run's
 files, or with those of -i. The exit status is 0 if there was nothing to revert.
 
-Release is refused while another run is working on the same cluster. It frees the lease of a run that was killed on this machine,
-so the next run need not wait for it to expire. With -i, runs of other machines are found on the nodes.
+Release is refused while another run is working on the same cluster, and for a node that is half upgraded: guests would return to it.
+It frees the lease of a run that was killed on this machine, so the next run need not wait for it to expire. With -i, runs of other
+machines are found on the nodes.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -31,13 +33,14 @@ so the next run need not wait for it to expire. With -i, runs of other machines 
 			}
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
-			return a.controller(o.network).Revert(ctx, o.request(a), controller.Selection{Words: args, All: all})
+			return a.controller(o.network).Revert(ctx, o.request(a), controller.Selection{Words: args, All: all, Unfinished: unfinished})
 		},
 	}
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
 	f.BoolVar(&all, "all", false, "revert everything that is listed")
+	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service although an installation on them has not finished")
 	return cmd
 }
 

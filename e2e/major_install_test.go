@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
 // twoReleases builds mirrors of two releases from stand-in packages, and leaves dpkg with only those of the first. pve-manager 9
@@ -49,6 +52,14 @@ apt-get -qq update
 apt-get -qq install pve-manager libold1 agent
 `
 
+// unfinished is what node_healthy, status and release make of the host's dpkg.
+func (h *host) unfinished() major.Unfinished {
+	h.t.Helper()
+	u, err := major.ParseUnfinished(frame.Answer{Text: []byte(h.sh(major.UnfinishedRead.Command))})
+	require.NoError(h.t, err)
+	return u
+}
+
 func TestMajorInstallWithRealApt(t *testing.T) {
 	t.Parallel()
 	h, a := debian(t)
@@ -72,13 +83,18 @@ func TestMajorInstallWithRealApt(t *testing.T) {
 	task("major_install", allowed)
 	h.write("/etc/apt/apt.conf.d/veto", `DPkg::Pre-Invoke { "false"; };`)
 	apply().says("no package is left half installed")
+	require.Zero(t, h.unfinished())
 	a.pxrun("release", "--all").exits(0)
 	require.Equal(t, before, h.sh(sources))
 
 	h.sh("rm /etc/apt/apt.conf.d/veto; touch /run/crash")
 	apply().says("pve-manager (half-installed)")
+	require.Equal(t, major.Torn, h.unfinished().Stage)
+	require.Contains(t, h.unfinished().Packages, "pve-manager")
 	h.sh("rm /run/crash")
 	a.apply()
 	require.Contains(t, h.sh("dpkg-query -W pve-manager"), "9.3.1")
+	require.NotEqual(t, major.Torn, h.unfinished().Stage)
+	require.Empty(t, h.unfinished().Packages)
 	h.sh(`[ -z "$(dpkg --audit)" ] && [ ! -e /var/cache/pxrun-major ] && grep 'Enabled: false' /etc/apt/sources.list.d/pve-enterprise.sources`)
 }

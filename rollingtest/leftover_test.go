@@ -42,3 +42,24 @@ func TestAGuestIsLeftOver(t *testing.T) {
 		w.must("pve1", "[ ! -e /var/lib/pxrun/rolling.json ]")
 	})
 }
+
+func TestAHalfUpgradedNodeIsReleasedOnlyByName(t *testing.T) {
+	if raceDetector() {
+		t.Skip(tooSlowWithRace)
+	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, three(), 1)
+		defer func() { require.Empty(t, w.watch.end()) }()
+		_, err := w.lab.AddFault(lab.Fault{Kind: "die", Target: "pve1", Phase: "apt:unpack:qemu-server"})
+		require.NoError(t, err)
+		c, site := w.controller(), w.path("site.hcl")
+		code, out := c.upgrade()
+		require.Equal(t, partly, code, out)
+
+		require.Contains(t, c.expect(refused, "release", "--all", "-i", site), "dpkg has not finished with")
+		require.Contains(t, c.expect(refused, "release", "--all", "-i", site, "--allow-unfinished", "pve2"), "--allow-unfinished pve2,pve1")
+		c.expect(done, "release", "--all", "-i", site, "--allow-unfinished", "pve1")
+		require.Empty(t, c.pending())
+	})
+}

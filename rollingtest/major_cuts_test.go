@@ -77,6 +77,22 @@ func inStage(want major.Stage) func(*mix) {
 	}
 }
 
+// keptOut is inStage, and checks that no other command returns the half upgraded pve1 to service, or advises that or a restart.
+func keptOut(want major.Stage, saw string) func(*mix) {
+	return func(m *mix) {
+		inStage(want)(m)
+		site := m.w.path("site.hcl")
+		_, out := m.next.run("status", "-i", site)
+		m.says("status", out, []string{saw, "do not restart"}, []string{"release_nodes", "a reboot is due", "restart the node when"})
+		_, out = m.next.run("plan", "release_nodes", "-i", site)
+		m.says("the plan of release_nodes", out, []string{"packages: " + saw}, nil)
+		code, out := m.next.run("release", "--all", "-i", site)
+		m.equal("release ends with", refused, code)
+		m.says("release", out, []string{saw, "--allow-unfinished pve1"}, nil)
+		m.equal("pve1 is out:", true, isOut("pve1")(m))
+	}
+}
+
 // struck arms a fault, and does something when it has hit.
 func struck(f lab.Fault, act func(*mix)) trouble {
 	return trouble{name: f.Kind, begin: func(m *mix, r *rand.Rand) {
@@ -121,7 +137,8 @@ var majorCuts = []majorCase{
 	},
 	{
 		name: "cut in stage torn by the death of dpkg", tier: scenarioTier, shape: eights(2, lastNode),
-		what: strikes(lab.Fault{Kind: "die", Target: "pve1", Phase: "apt:unpack:qemu-server"}), code: partly, stopped: inStage(major.Torn),
+		what: strikes(lab.Fault{Kind: "die", Target: "pve1", Phase: "apt:unpack:qemu-server"}), code: partly,
+		stopped: keptOut(major.Torn, "Proxmox VE 9 is partly installed"),
 	},
 	{
 		name: "cut in stage torn by a power failure", shape: eights(3),
@@ -129,7 +146,7 @@ var majorCuts = []majorCase{
 	},
 	{
 		name: "cut in stage installed", tier: scenarioTier, shape: eights(2, lastNode, holdsAt("after_packages")),
-		what: kills(isHeld), code: interrupted, stopped: inStage(major.Installed),
+		what: kills(isHeld), code: interrupted, stopped: keptOut(major.Installed, "Proxmox VE 9 is installed, but"),
 	},
 	{name: "cut while the node is down", shape: eights(2), what: kills(isDown("pve1")), code: interrupted},
 	{name: "cut in stage new", tier: scenarioTier, shape: eights(2, lastNode, holdsAt("after_reboot")), what: kills(isHeld), code: interrupted, stopped: inStage(major.New)},

@@ -18,6 +18,8 @@ import (
 type Selection struct {
 	Words []string // runs and hosts
 	All   bool
+	// Unfinished are the hosts that may return to service in the middle of an installation.
+	Unfinished []string
 }
 
 // Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
@@ -133,6 +135,9 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 		return err
 	}
 	if err := s.awaitJobs(ctx, nodesOf(doc.Site), runs, releaseWithin); err != nil {
+		return err
+	}
+	if err := s.refuseUnfinished(ctx, chosen, o.Unfinished); err != nil {
 		return err
 	}
 	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}

@@ -338,17 +338,18 @@ func (r *Report) versions(states, members []NodeState) {
 			Look: "grep config_version /etc/pve/corosync.conf", Remedy: "restore the connection between the nodes",
 		})
 	}
-	releases := map[string]bool{}
+	releases, majors := map[string]bool{}, map[int]bool{}
 	for _, s := range states {
 		if v := s.Version(); v != "" {
-			releases[v] = true
+			releases[v], majors[Major(v)] = true, true
 		}
 	}
+	remedy := "upgrade the nodes one after the other to the same version"
+	if majors[8] && majors[9] {
+		remedy = "finish the runbook major_upgrade; until then, change neither the cluster's members nor its HA groups"
+	}
 	if len(releases) > 1 {
-		r.add(Finding{
-			Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion",
-			Remedy: "upgrade the nodes one after the other to the same version",
-		})
+		r.add(Finding{Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion", Remedy: remedy})
 	}
 }
 

@@ -1,8 +1,13 @@
 package upgrade
 
 import (
+	"context"
+	"time"
+
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -18,3 +23,17 @@ func withBaseline(script string) string {
 }
 
 var baselineRead = frame.Read{Name: "baseline", Seconds: 10, Command: `sh -c '[ -e ` + ledgerFile + ` ] && cat ` + baselineFile + `'`}
+
+// Unfinished returns the installation that has begun on a drained node since its drain, and has not ended.
+func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, error) {
+	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
+	if err != nil {
+		return major.Unfinished{}, err
+	}
+	answers, err := frame.Parse(r.Stdout)
+	if err != nil || answers[baselineRead.Name].RC != 0 {
+		return major.Unfinished{}, err
+	}
+	u, err := major.ParseUnfinished(answers[major.UnfinishedRead.Name])
+	return gates.ParseBaseline(answers[baselineRead.Name].Text).Since(u), err
+}

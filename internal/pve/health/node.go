@@ -115,9 +115,13 @@ func (r *Report) kernel(n Node, l *Load) {
 		return
 	}
 	l.PendingKernel = next
+	remedy := "restart the node when it is empty"
+	if half := n.unfinished(); half.String() != "" {
+		remedy = half.Remedy()
+	}
 	r.add(pve.Finding{
 		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next), Look: "uname -r; proxmox-boot-tool kernel list",
-		Remedy: "restart the node when it is empty",
+		Remedy: remedy,
 	})
 }
 

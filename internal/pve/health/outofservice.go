@@ -23,6 +23,9 @@ func (r *Report) outOfService(n Node, work atWork) {
 		Severity: pve.Warning, Node: n.Host, Check: "service", Cause: "service " + n.Host, Look: "cat " + OutOfService,
 		Remedy: "pxrun resume where the run was started; or pxrun apply release_nodes -i … --limit " + n.Host,
 	}
+	if n.unfinished().String() != "" {
+		f.Remedy = "pxrun resume: it is half upgraded"
+	}
 	var written struct {
 		Run    string     `json:"run"`
 		Since  int64      `json:"since"`

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -41,7 +42,7 @@ type Reboot struct {
 func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache) (Snapshot, *Upkeep) {
 	boot := slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }) // Perl
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
-		reads := slices.Concat(boot, []frame.Read{packages.UpgradableRead("u_updates", cache[host]), subscriptionRead, proxyCertRead, backupLogsRead})
+		reads := slices.Concat(boot, []frame.Read{packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead, backupLogsRead})
 		if shared {
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead})
 		}
@@ -86,8 +87,16 @@ func (u *Upkeep) reboot(n Node) *Reboot {
 		return nil
 	}
 	due, reasons := boot.Reboot(packages.RebootAuto)
-	if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
+	if half := n.unfinished(); half.String() != "" {
+		u.warn(n.Host, "packages", half.String(), "dpkg --audit; pveversion", half.Remedy())
+	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", upgradeRemedy)
 	}
 	return &Reboot{Due: due, Reasons: reasons}
+}
+
+// unfinished is empty unless it was read with the upkeep. A dpkg that cannot be read shows in the pending updates.
+func (n Node) unfinished() major.Unfinished {
+	u, _ := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name])
+	return u
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -18,6 +19,8 @@ type Baseline struct {
 	items map[string][]string
 	state pve.NodeState
 	osds  *ceph.OSDMap
+
+	unfinished major.Unfinished
 }
 
 // BaselineScript prints what ParseBaseline reads.
@@ -28,7 +31,7 @@ var BaselineScript = frame.Unbuffered(slices.Concat(
 )...)
 
 // PreviewProbe is the cheap part of BaselineScript, for plans.
-var PreviewProbe = probe(slices.DeleteFunc(WellReads(), func(r frame.Read) bool { return r.Name == "well_storages" }))
+var PreviewProbe = probe(slices.DeleteFunc(WellReads(), func(r frame.Read) bool { return r.Name == "well_storages" || r == major.UnfinishedRead }))
 
 // optionalServices are those without which a node still votes and runs guests. Whether HA needs its daemons is for the gate HA.
 var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"}
@@ -42,6 +45,7 @@ func ParseBaseline(out []byte) Baseline {
 	}
 	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(found("well_failed"), nil)}}
 	_, b.items[WellNetwork], _ = interfacesOf(found("well_network"))
+	b.unfinished, _ = major.ParseUnfinished(answers[major.UnfinishedRead.Name])
 	for _, name := range optionalServices {
 		if stopped(b.state.Units[name]) {
 			b.items[WellServices] = append(b.items[WellServices], name)
@@ -64,6 +68,16 @@ func stopped(u pve.Unit) bool {
 }
 
 func (b Baseline) had(check, item string) bool { return slices.Contains(b.items[check], item) }
+
+// Since leaves of an unfinished installation what was not so before.
+func (b Baseline) Since(u major.Unfinished) major.Unfinished {
+	u.Packages = slices.DeleteFunc(slices.Clone(u.Packages), func(name string) bool { return slices.Contains(b.unfinished.Packages, name) })
+	u.Interrupted = u.Interrupted && !b.unfinished.Interrupted
+	if u.Stage == b.unfinished.Stage {
+		u.Stage = major.Old
+	}
+	return u
+}
 
 func (b Baseline) chronyOff() bool { return stopped(b.state.Units["chrony"]) }
 

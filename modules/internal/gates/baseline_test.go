@@ -20,3 +20,14 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 	require.Equal(t, "pbs is inactive", w.storages().Saw)
 	require.Equal(t, "osd.1 is down", w.osds().Saw, "Ceph still counts on one that is in")
 }
+
+func TestBaselineOfUnfinishedPackages(t *testing.T) {
+	const old = "half-configured agent 1\nexit 0\n"
+	verdict := func(now string) Verdict {
+		before := ParseBaseline([]byte("@@n begin\n@@n unfinished\n" + old + "\n@@n rc 0\n@@n end\n"))
+		return well{Facts{Own: map[string]frame.Answer{"unfinished": {Text: []byte(now)}}}, WellOptions{Before: before}}.packages()
+	}
+	require.True(t, verdict(old).OK)
+	require.Equal(t, "dpkg has not finished with lxcfs", verdict("unpacked lxcfs 6\n"+old).Saw)
+	require.False(t, verdict("exit 2\n").OK)
+}

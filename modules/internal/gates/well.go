@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -25,13 +26,14 @@ const (
 	WellStorages = "storages"
 	WellClock    = "clock"
 	WellUnits    = "units"
+	WellPackages = "packages"
 	WellCeph     = "ceph"
 	WellOSDs     = "osds"
 	WellPGs      = "pgs"
 )
 
 // WellChecks are all of them.
-var WellChecks = []string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages, WellClock, WellUnits, WellCeph, WellOSDs, WellPGs}
+var WellChecks = []string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages, WellClock, WellUnits, WellPackages, WellCeph, WellOSDs, WellPGs}
 
 // WellOptions say what a node must be like.
 type WellOptions struct {
@@ -61,6 +63,7 @@ func WellReads() []frame.Read {
 	reads := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return !slices.Contains([]string{"units", "time"}, r.Name) })
 	return append(reads,
 		frame.Read{Name: "well_failed", Seconds: readSeconds, Command: `systemctl list-units --failed --no-legend --plain`},
+		major.UnfinishedRead,
 		frame.Read{Name: "well_network", Seconds: readSeconds, Command: networkScript},
 		frame.Read{Name: "well_storages", Seconds: 30, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`, Pmxcfs: true},
 	)
@@ -93,7 +96,7 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.Proxmox {
 		out = append(out, w.services(), w.storages())
 	}
-	out = append(out, w.network(), w.clock(), w.units())
+	out = append(out, w.network(), w.clock(), w.units(), w.packages())
 	if f.Ceph != nil {
 		out = append(out, w.ceph()...)
 	}
@@ -349,6 +352,18 @@ func (w well) units() Verdict {
 		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "), "repair the unit").unless(fmt.Sprintf("allow_failed = [%q]", bad[0]))
 	}
 	return open(WellUnits, "none failed", want)
+}
+
+func (w well) packages() Verdict {
+	const want, look = "no unfinished installation", "dpkg --audit; pveversion"
+	u, err := major.ParseUnfinished(w.f.Own[major.UnfinishedRead.Name])
+	if err != nil {
+		return closed(WellPackages, err.Error(), want, look, "")
+	}
+	if u = w.o.Before.Since(u); u.String() != "" {
+		return closed(WellPackages, u.String(), want, look, u.Remedy())
+	}
+	return open(WellPackages, "none is unfinished", want)
 }
 
 // failedUnits reads the list of systemctl, without those that are harmless or allowed.
