@@ -100,7 +100,7 @@ func guestChanges() []Func {
 			},
 		},
 		{
-			Name: "snapshot", Doc: "Takes a snapshot, unless there is one of that name.",
+			Name: "snapshot", Doc: "Takes a snapshot, unless there is one of that name. A guest whose storage cannot do that is refused, also with `--check`.",
 			Params: []Param{name, optionsParam(
 				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "its description"},
 				Param{Name: "memory", Type: typeBool, Optional: true, Default: false, Doc: "include the memory of a running VM"},

@@ -21,6 +21,7 @@ func (h *Host) addPaths() {
 		handle("get", "/"+k.api, map[string]pvetool.Option{"full": flag}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiList(r, k), nil })
 		handle("get", "/"+k.api+"/{vmid}/config", map[string]pvetool.Option{"current": flag}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiConfig(r, k) })
 		handle("get", "/"+k.api+"/{vmid}/status/current", nil, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiStatus(r, k) })
+		handle("get", "/"+k.api+"/{vmid}/feature", map[string]pvetool.Option{"feature": text}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiFeature(r, k) })
 		if k == vm || h.node.Release().Major() >= 9 { // containers have it since 9
 			handle("get", "/"+k.api+"/{vmid}/migrate", map[string]pvetool.Option{"target": text}, func(_ context.Context, r pvetool.Request) (any, error) { return h.preconditions(r, k) })
 		}

@@ -81,13 +81,33 @@ func (c *call) canSnapshot(conf *Config, name string) error {
 	case conf.Snapshots[name] != nil:
 		return fmt.Errorf("snapshot name '%s' already used", name)
 	}
-	all := c.storages()
-	for _, d := range c.k.disksOf(conf.Values) {
-		if sid, volume, ok := d.volume(); !ok || !all[sid].copyOnWrite() && formatOf(volume) != "qcow2" {
-			return errors.New("snapshot feature is not available")
-		}
+	if !c.hasSnapshots(c.k, conf) {
+		return errors.New("snapshot feature is not available")
 	}
 	return nil
+}
+
+// hasSnapshots reports whether all disks of a guest can have snapshots.
+func (a *actor) hasSnapshots(k *kind, conf *Config) bool {
+	all := a.storages()
+	return !slices.ContainsFunc(k.disksOf(conf.Values), func(d drive) bool {
+		sid, volume, ok := d.volume()
+		return !ok || !all[sid].copyOnWrite() && formatOf(volume) != "qcow2"
+	})
+}
+
+// apiFeature leaves out the nodes that have a VM's storages.
+func (h *Host) apiFeature(r pvetool.Request, k *kind) (any, error) {
+	_, conf, err := h.guestOf(r, k)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Options.Values["feature"] != "snapshot":
+		return nil, errors.New("not simulated: any feature but snapshot")
+	case h.byProgram(r.Proc).hasSnapshots(k, conf):
+		return pvetool.Object{"hasFeature": 1}, nil
+	}
+	return pvetool.Object{"hasFeature": 0}, nil
 }
 
 func noSnapshot(name string) error { return fmt.Errorf("snapshot '%s' does not exist", name) }

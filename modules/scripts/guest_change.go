@@ -29,6 +29,8 @@ type guestTask struct {
 	action module.Action
 	risk   module.Risk
 	grace  time.Duration // the time that the guest itself may take
+	// possible, if set, is asked once before a change is planned.
+	possible func(ctx context.Context) error
 }
 
 func (g *scriptGuest) Start(ctx context.Context) (bool, error) {
@@ -46,7 +48,23 @@ func (g *scriptGuest) Set(ctx context.Context, options map[string]string) (bool,
 
 func (g *scriptGuest) Snapshot(ctx context.Context, name, description string, memory bool) (bool, error) {
 	op := guest.TakeSnapshot{Name: name, Description: description, Memory: memory, Time: time.Now().Unix()}
-	return g.change(ctx, guestTask{Operation: op, name: "snapshot", action: module.Create})
+	return g.change(ctx, guestTask{Operation: op, name: "snapshot", action: module.Create, possible: g.canSnapshot})
+}
+
+// canSnapshot asks Proxmox VE, since every storage plugin decides for itself.
+func (g *scriptGuest) canSnapshot(ctx context.Context) error {
+	d, err := g.locate(ctx)
+	if err != nil {
+		return err
+	}
+	answer, err := g.c.API(ctx, fmt.Sprintf("/nodes/%s/%s/%d/feature", d.Node, d.Kind.API(), d.ID), map[string]string{"feature": "snapshot"})
+	if err != nil {
+		return err
+	}
+	if fields, _ := answer.(map[string]any); fields["hasFeature"] != 1.0 && fields["hasFeature"] != true {
+		return fmt.Errorf("%s cannot have snapshots: the storage or format of one of its volumes has none; see `%s config %d` on %s", d, d.Kind.Tool(), d.ID, d.Node)
+	}
+	return nil
 }
 
 func (g *scriptGuest) DeleteSnapshot(ctx context.Context, name string) (bool, error) {
@@ -62,8 +80,14 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	if step, err := task.Decide(d); step == nil && err == nil {
+	switch step, err := task.Decide(d); {
+	case err != nil: // the task reports it
+	case step == nil:
 		return false, nil
+	case task.possible != nil:
+		if err := task.possible(ctx); err != nil {
+			return false, err
+		}
 	}
 	changed, err := g.c.perform(ctx, d.Node, fmt.Sprintf("%s-%d", task.name, g.id), func(ctx context.Context) (*guestChange, error) {
 		return g.plan(ctx, task)

@@ -16,7 +16,7 @@ func TestGuestMethodsInHooksAndGates(t *testing.T) {
 		target := labkit.New(t, 2, func(s *lab.Spec) {
 			s.Hosts[0].Guests = []guest.Spec{
 				{ID: 100, System: "inside", Options: map[string]string{"cipassword": "hash"}},
-				{ID: 101, Lock: "backup"}, {ID: 102, Deaf: true}, {ID: 200, Type: "lxc", System: "inside"},
+				{ID: 101, Lock: "backup"}, {ID: 102, Deaf: true}, {ID: 103, Options: map[string]string{"scsi0": "/dev/sdb"}}, {ID: 200, Type: "lxc", System: "inside"},
 			}
 			s.Hosts = append(s.Hosts, lab.HostSpec{Name: "inside", Address: "192.0.2.50"})
 		})
@@ -41,6 +41,7 @@ func TestGuestMethodsInHooksAndGates(t *testing.T) {
 			assert(g.host.name == "pve2" and g:config({current = true}).memory == "512" and not g:config().cipassword)`))
 		require.ErrorContains(t, run(true, `g:run("false")`), "vm 100: exit 1")
 		require.ErrorContains(t, run(true, `c:guest(101):snapshot("s1")`), "is locked (backup)")
+		require.ErrorContains(t, run(true, `c:guest(103):snapshot("s1")`), "vm 103 (guest103) cannot have snapshots")
 		require.ErrorContains(t, run(true, `g = c:guest(102) g:start() g:shutdown({timeout = 2})`), "guest:shutdown")
 		require.NoError(t, run(true, `assert(c:guest(102):shutdown({timeout = 2, force = true}))`))
 		require.ErrorContains(t, run(true, `g = c:guest(102) g.host:run("qm destroy 102") g:start()`), "no such guest")

@@ -263,11 +263,11 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 
 // homeByHand is the command by which a person brings a guest back.
 func homeByHand(g guest.Guest, from, to string) string {
-	kind, how := "qemu", "--online 1 --with-local-disks 1"
+	how := "--online 1 --with-local-disks 1"
 	if g.Kind != guest.VM {
-		kind, how = "lxc", "--restart 1"
+		how = "--restart 1"
 	}
-	return fmt.Sprintf("pvesh create /nodes/%s/%s/%d/migrate --target %s %s", from, kind, g.ID, to, how)
+	return fmt.Sprintf("pvesh create /nodes/%s/%s/%d/migrate --target %s %s", from, g.Kind.API(), g.ID, to, how)
 }
 
 // stalledBack is the way back of a machine that may be shut down instead of moved, since its move does not end: back is what brings it home,

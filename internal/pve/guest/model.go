@@ -29,6 +29,14 @@ func (k Kind) Tool() string {
 	return "qm"
 }
 
+// API is the kind's name in paths of the API.
+func (k Kind) API() string {
+	if k == CT {
+		return "lxc"
+	}
+	return "qemu"
+}
+
 // Guest is a virtual machine or a container as its config has it.
 type Guest struct {
 	ID   int
