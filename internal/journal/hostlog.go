@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// hostLogLimit bounds the log of one host. Output beyond it is left out, and the log says so.
+// hostLogLimit is the size from which the log of a host keeps only the end of each command's output. At twice that size it ends.
 const hostLogLimit = 64 << 20
 
 // logBuffer is small, since hundreds of hosts each have one.
@@ -22,6 +22,7 @@ const logBuffer = 2 << 10
 // are no part of what resume needs.
 type hostLogs struct {
 	dir    string
+	limit  int
 	byHost map[string]*hostLog
 	text   []byte // the lines of one event; reused
 	// stamp starts the lines of the millisecond stampAt.
@@ -36,20 +37,19 @@ type hostLog struct {
 	w       *bufio.Writer
 	flushed time.Time // when it was last on its way to disk, by the time of events
 	size    int
+	tail    outputTail
 	err     error
 }
 
 // flushEvery bounds how far a log lags behind tasks that go well. A failure is in the log at once.
 const flushEvery = time.Second
 
-func newHostLogs(dir string) *hostLogs { return &hostLogs{dir: dir, byHost: map[string]*hostLog{}} }
+func newHostLogs(dir string) *hostLogs {
+	return &hostLogs{dir: dir, limit: hostLogLimit, byHost: map[string]*hostLog{}}
+}
 
 func (l *hostLogs) write(e event.Event) {
 	if e.Host == "" || l.stopped != nil {
-		return
-	}
-	block, output := e.Body.(event.Output)
-	if h := l.byHost[e.Host]; output && h != nil && h.size > hostLogLimit {
 		return
 	}
 	text, flush := logLine(e)
@@ -62,24 +62,46 @@ func (l *hostLogs) write(e event.Event) {
 		h.flushed = e.Time
 		l.byHost[e.Host] = h
 	}
-	if at := e.Time.UnixMilli(); at != l.stampAt || l.stamp == nil {
-		l.stampAt, l.stamp = at, e.Time.AppendFormat(l.stamp[:0], "15:04:05.000 ")
+	if _, output := e.Body.(event.Output); output && h.size > l.limit {
+		h.tail.add(e)
+		return
 	}
-	prefix := l.stamp
-	l.text = l.text[:0]
-	if output {
-		prefix = append(prefix, text...)
-		for line := range block.Lines() {
-			l.add(prefix, line)
-		}
-	} else {
-		l.add(prefix, text)
-	}
-	h.write(l.text)
+	l.writeTail(h)
+	l.writeLines(h, e, text)
 	if h.w != nil && (flush || e.Time.Sub(h.flushed) >= flushEvery) {
 		h.flushed = e.Time
 		h.err = cmp.Or(h.err, h.w.Flush())
 	}
+}
+
+func (l *hostLogs) writeTail(h *hostLog) {
+	for _, e := range h.tail.take() {
+		text, _ := logLine(e)
+		l.writeLines(h, e, text)
+	}
+}
+
+// writeLines writes an event with the text that logLine gives for it.
+func (l *hostLogs) writeLines(h *hostLog, e event.Event, text string) {
+	if h.w == nil || h.err != nil || h.size > 2*l.limit {
+		return
+	}
+	if at := e.Time.UnixMilli(); at != l.stampAt || l.stamp == nil {
+		l.stampAt, l.stamp = at, e.Time.AppendFormat(l.stamp[:0], "15:04:05.000 ")
+	}
+	l.text = l.text[:0]
+	if block, output := e.Body.(event.Output); output {
+		prefix := append(l.stamp, text...) //nolint:gocritic // the stamp keeps its length
+		for line := range block.Lines() {
+			l.add(prefix, line)
+		}
+	} else {
+		l.add(l.stamp, text)
+	}
+	if h.size += len(l.text); h.size > 2*l.limit {
+		l.text = append(l.text[:0], "… the rest is left out: the log has reached its limit\n"...)
+	}
+	_, h.err = h.w.Write(l.text)
 }
 
 func (l *hostLogs) open(host string) *hostLog {
@@ -95,16 +117,6 @@ func (l *hostLogs) open(host string) *hostLog {
 
 func (l *hostLogs) add(prefix []byte, line string) {
 	l.text = append(append(append(l.text, prefix...), line...), '\n')
-}
-
-func (h *hostLog) write(lines []byte) {
-	if h.w == nil || h.err != nil || h.size > hostLogLimit {
-		return
-	}
-	if h.size += len(lines); h.size > hostLogLimit {
-		lines = []byte("… the rest is left out: the log has reached its limit\n")
-	}
-	_, h.err = h.w.Write(lines)
 }
 
 // logLine is an event as a line of a host's log; for output, the mark before each line. A failure flushes the log.
@@ -159,6 +171,7 @@ func (l *hostLogs) close() error {
 	for _, h := range l.byHost {
 		if h.w != nil {
 			if l.stopped == nil {
+				l.writeTail(h)
 				h.err = cmp.Or(h.err, h.w.Flush())
 			}
 			h.err = cmp.Or(h.err, h.f.Close())
