@@ -80,8 +80,12 @@ func (c Cluster) summary() (string, role) {
 
 func checksOf(findings []pve.Finding, severity pve.Severity) (checks []string) {
 	for _, f := range findings {
-		if f.Severity == severity && !slices.Contains(checks, f.Check) {
-			checks = append(checks, f.Check)
+		name := f.Check
+		if name == "reachable" { // "critical: reachable" would say the opposite
+			name = "unreachable"
+		}
+		if f.Severity == severity && !slices.Contains(checks, name) {
+			checks = append(checks, name)
 		}
 	}
 	return checks

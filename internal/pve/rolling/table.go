@@ -166,7 +166,7 @@ func (s Step) Table() Table {
 		t.add(g.mark(), g.Guest, guest.FormatBytes(g.MemoryBytes), what, cmp.Or(g.To, g.From), dash(g.Seconds), g.because())
 	}
 	if silent > 0 {
-		t.Title += fmt.Sprintf(" (%d more do not run and stay)", silent)
+		t.Title += fmt.Sprintf(" (stopped guests that stay: %d)", silent)
 	}
 	return t
 }

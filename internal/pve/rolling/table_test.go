@@ -38,7 +38,7 @@ The run
 block: 2 | pve2 | 20 packages, a reboot (a new kernel) | 1 | 27 s | 0 | 22 GiB on pve1 | 2/2 | - | 7 min | its guests fit on finished nodes
 warn: 3 | pve1 | 20 packages, a reboot (a new kernel) | 2 | 5 min | 2 | 28 GiB on pve3 | 2/2 | - | 16 min | late: it is the HA master
 
-Guests of pve3 (1 more do not run and stay)
+Guests of pve3 (stopped guests that stay: 1)
 vm 103 (g103) | 4 GiB | moves live | pve2 | 45 s | the most memory left; 50 GiB stay free there
 vm 103 (g103) | 4 GiB | comes back from pve2: moves live | pve3 | 45 s | it returns
 
