@@ -77,7 +77,7 @@ func inStage(want major.Stage) func(*mix) {
 	}
 }
 
-// keptOut is inStage, and checks that no other command returns the half upgraded pve1 to service, or advises that or a restart.
+// keptOut is inStage, and checks that no other command restarts the half upgraded pve1 or returns it to service, or advises that.
 func keptOut(want major.Stage, saw string) func(*mix) {
 	return func(m *mix) {
 		inStage(want)(m)
@@ -86,7 +86,10 @@ func keptOut(want major.Stage, saw string) func(*mix) {
 		m.says("status", out, []string{saw, "do not restart"}, []string{"release_nodes", "a reboot is due", "restart the node when"})
 		_, out = m.next.run("plan", "release_nodes", "-i", site)
 		m.says("the plan of release_nodes", out, []string{"packages: " + saw}, nil)
-		code, out := m.next.run("release", "--all", "-i", site)
+		code, out := m.next.run("plan", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container")
+		m.equal("the plan of rolling_upgrade ends with", refused, code)
+		m.says("the plan of rolling_upgrade", out, []string{"preflight major_upgrade", saw}, nil)
+		code, out = m.next.run("release", "--all", "-i", site)
 		m.equal("release ends with", refused, code)
 		m.says("release", out, []string{saw, "--allow-unfinished pve1"}, nil)
 		m.equal("pve1 is out:", true, isOut("pve1")(m))

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -21,6 +22,7 @@ import (
 
 // readyProbe reads what the nodes of a running cluster have room for, before anything is done to them.
 var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
+	major.UnfinishedRead,
 	frame.Read{Name: "storages", Seconds: 30, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`, Pmxcfs: true},
 	frame.Read{Name: "config", Seconds: 10, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
 	frame.Read{Name: "room", Seconds: 10, Command: `sh -c 'df -PB1 / /boot; true'`},
@@ -81,7 +83,17 @@ func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
 		return []problem{{check: checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
 	}
-	return slices.Concat(n.storages(args.Full), n.room(), n.zfs(args.Full))
+	return slices.Concat(n.storages(args.Full), n.room(), n.zfs(args.Full), n.majorUpgrade(args.Mixed))
+}
+
+// majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
+// check of releases misses the last node, whose pve-manager is of 9 already.
+func (n readyNode) majorUpgrade(allowed bool) []problem {
+	u, _ := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name]) // a dpkg that cannot be read fails the check of releases
+	if allowed || u.Stage == major.Old {
+		return nil
+	}
+	return []problem{{check: checkMajor, host: n.host, saw: u.String(), want: "no unfinished major upgrade", look: "dpkg --audit; pveversion", cure: u.Remedy()}}
 }
 
 // storages wants every storage that is for the node active, and not full.
