@@ -152,6 +152,17 @@ func TestScenarioUpgradeStopsBeforeAnyInstallation(t *testing.T) {
 	}
 }
 
+func TestUpgradeReadsABusyNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labRunning(t, "8.4.1", "18.2.4-pve3")
+		tgt.Fault(lab.Fault{Kind: "slow", Phase: "ceph:command", Value: "25s", Every: true})
+		changes, err := tgt.Plan(cephUpgradeDaemons(), toSquid)
+		require.NoError(t, err)
+		require.NotEmpty(t, changes)
+	})
+}
+
 func TestUpgradeOfAnAbandonedCeph(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

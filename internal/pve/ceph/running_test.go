@@ -57,6 +57,9 @@ func TestParseRunning(t *testing.T) {
 		_, err := ParseRunning([]byte(broken))
 		require.Error(t, err)
 	}
+	_, err = ParseRunning([]byte(strings.Replace(halfUpgraded, "#status 0", "#status 124", 1)))
+	require.ErrorContains(t, err, "time limit")
+	require.NotContains(t, err.Error(), "HEALTH_OK", "an answer that came too late is not the reason")
 }
 
 func TestJudgeCluster(t *testing.T) {
