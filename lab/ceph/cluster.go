@@ -54,6 +54,8 @@ type Cluster struct {
 	oldKeys    bool              // it was created before the cipher aes256k
 	rotatedAt  time.Duration     // when the daemons' keys were rotated; 0 is never
 	store      map[string]string // of config-key
+
+	rotationHolds []*osd // the OSDs on which a rotation of keys has set noout
 }
 
 // daemon is what all daemons have in common.

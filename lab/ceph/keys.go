@@ -55,7 +55,12 @@ func (n *Node) rotateKeys(ctx context.Context, p *machine.Proc) int {
 	}
 	c, err := n.rados5(ctx, p.View())
 	if err == nil {
-		err = n.with(c, c.canRotate)
+		err = n.with(c, func() error {
+			if has("--apply") { // a dry run leaves the flags of a killed run, and then refuses because of them
+				c.releaseRotationFlags()
+			}
+			return c.canRotate()
+		})
 	}
 	switch {
 	case err != nil:
@@ -68,14 +73,44 @@ func (n *Node) rotateKeys(ctx context.Context, p *machine.Proc) int {
 		p.Println("No terminal to confirm the plan on; pass '--assume-yes'.")
 		return 1
 	}
-	if n.m.Sleep(ctx, time.Minute) != nil {
+	err = n.with(c, c.holdRotationFlags)
+	if err == nil {
+		err = n.pve.Phase(ctx, "ceph:keys", time.Minute)
+	}
+	if ctx.Err() != nil {
 		return 1
 	}
 	n.model.mu.Lock()
-	c.rotatedAt = n.model.now()
+	c.releaseRotationFlags()
+	if err == nil {
+		c.rotatedAt = n.model.now()
+	}
 	n.model.mu.Unlock()
+	if err != nil {
+		p.Println("FAIL: " + err.Error())
+		return 1
+	}
 	p.Println("PASS: the daemons' keys use aes256k")
 	return 0
+}
+
+// holdRotationFlags sets noout on each OSD, as keyTool does while it works.
+func (c *Cluster) holdRotationFlags() error {
+	for _, o := range c.osds {
+		if o.flags == nil {
+			o.flags = map[string]bool{}
+		}
+		o.flags["noout"] = true
+		c.rotationHolds = append(c.rotationHolds, o)
+	}
+	return nil
+}
+
+func (c *Cluster) releaseRotationFlags() {
+	for _, o := range c.rotationHolds {
+		delete(o.flags, "noout")
+	}
+	c.rotationHolds = nil
 }
 
 func (c *Cluster) canRotate() error {
@@ -85,6 +120,11 @@ func (c *Cluster) canRotate() error {
 	for _, d := range c.daemons() {
 		if d.on && !knowsAES256K(d.version) {
 			return fmt.Errorf("%s runs %s, which lacks aes256k", d.name(), upstream(d.version))
+		}
+	}
+	for _, one := range c.osdHealth() {
+		if one.code != "OSDMAP_FLAGS" && !c.muted[one.code] {
+			return fmt.Errorf("health checks prevent restarts:\n  %s: %s", one.code, one.summary)
 		}
 	}
 	return nil

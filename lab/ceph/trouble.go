@@ -12,7 +12,7 @@ import (
 
 // Phases are the points of pveceph's workers at which a fault can cut in, and of the ceph command once it is connected.
 func Phases() []string {
-	return []string{"ceph:install", "ceph:mon", "ceph:mon-start", "ceph:mgr", "ceph:mds", "ceph:osd-wiped", "ceph:osd-new", "ceph:osd-mkfs", "ceph:osd-destroy", "ceph:pool", "ceph:fs", "ceph:command"}
+	return []string{"ceph:install", "ceph:mon", "ceph:mon-start", "ceph:mgr", "ceph:mds", "ceph:osd-wiped", "ceph:osd-new", "ceph:osd-mkfs", "ceph:osd-destroy", "ceph:pool", "ceph:fs", "ceph:keys", "ceph:command"}
 }
 
 // SetDeaf lets no client on a node get through to a monitor, or lets it again.

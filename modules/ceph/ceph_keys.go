@@ -23,10 +23,11 @@ type keysArgs struct {
 const (
 	keysGate    = "rotate Ceph's keys"
 	keysPreview = ceph.KeyTool + " --rotate-cluster-keys"
-	// keysScript makes the dry run first. Without a terminal, the tool declines unless it is given --assume-yes.
+	// keysScript makes no dry run: --apply makes the same checks, but first clears the noout flags of a killed rotation, over which a
+	// dry run fails. Without a terminal, the tool declines unless it is given --assume-yes.
 	keysScript = `cd / || exit 1
 [ -x ` + ceph.KeyTool + ` ] || { echo "FAIL: this version of pve-manager cannot rotate keys; upgrade the nodes first"; exit 1; }
-` + keysPreview + ` && ` + keysPreview + ` --apply --assume-yes`
+` + keysPreview + ` --apply --assume-yes`
 )
 
 func cephKeys() module.Module {

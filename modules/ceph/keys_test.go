@@ -82,6 +82,24 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 	})
 }
 
+func TestRotationContinuesAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labRunning(t, "9.1.8", "19.2.3-pve2")
+		require.NoError(t, tgt.Lab.AddUpdates(nil, "ceph=19.2.6-pve1"))
+		for _, h := range tgt.All {
+			tgt.Must(h.Name, "apt-get update && apt-get -y dist-upgrade && systemctl restart ceph.target; sleep 40")
+		}
+		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1", Phase: "ceph:keys"})
+		require.Error(t, attempt(tgt, cephKeys(), "rotate = true\nwithin = \"5m\""))
+		heal(t, tgt)
+		tgt.Must("pve2", "sleep 180; ceph health detail | grep OSD_FLAGS")
+
+		require.Len(t, tgt.Converge(cephKeys(), "rotate = true"), 1)
+		require.NotContains(t, tgt.Must("pve2", "ceph health detail"), "OSD_FLAGS")
+	})
+}
+
 func TestKeysWithoutCeph(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
