@@ -126,7 +126,7 @@ func (u *upgrade) awaitTurn(ctx context.Context, t module.Target, batch []ceph.P
 		return nil, err
 	}
 	kind := batch[0].Kind
-	err = u.until(ctx, t, listed(batch)+" may restart", u.args.Within, func(r *ceph.Running) error {
+	err = u.until(ctx, t, kind, listed(batch)+" may restart", u.args.Within, func(r *ceph.Running) error {
 		if kind != "mon" && r.MonRelease != u.step.To {
 			return fmt.Errorf("min_mon_release is still %s (look: ceph mon dump)", r.MonRelease)
 		}
@@ -164,14 +164,14 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 		return nil
 	}
 	name := "Ceph sees " + listed(batch) + " on " + u.step.To
-	if err := u.until(ctx, t, name, start, back); err != nil {
+	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
 		return err
 	}
 	if err := t.Sleep(ctx, statsDelay); err != nil {
 		return err
 	}
 	// A standby that dies right after joining raises no health check.
-	if err := u.until(ctx, t, name, start, back); err != nil {
+	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
 		return err
 	}
 	return u.awaitHealthy(ctx, t)

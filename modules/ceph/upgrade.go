@@ -130,10 +130,14 @@ func (u *upgrade) read(ctx context.Context, t module.Target) (*ceph.Running, err
 	return ceph.ParseRunning(r.Stdout)
 }
 
-// until waits for a state of the daemons.
-func (u *upgrade) until(ctx context.Context, t module.Target, name string, limit time.Duration, check func(*ceph.Running) error) error {
+// until waits for a state of the daemons of one kind.
+func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string, limit time.Duration, check func(*ceph.Running) error) error {
 	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: limit, Every: upgradePoll, Check: func(ctx context.Context) error {
-		r, err := u.read(ctx, t)
+		out, err := output(ctx, t, u.admin, ceph.ProbeKind(kind))
+		if err != nil {
+			return fmt.Errorf("%s: read the versions of Ceph's daemons: %w", u.admin, err)
+		}
+		r, err := ceph.ParseKind(out.Stdout, kind)
 		if err != nil {
 			return err
 		}

@@ -83,6 +83,12 @@ func ProbeRunning() transport.Command {
 	q active mgr stat | q fs fs dump | q versions versions | q notes config-key dump ` + NotePrefix}
 }
 
+// ProbeKind is the command whose output ParseKind reads. Waits repeat it, so it asks only what concerns one kind of daemon.
+func ProbeKind(kind string) transport.Command {
+	more := map[string]string{"osd": " | q dump osd dump", "mds": " | q fs fs dump"}[kind]
+	return transport.Command{Timeout: time.Minute, Script: askAtOnce + "\n" + `: | q status -s | q "$1" "$1" metadata` + more, Argv: []string{kind}}
+}
+
 // answerReader decodes the answers to askAtOnce and keeps the first error.
 type answerReader struct {
 	text string
@@ -113,51 +119,70 @@ func (a *answerReader) decode(name string, into any) {
 // ParseRunning reads the output of ProbeRunning.
 func ParseRunning(out []byte) (*Running, error) {
 	var (
-		r            Running
-		status, dump json.RawMessage
-		fields       struct {
-			OSDRelease string `json:"require_osd_release"`
-			Active     string `json:"active_name"`
-			MonMap     struct {
-				Release string `json:"min_mon_release_name"`
-			}
-			MgrMap struct {
-				Modules  []string
-				Services map[string]string
-			}
-			Filesystems []struct{ MDSMap MDSMap }
+		r      Running
+		active struct {
+			Name string `json:"active_name"`
 		}
 	)
 	a := &answerReader{text: string(out)}
-	a.decode("status", &status)
-	a.decode("dump", &dump)
+	r.add(a, RestartOrder...)
 	a.decode("notes", &r.Notes)
 	a.decode("versions", &r.Versions)
-	for _, name := range []string{"status", "dump", "active", "fs"} {
-		a.decode(name, &fields)
-	}
+	a.decode("active", &active)
 	if a.err != nil {
 		return nil, a.err
 	}
-	var err error
-	if r.Status, err = ParseStatus(status); err != nil {
-		return nil, err
+	r.ActiveManager = active.Name
+	return &r, nil
+}
+
+// ParseKind reads the output of ProbeKind: the status, the processes of that kind, and the map that they belong to.
+func ParseKind(out []byte, kind string) (*Running, error) {
+	var r Running
+	a := &answerReader{text: string(out)}
+	if r.add(a, kind); a.err != nil {
+		return nil, a.err
 	}
-	if r.Map, err = ParseDump(dump); err != nil {
-		return nil, err
+	return &r, nil
+}
+
+// add reads the status and all that concerns some kinds of daemons.
+func (r *Running) add(a *answerReader, kinds ...string) {
+	var fields struct {
+		OSDRelease string `json:"require_osd_release"`
+		MonMap     struct {
+			Release string `json:"min_mon_release_name"`
+		}
+		MgrMap struct {
+			Modules  []string
+			Services map[string]string
+		}
+		Filesystems []struct{ MDSMap MDSMap }
 	}
-	r.ActiveManager, r.MonRelease, r.OSDRelease = fields.Active, fields.MonMap.Release, fields.OSDRelease
+	var status, dump json.RawMessage
+	a.decode("status", &status)
+	a.decode("status", &fields)
+	if a.err == nil {
+		r.Status, a.err = ParseStatus(status)
+	}
+	if slices.Contains(kinds, "osd") {
+		a.decode("dump", &dump)
+		a.decode("dump", &fields)
+		if a.err == nil {
+			r.Map, a.err = ParseDump(dump)
+		}
+	}
+	if slices.Contains(kinds, "mds") {
+		a.decode("fs", &fields)
+	}
+	r.MonRelease, r.OSDRelease = fields.MonMap.Release, fields.OSDRelease
 	r.Modules, r.Services = fields.MgrMap.Modules, fields.MgrMap.Services
 	for _, f := range fields.Filesystems {
 		r.Filesystems = append(r.Filesystems, f.MDSMap)
 	}
-	for _, kind := range RestartOrder {
+	for _, kind := range kinds {
 		r.addProcesses(a, kind)
 	}
-	if a.err != nil {
-		return nil, a.err
-	}
-	return &r, nil
 }
 
 func (r *Running) addProcesses(a *answerReader, kind string) {

@@ -45,6 +45,19 @@ dumped fsmap epoch 1
 }
 `
 
+func TestParseKindNeedsOnlyItsOwnAnswers(t *testing.T) {
+	out, _, _ := strings.Cut(halfUpgraded, "#mgr 0")
+	r, err := ParseKind([]byte(out), "mon")
+	require.NoError(t, err)
+	require.Equal(t, []Process{{"mon", "a", "20.2.4", true}, {"mon", "b", "20.2.4", false}}, r.Processes)
+	require.Equal(t, "squid", r.MonRelease)
+
+	_, err = ParseKind([]byte(out), "osd")
+	require.ErrorContains(t, err, `"osd" is missing`)
+	_, err = ParseKind([]byte(strings.Replace(halfUpgraded, "#dump 0", "#dump 1", 1)), "osd")
+	require.ErrorContains(t, err, "exit 1")
+}
+
 func TestParseRunning(t *testing.T) {
 	r, err := ParseRunning([]byte(halfUpgraded))
 	require.NoError(t, err)
