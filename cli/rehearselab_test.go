@@ -26,14 +26,16 @@ func TestOSDsOnUnknownDisksAreRehearsed(t *testing.T) {
 	require.Contains(t, c.notes, "osd.5 is not in the rehearsal: it runs on no node of the cluster")
 }
 
-func TestCopiedCephStartsClean(t *testing.T) {
+// copiedCephStatus is what ceph -s says on the copy of a cluster with these health checks.
+func copiedCephStatus(t *testing.T, health ...string) (status string) {
+	t.Helper()
 	s := synthetic.Cluster(synthetic.Size{Nodes: 3})
 	s.Files["ceph.conf"] = "[global]\nfsid = 1-2\npublic_network = 198.51.100.0/24\nmon_host = 198.51.100.11\n"
 	first := []snapshot.Daemon{{ID: "pve1", Node: "pve1"}}
-	s.Ceph = &snapshot.Ceph{Packages: map[string]string{}, Mons: first, Mgrs: first, Pools: []snapshot.Pool{{ID: 7, Name: "vm", Size: 3, MinSize: 2, PGs: 256}}}
+	s.Ceph = &snapshot.Ceph{Packages: map[string]string{}, Mons: first, Mgrs: first, Pools: []snapshot.Pool{{ID: 7, Name: "vm", Size: 3, MinSize: 2, PGs: 256}}, Health: health}
 	for id := range 6 {
 		node := s.Nodes[id%3].Name
-		s.Ceph.Packages[node] = "19.2.3-pve2"
+		s.Ceph.Packages[node] = "19.2.6-pve1"
 		s.Ceph.OSDs = append(s.Ceph.OSDs, snapshot.OSD{ID: id, Node: node, Weight: 1, Up: true, In: true})
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -43,8 +45,23 @@ func TestCopiedCephStartsClean(t *testing.T) {
 		require.NoError(t, err)
 		defer made.Close()
 		require.NoError(t, made.Form(t.Context(), c.formed))
-		require.Contains(t, string(runOnCopy(t.Context(), made.Machine("pve1"), "ceph -s")), "256 active+clean")
+		status = string(runOnCopy(t.Context(), made.Machine("pve1"), "ceph -s"))
 	})
+	return status
+}
+
+func TestCopiedCephStartsClean(t *testing.T) {
+	status := copiedCephStatus(t, "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED: mons are allowing insecure global_id reclaim")
+	require.Contains(t, status, "256 active+clean")
+	require.NotContains(t, status, "insecure key")
+}
+
+func TestCopiedCephKeepsItsOldKeys(t *testing.T) {
+	const allowed = "AUTH_INSECURE_KEYS_ALLOWED: Monitors are configured to allow auth using insecure key types"
+	require.Contains(t, copiedCephStatus(t, allowed, "AUTH_INSECURE_SERVICE_KEY_TYPE: 10 auth service entities with insecure key types"), "HEALTH_ERR")
+	rotated := copiedCephStatus(t, allowed)
+	require.Contains(t, rotated, "insecure key")
+	require.NotContains(t, rotated, "HEALTH_ERR")
 }
 
 // An upgrade takes the HA master last, so another master would rehearse another order.

@@ -52,6 +52,7 @@ type Cluster struct {
 
 	monVersion string            // the version that all monitors have reached
 	oldKeys    bool              // it was created before the cipher aes256k
+	keysJudged bool              // a monitor with that cipher has led the quorum
 	rotatedAt  time.Duration     // when the daemons' keys were rotated; 0 is never
 	store      map[string]string // of config-key
 

@@ -33,6 +33,8 @@ type Formed struct {
 	Flags         []string
 	NodeFlags     map[string][]string
 	ActiveManager string
+	// Health are the findings of the original, as "NAME: message". They alone tell the state of its keys.
+	Health []string
 }
 
 // FormedDaemon is a monitor, a manager or a metadata server.
@@ -114,6 +116,9 @@ func (m *Model) Form(ctx context.Context, f Formed) error {
 		return err
 	}
 	if err := first.with(k, func() error { return k.formPools(f) }); err != nil {
+		return err
+	}
+	if err := first.with(k, func() error { k.formKeys(f.Health); return nil }); err != nil {
 		return err
 	}
 	return m.formStates(ctx, k, f)

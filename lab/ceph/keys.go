@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -25,24 +26,51 @@ func knowsAES256K(version string) bool {
 	return machine.CompareVersions(version, since) >= 0
 }
 
-// keyHealth is what the first monitor with the new cipher makes of the keys of an older cluster.
+// judgeKeys lets a new leader look at the keys. An upgraded monitor that does not lead reports nothing, and the findings stay
+// when an older one takes over (a real one drops them with its next change of a key).
+func (c *Cluster) judgeKeys() {
+	if len(c.quorum) > 0 && knowsAES256K(c.quorum[0].version) {
+		c.keysJudged = true
+	}
+}
+
+// formKeys gives a copy the old keys that its original reports.
+func (c *Cluster) formKeys(health []string) {
+	reports := func(prefixes ...string) bool {
+		return slices.ContainsFunc(health, func(finding string) bool {
+			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(finding, "AUTH_INSECURE_"+prefix) })
+		})
+	}
+	switch {
+	case reports("SERVICE_"):
+		c.oldKeys, c.keysJudged = true, true
+	case reports("CLIENT_KEY_", "KEYS_", "ROTATING_"):
+		c.oldKeys, c.keysJudged, c.rotatedAt = true, true, c.model.now()
+	}
+}
+
+// keyHealth is what a leader with the new cipher makes of the keys of an older cluster.
 func (c *Cluster) keyHealth() []check {
-	if !c.oldKeys || !slices.ContainsFunc(c.quorum, func(m *mon) bool { return knowsAES256K(m.version) }) {
+	if !c.oldKeys || !c.keysJudged {
 		return nil
 	}
+	clients := 8 // admin, crash and six for bootstrapping
+	if c.rotatedAt != 0 {
+		clients = 1
+	}
 	out := []check{
-		{"AUTH_INSECURE_CLIENT_KEY_TYPE", warns, "client entities have insecure key types", 1, nil},
-		{"AUTH_INSECURE_KEYS_ALLOWED", warns, "monitors accept insecure key types", 1, nil},
-		{"AUTH_INSECURE_KEYS_CREATABLE", warns, "monitors can create insecure key types", 1, nil},
+		{"AUTH_INSECURE_CLIENT_KEY_TYPE", warns, fmt.Sprintf("%d auth client entities with insecure key types", clients), clients, nil},
+		{"AUTH_INSECURE_KEYS_ALLOWED", warns, "Monitors are configured to allow auth using insecure key types", 1, nil},
+		{"AUTH_INSECURE_KEYS_CREATABLE", warns, "Monitors are configured to allow creation of insecure key types", 1, nil},
 	}
 	if c.rotatedAt == 0 || c.model.now() < c.rotatedAt+ticketKeysExpire {
-		out = append(out, check{"AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE", warns, "rotating service keys have insecure key types", 1, nil})
+		out = append(out, check{"AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE", warns, "4 rotating auth service keys using insecure key types", 4, nil})
 	}
 	if c.rotatedAt == 0 {
 		n := len(c.daemons()) - len(c.mons)
 		out = append(out,
-			check{"AUTH_INSECURE_SERVICE_KEY_TYPE", fails, fmt.Sprintf("%d service entities have insecure key types", n), n, nil},
-			check{"AUTH_INSECURE_SERVICE_TICKETS", fails, "monitors issue insecure service tickets", 1, nil})
+			check{"AUTH_INSECURE_SERVICE_KEY_TYPE", fails, fmt.Sprintf("%d auth service entities with insecure key types", n), n, nil},
+			check{"AUTH_INSECURE_SERVICE_TICKETS", fails, "Monitors are configured to issue insecure service tickets", 1, nil})
 	}
 	return out
 }

@@ -220,6 +220,7 @@ func (c *Cluster) changeQuorum(at time.Duration) {
 	c.quorum, c.nextQuorum = c.nextQuorum.mons, nil
 	c.quorumSince = at
 	c.raiseMonVersion()
+	c.judgeKeys()
 	c.electionEpoch += 2
 	for _, o := range c.osds { // those who could not be heard are waited for anew
 		if o.change != 0 && o.change < at {

@@ -16,6 +16,7 @@ import (
 // bornWith sets what a cluster keeps from the version that created it.
 func (c *Cluster) bornWith(version string) {
 	c.monVersion, c.release, c.oldKeys, c.rotatedAt = version, releaseOf(version).name, !knowsAES256K(version), 0
+	c.keysJudged = false
 }
 
 // raiseMonVersion follows the oldest monitor, once all are in the quorum.

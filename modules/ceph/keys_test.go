@@ -57,6 +57,8 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		}
 		require.Empty(t, raised(), "no monitor was restarted")
 		const restart = "systemctl restart ceph.target; sleep 40"
+		tgt.Must("pve3", restart)
+		require.Empty(t, raised(), "the leader was not restarted")
 		tgt.Must("pve1", restart)
 		require.Len(t, raised(), 6)
 		for _, check := range raised() {
@@ -76,7 +78,6 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		require.NotEmpty(t, changes[0].Final)
 		require.ErrorContains(t, tgt.Apply(changes), "mon.pve2 runs 19.2.3")
 		tgt.Must("pve2", restart)
-		tgt.Must("pve3", restart)
 		require.Len(t, tgt.Converge(cephKeys(), "rotate = true"), 1)
 		require.Len(t, raised(), 4)
 	})
