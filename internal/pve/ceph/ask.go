@@ -13,7 +13,9 @@ settled() {
 }
 `
 
+// Concurrent starts a question that runs beside others. Each starts an interpreter that needs most of a second of processor time, so
+// on a busy node they delay each other. The limit allows for that; silent monitors are still noticed after that of the connection.
+const Concurrent = "timeout -k 2 45 ceph --connect-timeout 10"
+
 // askAtOnce defines q NAME QUESTION for a pipeline of questions, which run side by side and print "#NAME STATUS" and the answer in order.
-// Each question starts an interpreter that needs most of a second of processor time, so on a busy node they delay each other. The
-// limit allows for that; silent monitors are still noticed after the connection's own.
-const askAtOnce = `q() { k=$1; shift; o=$(timeout -k 2 45 ceph --connect-timeout 10 "$@" -f json 2>&1 </dev/null); r=$?; cat; printf "\n#%s %s\n%s\n" "$k" "$r" "$o"; }`
+const askAtOnce = `q() { k=$1; shift; o=$(` + Concurrent + ` "$@" -f json 2>&1 </dev/null); r=$?; cat; printf "\n#%s %s\n%s\n" "$k" "$r" "$o"; }`

@@ -50,7 +50,8 @@ say "asked mon" "$2"
 say end`
 
 const asking = ceph.AskFunctions + `say() { printf '\n#%s\n%s\n' "$1" "$2"; }
-ask() { k=$1; shift; o=$(q "$@"); r=$?; cat; if [ "$r" = 0 ]; then say "$k" "$o"; else say "failed $k" "$o"; fi; }
+ask() { k=$1; shift; o=$(` + ceph.Concurrent + ` "$@" 2>&1 </dev/null); r=$?; cat
+	case $r in 0) say "$k" "$o";; 124|137) say "failed $k" "no answer within its time limit";; *) say "failed $k" "$o";; esac; }
 stop() { o=$(settled "$@"); r=$?; cat; say "$1 stop" "$o
 exit $r"; }
 `
