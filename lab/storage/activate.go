@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -251,6 +252,12 @@ func (n *Node) cephStatus(s pvetool.Section) (usage, error) {
 	n.w.mu.Unlock()
 	if ceph == nil {
 		return usage{}, errors.New("rados_connect failed - No such file or directory")
+	}
+	// From 20.2.4 on, Ceph's client lacks the option auth_supported, which the storage library sets up to 9.1.7 at least.
+	client, _ := n.n.Machine().Installed("ceph-common")
+	library, _ := n.n.Machine().Installed("libpve-storage-perl")
+	if s.Type == "rbd" && machine.CompareVersions(client.Version, "20.2.4") >= 0 && machine.CompareVersions(library.Version, "9.1.7") <= 0 {
+		return usage{}, errors.New("rados_conf_set failed - No such file or directory")
 	}
 	ask, name := ceph.PoolUsage, s.Values["pool"]
 	if s.Type == "cephfs" {

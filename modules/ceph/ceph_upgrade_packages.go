@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -185,8 +186,11 @@ func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
 				return o
 			}
 		}
+		if o := ceph.JudgeLibrary(s.Versions, c.To); o != nil && len(in.storagesOf("rbd")) > 0 {
+			return o
+		}
 	}
-	// An older storage library cannot use external clusters with tentacle's client.
+	// An older storage library cannot use RBD storages with tentacle's client.
 	if _, behind := s.Upgrade.Find("libpve-storage-perl"); behind && in.step.To == "tentacle" {
 		o := updatesFirst("libpve-storage-perl has an update, which tentacle's client may need")
 		return &o
@@ -249,7 +253,7 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 	if err != nil {
 		return err
 	}
-	var names []string
+	var names, active []string
 	if _, installing := s.Running(upgradeJob); !installing {
 		if len(in.step.Missing(s.Installed)) == 0 {
 			return nil
@@ -260,6 +264,7 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 		if err != nil {
 			return module.Untouched(err)
 		}
+		active = slices.DeleteFunc(in.storagesOf("rbd", "cephfs"), func(id string) bool { return inactive(ctx, t, host, id) != nil })
 	}
 	c := aptInstall(names, "-y", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
 	c.Script = keepRepositories + ` && exec "$@"`
@@ -267,5 +272,36 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 	if err != nil {
 		return fmt.Errorf("%s: install Ceph %s: %w", host, in.step.To, err)
 	}
-	return apt.Error(r, c)
+	if err := apt.Error(r, c); err != nil {
+		return err
+	}
+	return awaitStorages(ctx, t, host, active)
+}
+
+// storagesOf are the ids of the storages of some types.
+func (in installer) storagesOf(types ...string) (ids []string) {
+	for _, s := range in.Storages {
+		if slices.Contains(types, s.Type) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+func inactive(ctx context.Context, t module.Target, host, id string) error {
+	return storage.Active(ctx, id, []string{host}, t.Conn)[host]
+}
+
+// awaitStorages verifies that Proxmox VE can use its storages with the new client. Ceph's health says nothing about that.
+func awaitStorages(ctx context.Context, t module.Target, host string, ids []string) error {
+	for _, id := range ids {
+		err := t.WaitFor(ctx, module.Condition{
+			Name: "storage " + id + " works on " + host + " with the new client", Timeout: 2 * time.Minute, Every: 3 * upgradePoll,
+			Check: func(ctx context.Context) error { return inactive(ctx, t, host, id) },
+		})
+		if err != nil {
+			return fmt.Errorf("%w (look: pvesm status; install the node's updates, then resume)", err)
+		}
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/stretchr/testify/require"
 )
 
@@ -152,6 +153,43 @@ func TestScenarioUpgradeStopsBeforeAnyInstallation(t *testing.T) {
 	}
 }
 
+// labBeforeTentacle has an RBD storage, and 20.2.4 on offer.
+func labBeforeTentacle(t *testing.T) *labkit.Target {
+	t.Helper()
+	tgt := labRunning(t, "9.1.8", "19.2.3-pve3")
+	tgt.Must("pve1", "pveceph pool create vms --pg_num 8 --pg_autoscale_mode off --add_storages 1; sleep 30")
+	for _, h := range tgt.All {
+		for _, p := range tgt.Lab.Ceph().PackagesOf(h.Name)("20.2.4-pve1") {
+			p.Repo, p.Suite = "ceph-tentacle", "trixie"
+			tgt.Lab.Machine(h.Name).Publish(p)
+		}
+	}
+	return tgt
+}
+
+func TestUpgradeRefusesAClientThatBreaksStorages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labBeforeTentacle(t)
+		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), `to = "tentacle"`), "cannot use RBD storages")
+		require.NotContains(t, tgt.Must("pve1", "pvesm status"), "inactive")
+		require.Contains(t, tgt.Must("pve1", "apt-get -y dist-upgrade; pvesm status"), "inactive", "the harm that was avoided")
+	})
+}
+
+func TestUpgradeVerifiesStorages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labBeforeTentacle(t)
+		require.NoError(t, tgt.Lab.AddUpdates(nil, "libpve-storage-perl=9.1.99"))
+		for _, h := range tgt.All {
+			tgt.Must(h.Name, "apt-get update && apt-get -y dist-upgrade")
+		}
+		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve3", Match: "^pvesm status", Nth: 2, Every: true})
+		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), `to = "tentacle"`), "storage vms works on pve3")
+	})
+}
+
 func TestUpgradeReadsABusyNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -160,6 +198,18 @@ func TestUpgradeReadsABusyNode(t *testing.T) {
 		changes, err := tgt.Plan(cephUpgradeDaemons(), toSquid)
 		require.NoError(t, err)
 		require.NotEmpty(t, changes)
+	})
+}
+
+func TestGateReadsABusyNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labRunning(t, "8.4.1", "18.2.4-pve3")
+		tgt.Fault(lab.Fault{Kind: "slow", Match: "^ceph .*osd dump", Value: "25s", Every: true})
+		v := gates.CephBears(t.Context(), tgt, "pve1", "pve3")
+		require.True(t, v.OK, v.Saw)
+		tgt.Fault(lab.Fault{Kind: "slow", Match: "^ceph .*mon dump", Value: "2m", Every: true})
+		require.Contains(t, gates.CephBears(t.Context(), tgt, "pve1", "pve3").Saw, "(mons): no answer within its time limit")
 	})
 }
 
