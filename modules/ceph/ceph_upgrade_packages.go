@@ -85,6 +85,7 @@ func (in installer) changes(ctx context.Context, t module.Target) []module.Chang
 		case s.Interrupted || len(s.Unfinished) > 0:
 			in.refuse(host, in.gate, "dpkg has not finished an installation", "a consistent package database", "dpkg --audit", "dpkg --configure -a; apt-get -f install")
 		case len(in.step.Missing(s.Installed)) == 0:
+			in.warnOfStorages(ctx, t, host)
 		case len(sources) == 0 && len(in.local[host].Daemons) == 0:
 			in.warn(host, "it has no repository of Ceph, so its client stays at %s", s.Installed["ceph-common"])
 		case len(sources) == 0:
@@ -290,6 +291,18 @@ func (in installer) storagesOf(types ...string) (ids []string) {
 
 func inactive(ctx context.Context, t module.Target, host, id string) error {
 	return storage.Active(ctx, id, []string{host}, t.Conn)[host]
+}
+
+// warnOfStorages repeats the check of awaitStorages for a run that resumes. It cannot know which storages worked before.
+func (in installer) warnOfStorages(ctx context.Context, t module.Target, host string) {
+	if len(in.batches()) == 0 {
+		return
+	}
+	for _, id := range in.storagesOf("rbd", "cephfs") {
+		if err := inactive(ctx, t, host, id); err != nil {
+			in.warn(host, "storage %s does not work with the new client: %v (look: pvesm status)", id, err)
+		}
+	}
 }
 
 // awaitStorages verifies that Proxmox VE can use its storages with the new client. Ceph's health says nothing about that.

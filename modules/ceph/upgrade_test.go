@@ -187,6 +187,8 @@ func TestUpgradeVerifiesStorages(t *testing.T) {
 		}
 		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve3", Match: "^pvesm status", Nth: 2, Every: true})
 		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), `to = "tentacle"`), "storage vms works on pve3")
+		require.NoError(t, attempt(tgt, cephUpgradePackages(), `to = "tentacle"`))
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "storage vms does not work with the new client")
 	})
 }
 

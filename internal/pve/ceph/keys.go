@@ -22,6 +22,14 @@ var (
 	LegacyKeyChecks = slices.Concat(ServiceKeyChecks, ClientKeyChecks, []string{"AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE"})
 )
 
+// AcceptWord is the word to suggest for ceph_accept, so that a health check passes.
+func AcceptWord(check string) string {
+	if slices.Contains(LegacyKeyChecks, check) {
+		return LegacyKeys
+	}
+	return check
+}
+
 // Accepts reports whether a ceph_accept list covers a health check.
 func Accepts(accept []string, check string) bool {
 	return slices.Contains(accept, check) || slices.Contains(accept, LegacyKeys) && slices.Contains(LegacyKeyChecks, check)

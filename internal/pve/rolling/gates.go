@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -122,7 +123,12 @@ func (m *sim) cephAtLarge() []Block {
 	}
 	for _, complaint := range c.Complaints {
 		name, _, _ := strings.Cut(complaint, ":")
-		add("Ceph reports: "+complaint, "no health warning other than the accepted ones", "ceph health detail", "resolve the health check").Override = fmt.Sprintf("ceph_accept = [%q]", name)
+		override := fmt.Sprintf("ceph_accept = [%q]", ceph.AcceptWord(name))
+		if i := slices.IndexFunc(blocks, func(b Block) bool { return b.Override == override }); i >= 0 {
+			blocks[i].Saw += "; " + complaint
+			continue
+		}
+		add("Ceph reports: "+complaint, "no health warning other than the accepted ones", "ceph health detail", "resolve the health check").Override = override
 	}
 	out := slices.Concat(m.s.Away, m.s.Failed) // that their daemons are down is no news; whether Ceph bears one node more it says itself
 	down := slices.DeleteFunc(slices.Clone(c.Down), func(id int) bool {

@@ -64,9 +64,12 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Quorum = c.Monitors
 			c.Stop = append(c.Stop, StopAnswer{Nodes: []string{"pve2", "pve3"}, OK: true})
 		}, "no Ceph daemons", []string{"pve2: without pve2 1 of 2 monitors would be left, 1 short", "pve3: without pve3 1 of 2 monitors would be left, 1 short"}},
-		"nothing is known":      {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
-		"not clean":             {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
-		"it complains":          {func(c *Ceph) { c.Complaints = []string{"POOL_FULL: 1 pool full"} }, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
+		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
+		"not clean":        {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
+		"it complains":     {func(c *Ceph) { c.Complaints = []string{"POOL_FULL: 1 pool full"} }, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
+		"old keys": {func(c *Ceph) {
+			c.Complaints = []string{"AUTH_INSECURE_KEYS_ALLOWED: a", "AUTH_INSECURE_SERVICE_TICKETS: b"}
+		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: AUTH_INSECURE_KEYS_ALLOWED: a; AUTH_INSECURE_SERVICE_TICKETS: b"}},
 		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"OSDs 4 5 are down"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1 1 of 3 monitors would be left, 1 short", "pve2: without pve2 1 of 3 monitors would be left, 1 short"}},
 		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph does not let pve1 go: 12 PGs would become offline", []string{"pve1: Ceph does not let pve1 go: 12 PGs would become offline"}},

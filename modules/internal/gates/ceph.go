@@ -84,13 +84,13 @@ func (f Facts) cephHealth(o Options) Verdict {
 		case ceph.Accepts(o.CephAccept, name):
 			borne, named = append(borne, name+": "+check.Summary.Message), append(named, strconv.Quote(name))
 		default:
-			bad, accept = append(bad, name+": "+check.Summary.Message), append(accept, strconv.Quote(name))
+			bad, accept = append(bad, name+": "+check.Summary.Message), append(accept, strconv.Quote(ceph.AcceptWord(name)))
 			stays = stays || slices.Contains(ofSettings, name) || slices.Contains(ceph.LegacyKeyChecks, name)
 		}
 	}
 	fix, override := "wait until Ceph has recovered", ""
 	if len(accept) > 0 {
-		fix, override = "resolve the health check", "ceph_accept = ["+strings.Join(accept, ", ")+"], if it is harmless while a node is down"
+		fix, override = "resolve the health check", "ceph_accept = ["+strings.Join(slices.Compact(accept), ", ")+"], if it is harmless while a node is down"
 	}
 	unclean := c.Status.Clean()
 	if away && c.Status.Serving() == "" {
