@@ -21,7 +21,7 @@ func (s *session) refuseUnfinished(ctx context.Context, chosen []event.Pending, 
 	refusals := module.Refusals(iter.Map(nodes, func(node *string) *module.Refusal {
 		conn, err := s.net.Conn(ctx, *node)
 		if err != nil {
-			return nil
+			return nil //nolint:nilerr // a node that does not answer is not refused
 		}
 		u, err := upgrade.Unfinished(ctx, conn)
 		saw := u.String()
