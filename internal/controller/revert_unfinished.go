@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -32,7 +33,7 @@ func (s *session) refuseUnfinished(ctx context.Context, chosen []event.Pending, 
 			return nil
 		}
 		return &module.Refusal{
-			Host: *node, Gate: "return " + *node + " to service", Saw: saw, Want: "no unfinished installation", Look: "dpkg --audit; pveversion",
+			Host: *node, Gate: "return " + *node + " to service", Saw: saw, Want: "no unfinished installation", Look: major.UnfinishedLook,
 			Fix: u.Remedy(), Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), *node), ","),
 		}
 	}))

@@ -89,11 +89,14 @@ func (n readyNode) judge(args preflightArgs) []problem {
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
 // check of releases misses the last node, whose pve-manager is of 9 already.
 func (n readyNode) majorUpgrade(allowed bool) []problem {
-	u, _ := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name]) // a dpkg that cannot be read fails the check of releases
-	if allowed || u.Stage == major.Old {
+	u, err := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name])
+	switch {
+	case allowed, err == nil && u.Stage == major.Old:
 		return nil
+	case err != nil:
+		return []problem{{check: checkRead, host: n.host, saw: "its packages cannot be read: " + err.Error(), want: "an answer", look: major.UnfinishedLook}}
 	}
-	return []problem{{check: checkMajor, host: n.host, saw: u.String(), want: "no unfinished major upgrade", look: "dpkg --audit; pveversion", cure: u.Remedy()}}
+	return []problem{{check: checkMajor, host: n.host, saw: u.String(), want: "no unfinished major upgrade", look: major.UnfinishedLook, cure: u.Remedy()}}
 }
 
 // storages wants every storage that is for the node active, and not full.

@@ -88,7 +88,7 @@ func (u *Upkeep) reboot(n Node) *Reboot {
 	}
 	due, reasons := boot.Reboot(packages.RebootAuto)
 	if half := n.unfinished(); half.String() != "" {
-		u.warn(n.Host, "packages", half.String(), "dpkg --audit; pveversion", half.Remedy())
+		u.warn(n.Host, "packages", half.String(), major.UnfinishedLook, half.Remedy())
 	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", upgradeRemedy)
 	}

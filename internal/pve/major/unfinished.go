@@ -20,6 +20,9 @@ if [ -s /etc/kernel/proxmox-boot-pin ]; then echo pinned; fi
 echo switched
 if `+listPackages+` | grep -qvxFf `+switchedFile+`; then echo begun; fi`)}
 
+// UnfinishedLook is the command that shows a person what UnfinishedRead has found.
+const UnfinishedLook = "dpkg --audit; pveversion"
+
 // Unfinished is an installation that has begun on a node and not ended. Guests should not return to such a node.
 type Unfinished struct {
 	// Packages are those that dpkg has not finished with.

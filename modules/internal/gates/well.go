@@ -355,7 +355,7 @@ func (w well) units() Verdict {
 }
 
 func (w well) packages() Verdict {
-	const want, look = "no unfinished installation", "dpkg --audit; pveversion"
+	const want, look = "no unfinished installation", major.UnfinishedLook
 	u, err := major.ParseUnfinished(w.f.Own[major.UnfinishedRead.Name])
 	if err != nil {
 		return closed(WellPackages, err.Error(), want, look, "")
