@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
@@ -39,26 +42,33 @@ func (a approved) of(step, host, item string) *HostPlan {
 
 // refuse says which of the changes nobody approved.
 func (h *HostPlan) refuse(changes []module.Change) error {
-	if h != nil && h.Deferred != "" {
+	if h == nil {
+		h = &HostPlan{}
+	}
+	if h.Deferred != "" {
 		return nil
 	}
 	known := map[string]*module.Change{}
-	if h != nil {
-		for i := range h.Changes {
-			c := &h.Changes[i]
-			if c.Predicted != "" {
-				return h.refuseFinal(changes) // a forecast is planned anew when what it rests on is there
-			}
-			known[c.ID] = c
-		}
+	for i := range h.Changes {
+		known[h.Changes[i].ID] = &h.Changes[i]
 	}
+	forecast := slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.Predicted != "" })
 	stale := &StaleError{}
 	for _, c := range changes {
-		switch was, ok := known[c.ID]; {
-		case !ok:
-			stale.Differences = append(stale.Differences, "was not planned: "+c.Summary)
+		was, why := known[c.ID], ""
+		switch {
+		case forecast:
+			why = h.beyondForecast(was, c)
+		case was == nil:
+			why = "was not planned"
 		case was.Action != c.Action || was.Risk != c.Risk || was.Final == "" && c.Final != "":
-			stale.Differences = append(stale.Differences, fmt.Sprintf("was planned as %q: %s", was.Summary, c.Summary))
+			why = fmt.Sprintf("was planned as %q", was.Summary)
+		}
+		if fields := h.unplannedFields(was, c); why == "" && len(fields) > 0 {
+			why = "the plan showed no change of " + strings.Join(fields, ", ")
+		}
+		if why != "" {
+			stale.Differences = append(stale.Differences, why+": "+c.Summary)
 		}
 	}
 	if stale.Differences == nil {
@@ -67,12 +77,80 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	return stale
 }
 
-// refuseFinal keeps a forecast that announced nothing final from turning into a step that cannot be undone.
-func (h *HostPlan) refuseFinal(changes []module.Change) error {
+// beyondForecast says why a forecast does not cover a change; "" if it does. A forecast is planned again when what it
+// depends on is there, so it covers other changes than it lists, but none that cannot be undone. was may be nil.
+func (h *HostPlan) beyondForecast(was *module.Change, c module.Change) string {
 	final := func(c module.Change) bool { return c.Final != "" }
-	i := slices.IndexFunc(changes, final)
-	if i < 0 || slices.ContainsFunc(h.Changes, final) {
+	// A module that cannot tell its changes yet announces one step with its own risk.
+	placeholder := func(c module.Change) bool { return c.Action == module.Run && c.Risk == module.RiskDestructive }
+	if was == nil {
+		was = &module.Change{}
+	}
+	switch {
+	case final(c) && !slices.ContainsFunc(h.Changes, final):
+		return "is final, and was not planned"
+	case c.Action == module.Delete && was.Action != module.Delete && c.Undo == nil && !c.Implied:
+		return "is a deletion, and was not planned"
+	case c.Risk == module.RiskDestructive && was.Risk != c.Risk && !slices.ContainsFunc(h.Changes, placeholder):
+		return "is destructive, and was not planned"
+	}
+	return ""
+}
+
+// unplannedFields are the fields that an update changes and that the approved one, was, did not show. An update that
+// was approved without any values covers all fields.
+func (h *HostPlan) unplannedFields(was *module.Change, c module.Change) []string {
+	if was == nil || was.Action != module.Update || c.Action != module.Update || c.Varies {
 		return nil
 	}
-	return &StaleError{Differences: []string{"is final, and was not planned: " + changes[i].Summary}}
+	planned, hidden := h.hiddenFields[was.ID]
+	if !hidden {
+		planned = changedFields(*was)
+	}
+	if planned == nil {
+		return nil
+	}
+	return slices.DeleteFunc(changedFields(c), func(field string) bool { return slices.Contains(planned, field) })
+}
+
+// hide takes the values out of the changes of a sensitive task, and keeps the names of their fields for the approval.
+func (h *HostPlan) hide(n *node) {
+	if !n.task.Sensitive {
+		return
+	}
+	h.hiddenFields = map[string][]string{}
+	for _, c := range h.Changes {
+		h.hiddenFields[c.ID] = changedFields(c)
+	}
+	h.Changes = n.shown(h.Changes)
+}
+
+// changedFields are the keys in which Before and After differ, sorted; nil if the change shows no values.
+func changedFields(c module.Change) []string {
+	before, after := fieldsOf(c.Before), fieldsOf(c.After)
+	if before == nil && after == nil {
+		return nil
+	}
+	changed := []string{}
+	for _, side := range []map[string]any{before, after} {
+		for key := range side {
+			if !reflect.DeepEqual(before[key], after[key]) {
+				changed = append(changed, key)
+			}
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
+}
+
+// fieldsOf is a shown value by its JSON keys. A value that is not an object, such as the text of a file, is one field.
+func fieldsOf(shown any) map[string]any {
+	var plain any
+	if data, err := json.Marshal(shown); err != nil || json.Unmarshal(data, &plain) != nil {
+		plain = fmt.Sprint(shown)
+	}
+	if object, ok := plain.(map[string]any); ok || plain == nil {
+		return object
+	}
+	return map[string]any{"content": plain}
 }

@@ -109,7 +109,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	p.told.follow(path, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
-		tp.Hosts[i].Changes = n.shown(tp.Hosts[i].Changes)
+		tp.Hosts[i].hide(n)
 	}
 	p.plan.Tasks = append(p.plan.Tasks, tp)
 	return planned

@@ -110,6 +110,9 @@ type Change struct {
 	// diff.
 	Before any `json:"before,omitempty"`
 	After  any `json:"after,omitempty"`
+	// Varies says that the keys of Before and After may differ from plan to plan, as estimates and lists of packages do.
+	// Without it they are fields, and an update is refused if it changes one that the approved plan did not show.
+	Varies bool `json:"-"`
 	// Predicted is why this change is a forecast: it rests on changes of earlier tasks that are not made yet. It is
 	// planned anew when they are.
 	Predicted string `json:"predicted,omitempty"`
@@ -146,6 +149,7 @@ type Change struct {
 	// assumed: they are then planned again. It is not for changes in a Group.
 	Invalidates func() bool `json:"-"`
 	// Implied says that approving the task covers this change if it turns up while the task runs: see Spec.Replans.
+	// Under a forecast it also covers a deletion, such as that of a note which pxrun keeps for itself.
 	Implied bool `json:"-"`
 	// Apply makes the change and waits until it can be seen.
 	Apply func(ctx context.Context, t Target) error `json:"-"`

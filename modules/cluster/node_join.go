@@ -171,6 +171,7 @@ func (j *joining) change(s joinStep) module.Change {
 		c.Apply = func(ctx context.Context, t module.Target) error { return device.on(ctx, t, s.host, s.device) }
 	case stepForget:
 		c.Summary, c.Action = "forget the note of a QDevice that was taken off", module.Delete
+		c.Implied = true
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return forgetDevice(ctx, t, s.host) }
 	}

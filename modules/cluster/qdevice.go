@@ -271,6 +271,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 	case stepClean:
 		c.Action, c.Summary = module.Delete, "remove the certificates of an earlier QDevice from "+s.host
 		c.Before = map[string]any{"directory": "/etc/corosync/qdevice"}
+		c.Implied = true // a node that joins meanwhile may bring them, and the setup replaces them
 		c.Apply = func(ctx context.Context, t module.Target) error { return cleanStore(ctx, t, s.host) }
 	case stepDaemonOff:
 		c.Summary = "stop corosync-qdevice on " + s.host + ", now and at each boot"
@@ -292,6 +293,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.on(ctx, t, s.host, s.device) }
 	case stepForget:
 		c.Action, c.Summary = module.Delete, "forget the note of a QDevice that was taken off"
+		c.Implied = true
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return forgetDevice(ctx, t, s.host) }
 	}

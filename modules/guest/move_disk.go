@@ -206,7 +206,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	}
 	move := module.Change{
 		ID: diskID(args), Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("move %s of %s from %s to %s", args.Disk, g, v.Storage, args.Storage),
-		Before: disk{Volume: v.File, Size: guest.FormatBytes(v.Size)}, After: after,
+		Before: disk{Volume: v.File, Size: guest.FormatBytes(v.Size)}, After: after, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			return (&diskMover{actor: w.actor, guest: g, volume: v, args: args}).move(ctx, t)
 		},

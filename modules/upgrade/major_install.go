@@ -62,6 +62,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		if install.Predicted = predicted; predicted == "" {
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
+			install.Varies = true
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
 	// apt may have stopped between two runs of dpkg, after the packages that the stage is read from.

@@ -88,6 +88,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		return nil, nil
 	}
 	c.Before, c.After = versions(s.Upgrade)
+	c.Varies = true
 	return []module.Change{c}, nil
 }
 

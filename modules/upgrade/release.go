@@ -321,6 +321,7 @@ func (f filling) forget(stay []string) module.Change {
 	}
 	return module.Change{
 		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Summary: "forget what ran on " + f.node + ": it is in service", Undoes: undoes,
+		Implied: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := f.awaitHA(ctx, t); err != nil {
 				return err

@@ -170,7 +170,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	if reasons := packages.Texts(s.Expect()); len(reasons) > 0 && !s.Upgrade.Nothing() {
 		after["restart"] = strings.Join(reasons, "; ")
 	}
-	c.Before, c.After = before, after
+	c.Before, c.After, c.Varies = before, after, true
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)
@@ -210,7 +210,7 @@ func configureChange(host string, s packages.State) module.Change {
 	}
 	return module.Change{
 		ID: host + "/configure", Host: host, Summary: "finish what dpkg has begun with dpkg --configure -a (" + what + ")", Action: module.Update, Risk: module.RiskDisruptive,
-		Before: names, After: after, Apply: configure,
+		Before: names, After: after, Varies: true, Apply: configure,
 	}
 }
 
