@@ -10,15 +10,17 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/board"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc/iter"
 )
 
-// Notify redacts a message and sends it now to the notify blocks that ask for its moment. If only names blocks, it goes to those
-// instead, whatever they ask for. doc must be loaded with its secrets.
+// Notify redacts a message and sends it now, without the outbox, to the notify blocks that ask for its moment. If only names
+// blocks, it goes to those instead, whatever they ask for. doc must be loaded with its secrets.
 func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notify.Message, only ...string) error {
 	if c.Sandboxed {
 		return nil
@@ -109,28 +111,52 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	if len(s.doc.Notifies) == 0 || s.c.Sandboxed || m.Command == "rehearse" {
 		return nil
 	}
-	about := notify.Run{
-		Runbook: s.book.Name, Cluster: m.Cluster, Command: m.Command, Schedule: s.req.Schedule, By: m.By(), Lab: s.req.Lab,
-		Flags: s.c.Hint(s.req), SharedFlags: s.c.Hint(s.req),
-	}
-	if m.Cluster != "" && !s.req.Lab { // the cluster has the record, and a colleague does not have this state folder
-		about.SharedFlags = strings.TrimSuffix(about.Flags, s.c.Flags)
-	}
-	if store, err := s.c.Store(); err == nil {
-		about.FailedBefore = failedBefore(store, m)
-		if record, err := store.Load(m.ID); err == nil && past != nil {
+	about := s.c.aboutRun(s.req, m)
+	if store, err := s.c.Store(); err == nil && past != nil {
+		if record, err := store.Load(m.ID); err == nil {
 			about.Past = record.Events
 		}
 	}
-	o := notify.Options{Send: s.c.sender(), Trouble: s.c.View.Warn, Run: about, Superseded: s.req.Superseded}
-	for _, n := range s.doc.Notifies {
-		if n.URL.Empty() {
-			s.c.View.Warn(fmt.Sprintf("notify %q: the secret with its address cannot be read, so no message is sent", n.Name))
-			continue
-		}
-		o.Targets = append(o.Targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On})
+	shared := s.c.Board(s.doc, s.net, m.Cluster)
+	box := s.c.Outbox(s.doc, s.req, m.Cluster, shared)
+	return notifier{notify.New(notify.Options{Outbox: box, Run: about, Superseded: s.req.Superseded}), shared}
+}
+
+// notifier is a sink with the board that it writes to.
+type notifier struct {
+	*notify.Sink
+	board *board.Store
+}
+
+func (n notifier) Close() error {
+	defer n.board.Close()
+	return n.Sink.Close()
+}
+
+func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
+	about := notify.Run{
+		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, Firing: r.Firing, By: m.By(), Lab: r.Lab,
+		Flags: c.Hint(r), SharedFlags: c.Hint(r),
 	}
-	return notify.New(o)
+	if m.Cluster != "" && !r.Lab { // the cluster has the record, and a colleague does not have this state folder
+		about.SharedFlags = strings.TrimSuffix(about.Flags, c.Flags)
+	}
+	if r.Schedule != "" {
+		about.FailedBefore = r.FailedBefore
+	} else if store, err := c.Store(); err == nil {
+		about.FailedBefore = failedBefore(store, m)
+	}
+	return about
+}
+
+// OwedBy gives the messages that the last process of a run that is over has made, or would have made had it lived.
+func (c *Controller) OwedBy(record *journal.Record, r Request, box *notify.Outbox) []outbox.Item {
+	if r.Schedule = record.Schedule; len(record.Resumed) > 0 {
+		r.Schedule = record.Resumed[len(record.Resumed)-1].Schedule
+	}
+	about := c.aboutRun(r, record.Meta)
+	about.Past = record.Events
+	return box.Replay(about)
 }
 
 // failedBefore reports whether the last other run of the same runbook and cluster did not end well.

@@ -40,6 +40,9 @@ type Request struct {
 	Cluster string
 	// Schedule names the schedule that starts the run; "" if a person does.
 	Schedule string
+	// Firing identifies the schedule's firing in the IDs of messages. FailedBefore says that the firing before did not end well.
+	Firing       string
+	FailedBefore bool
 	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
 	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.

@@ -14,6 +14,9 @@ import (
 // Message is one notification. Moment decides who gets it.
 type Message struct {
 	Moment, Subject, Body string
+	// ID is the same whichever controller makes the message. Expires ends a question. Only an Outbox needs them.
+	ID      string
+	Expires time.Time
 }
 
 const (
@@ -63,7 +66,7 @@ func Deliver(ctx context.Context, send Sender, to []Target, m Message) error {
 	return errors.Join(failed...)
 }
 
-// Deliver sends a message, and retries a quick failure. A timeout is not retried: the message may have arrived.
+// Deliver sends a message, and retries a quick failure. It keeps the pause that the service asks for, if there is time.
 func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
 	if t.URL.Empty() {
 		return errNoURL
@@ -75,8 +78,12 @@ func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
 		if err == nil || attempt == attempts || errors.Is(err, errInvalidURL) {
 			return err
 		}
+		wait := max(pause, retryAfter(err))
+		if end, _ := ctx.Deadline(); time.Until(end) <= wait {
+			return err
+		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return err
 		}

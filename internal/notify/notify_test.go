@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -41,6 +43,14 @@ func (b *box) trouble(text string) {
 	b.troubles = append(b.troubles, text)
 }
 
+// outbox keeps its messages in memory. Targets are named after their URLs.
+func (b *box) outbox(targets ...notify.Target) *notify.Outbox {
+	for i := range targets {
+		targets[i].Name = cmp.Or(targets[i].Name, targets[i].URL.Reveal())
+	}
+	return &notify.Outbox{Targets: targets, Send: b.send, Trouble: b.trouble, Now: time.Now, Owner: "ann"}
+}
+
 func story(t *testing.T, s *notify.Sink, done event.RunDone) {
 	t.Helper()
 	for _, body := range []event.Body{
@@ -56,13 +66,10 @@ func story(t *testing.T, s *notify.Sink, done event.RunDone) {
 
 func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 	b := &box{}
-	s := notify.New(notify.Options{
-		Targets: []notify.Target{
-			{Name: "team", URL: secret.New("a://"), On: []string{"started", "paused", "failed"}},
-			{Name: "boss", URL: secret.New("b://"), On: []string{"failed", "leftover", "changed"}},
-		},
-		Send: b.send, Trouble: b.trouble,
-	})
+	s := notify.New(notify.Options{Outbox: b.outbox(
+		notify.Target{Name: "team", URL: secret.New("a://"), On: []string{"started", "paused", "failed"}},
+		notify.Target{Name: "boss", URL: secret.New("b://"), On: []string{"failed", "leftover", "changed"}},
+	)})
 	story(t, s, event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
 		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2"}},
@@ -85,11 +92,11 @@ func TestARunThatWorksAgainIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &box{err: errors.New("503")}
 		team := notify.Target{Name: "team", URL: secret.New("a://"), On: []string{"recovered"}}
-		s := notify.New(notify.Options{Targets: []notify.Target{team}, Send: b.send, Run: notify.Run{FailedBefore: true}, Trouble: b.trouble})
+		s := notify.New(notify.Options{Outbox: b.outbox(team), Run: notify.Run{FailedBefore: true}})
 		story(t, s, event.RunDone{Status: event.Changed})
 		require.Len(t, b.sent, 3, "attempts")
 		require.Contains(t, b.sent[0], "weekly on lab works again")
-		require.Equal(t, []string{`notify "team": recovered was not told: 503`}, b.troubles)
+		require.Equal(t, []string{`notify "team": recovered was not told: 503. It stays in the outbox`}, b.troubles)
 	})
 }
 
@@ -121,9 +128,9 @@ func TestSend(t *testing.T) {
 func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {
 	for on, to := range map[string]string{"deferred": "chat", "done": "pager"} {
 		b := &box{}
-		story(t, notify.New(notify.Options{Send: b.send, Targets: []notify.Target{
-			{URL: secret.New("pager"), On: []string{"failed"}}, {URL: secret.New("chat"), On: []string{on}},
-		}}), event.RunDone{Status: event.Deferred, Reason: "2 left"})
+		story(t, notify.New(notify.Options{Outbox: b.outbox(
+			notify.Target{URL: secret.New("pager"), On: []string{"failed"}}, notify.Target{URL: secret.New("chat"), On: []string{on}},
+		)}), event.RunDone{Status: event.Deferred, Reason: "2 left"})
 		require.Len(t, b.sent, 1)
 		require.Regexp(t, "^"+to+" . pxrun: weekly on lab deferred.*: pxrun resume 01RUN / 2 left / ", b.sent[0])
 	}
@@ -131,7 +138,7 @@ func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {
 
 func TestAFailedReleaseNamesItsRunAndItsReason(t *testing.T) {
 	b := &box{}
-	s := notify.New(notify.Options{Send: b.send, Run: notify.Run{Command: "release", Runbook: "release", Cluster: "lab"}, Targets: []notify.Target{{URL: secret.New("a"), On: []string{"failed"}}}})
+	s := notify.New(notify.Options{Run: notify.Run{Command: "release", Runbook: "release", Cluster: "lab"}, Outbox: b.outbox(notify.Target{URL: secret.New("a"), On: []string{"failed"}})})
 	why := &module.Refusal{Host: "pve3", Gate: "release", Saw: "no quorum", Want: "quorum"}
 	require.NoError(t, s.Handle(t.Context(), event.Event{Run: "01RUN", Body: event.RunDone{Status: event.Failed, Reason: why.Error()}}))
 	require.NoError(t, s.Close())

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -14,6 +15,8 @@ type Run struct {
 	Command string
 	// Schedule is the schedule that drives this process; "" if a person does.
 	Schedule string
+	// Firing identifies the schedule's firing; "" if there is none.
+	Firing string
 	// By names who started the run, and who resumed it.
 	By  string
 	Lab bool
@@ -38,17 +41,27 @@ type tracker struct {
 	nodesDone []string
 	kept      map[module.KeptFile][]string // hosts
 	rebootDue map[string]string            // reason by host
+
+	// What the IDs of messages are made of. It comes from the events alone, so every controller counts alike.
+	attempts, ends int
+	questions      map[string]*question // by block and host
+	answered       []string             // IDs of the questions that have ended, until the sink takes them
+}
+
+// question is the latest one about a host of a block.
+type question struct {
+	number, reminders int
+	open              bool
 }
 
 func newTracker(r Run) *tracker {
-	t := &tracker{Run: r, kept: map[module.KeptFile][]string{}, rebootDue: map[string]string{}}
+	t := &tracker{Run: r, kept: map[module.KeptFile][]string{}, rebootDue: map[string]string{}, questions: map[string]*question{}}
 	for _, e := range r.Past {
 		t.observe(e)
 		if done, ok := e.Body.(event.RunDone); ok {
 			t.failed = Failure(done.Status)
 		}
 	}
-	t.announced = t.scheduled() && t.changed
 	return t
 }
 
@@ -59,11 +72,65 @@ func succeeded(s event.Status) bool { return s == event.OK || s == event.Changed
 
 func (t *tracker) scheduled() bool { return t.Schedule != "" }
 
+// shared reports whether another controller may go on with the run.
+func (t *tracker) shared() bool {
+	return t.scheduled() || len(t.Past) > 0 || t.began || len(t.questions) > 0
+}
+
+// QuestionsOf begins the IDs of a run's questions.
+func QuestionsOf(run string) string { return run + "/question/" }
+
+func (t *tracker) questionID(about string) string {
+	return fmt.Sprintf("%s%s/%d/", QuestionsOf(t.id), about, t.questions[about].number)
+}
+
+func (t *tracker) ask(about string, b event.Paused) {
+	if t.questions[about] == nil {
+		t.questions[about] = &question{}
+	}
+	switch q := t.questions[about]; {
+	case b.Overdue:
+		q.reminders++
+	case !q.open:
+		*q = question{number: q.number + 1, open: true}
+	}
+}
+
+func (t *tracker) answer(about string) {
+	if q := t.questions[about]; q != nil && q.open {
+		q.open, t.answered = false, append(t.answered, t.questionID(about))
+	}
+}
+
+// endID has the outcome in it: a controller that was cut off may report a failure while its successor succeeds. A firing
+// that changed nothing has no record, and is run again under another id if its controller dies.
+func (t *tracker) endID(status event.Status) string {
+	if succeeded(status) {
+		status = event.OK
+	}
+	if t.Firing != "" && !t.began {
+		return fmt.Sprintf("%s/end/%s", t.Firing, status)
+	}
+	return fmt.Sprintf("%s/end/%d/%s", t.id, t.ends, status)
+}
+
 func (t *tracker) observe(e event.Event) {
 	t.id = e.Run
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		t.opening, t.Runbook, t.Cluster, t.reverted = b, b.Runbook, b.Cluster, 0
+		t.attempts++
+	case event.Paused:
+		if b.Answer != "" {
+			t.ask(b.Block+"/"+e.Host, b)
+		}
+	case event.Continued:
+		t.answer(b.Block + "/" + e.Host)
+	case event.RunDone:
+		t.ends++
+		for about := range t.questions {
+			t.answer(about)
+		}
 	case event.ChangeStarted:
 		t.began = true
 		t.changed = t.changed || !b.Change.Asks && !b.Change.CacheOnly
@@ -90,20 +157,28 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 	t.observe(e)
 	switch b := e.Body.(type) {
 	case event.RunStarted, event.ChangeStarted:
-		// A scheduled run is announced with its first change: there may be none.
+		// A scheduled run is announced with its first change: there may be none. A takeover repeats that under the same ID.
 		if !t.announced && (t.changed || !t.scheduled()) {
 			t.announced = true
-			return []Message{t.started()}
+			m := t.started()
+			if m.ID = t.id + "/started"; !t.scheduled() {
+				m.ID = fmt.Sprintf("%s/%d", m.ID, t.attempts)
+			}
+			return []Message{m}
 		}
 	case event.Paused:
 		if b.Answer != "" { // otherwise it goes on by itself
-			return []Message{t.paused(b)}
+			about, m := b.Block+"/"+e.Host, t.paused(b)
+			if m.ID, m.Expires = t.questionID(about), b.Until; b.Overdue {
+				m.ID += fmt.Sprint(t.questions[about].reminders)
+			}
+			return []Message{m}
 		}
 	case event.RunDone:
 		m := t.ended(b)
 		var all []Message
 		for _, moment := range t.moments(b, targets) {
-			all = append(all, Message{moment, m.Subject, m.Body})
+			all = append(all, Message{Moment: moment, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status)})
 		}
 		return all
 	}

@@ -27,16 +27,26 @@ func attempt(bodies ...event.Body) []event.Event {
 func hear(t *testing.T, run notify.Run, events []event.Event, targets ...string) []string {
 	t.Helper()
 	b := &box{}
-	o := notify.Options{Send: b.send, Run: run}
+	var to []notify.Target
 	for _, on := range targets {
-		o.Targets = append(o.Targets, notify.Target{URL: secret.New(on), On: strings.Split(on, "+")})
+		to = append(to, notify.Target{URL: secret.New(on), On: strings.Split(on, "+")})
 	}
+	o := notify.Options{Outbox: b.outbox(to...), Run: run}
+	if len(run.Past) > 0 { // an earlier process has delivered its messages
+		play(t, notify.Options{Outbox: o.Outbox, Run: notify.Run{Schedule: run.Schedule}}, run.Past)
+		b.sent = nil
+	}
+	play(t, o, events)
+	return slices.Sorted(slices.Values(b.sent))
+}
+
+func play(t *testing.T, o notify.Options, events []event.Event) {
+	t.Helper()
 	s := notify.New(o)
 	for _, e := range events {
 		require.NoError(t, s.Handle(t.Context(), e))
 	}
 	require.NoError(t, s.Close())
-	return slices.Sorted(slices.Values(b.sent))
 }
 
 func TestWhoHearsOfARun(t *testing.T) {
@@ -114,7 +124,7 @@ func TestAControllerThatWasReplacedDoesNotReportItsFailure(t *testing.T) {
 	for superseded, want := range map[bool]int{true: 0, false: 1} {
 		b := &box{}
 		story(t, notify.New(notify.Options{
-			Send: b.send, Targets: []notify.Target{{URL: secret.New("pager"), On: []string{"failed"}}},
+			Outbox:     b.outbox(notify.Target{URL: secret.New("pager"), On: []string{"failed"}}),
 			Superseded: func(context.Context) bool { return superseded },
 		}), event.RunDone{Status: event.Failed})
 		require.Len(t, b.sent, want)

@@ -32,7 +32,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 		subject = "[lab] " + subject
 		lines[0] = "(Lab run: no real machine is affected.) " + lines[0]
 	}
-	return Message{moment, subject, strings.Join(lines, "\n")}
+	return Message{Moment: moment, Subject: subject, Body: strings.Join(lines, "\n")}
 }
 
 func (t *tracker) started() Message {

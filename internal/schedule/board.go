@@ -2,9 +2,12 @@ package schedule
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/outbox"
 )
 
 // Format is the version of a stored Board.
@@ -17,6 +20,8 @@ type Board struct {
 	Schedules map[string]*Entry `json:"schedules,omitempty"`
 	// Digest is the due time of the last weekly digest that was sent.
 	Digest time.Time `json:"digest,omitzero"`
+	// Outbox has the messages about the cluster, of schedules and of runs.
+	Outbox outbox.Box `json:"outbox,omitzero"`
 }
 
 // Entry is the state of one schedule.
@@ -62,10 +67,14 @@ type Question struct {
 	Until time.Time `json:"until"`
 	By    string    `json:"by,omitempty"` // "" while nobody has answered
 	Yes   bool      `json:"yes,omitempty"`
-	// Resend is when the request is sent again; zero once it was delivered, or tried often enough.
+	// Message is the ID of the request in the outbox; "" if no notify block gets it.
+	Message string `json:"message,omitempty"`
+	// Resend is set by versions without an outbox while the request has not been delivered.
 	Resend time.Time `json:"resend,omitzero"`
-	Tries  int       `json:"tries,omitempty"`
 }
+
+// QuestionPrefix begins the ID of every request for the approval of a firing.
+const QuestionPrefix = "approval/"
 
 // Firing says who started what.
 type Firing struct {
@@ -86,6 +95,8 @@ type Claim struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 	// Failure is why the holder could not go on with the run.
 	Failure string `json:"failure,omitempty"`
+	// AfterFailure says that the firing before did not end well.
+	AfterFailure bool `json:"after_failure,omitempty"`
 }
 
 // A claim lasts for ClaimTTL, by the nodes' clock, and its holder renews it every RenewEvery.
@@ -130,11 +141,19 @@ const (
 	maxOutcomes   = 400 // of all schedules together
 )
 
-// Trim shortens the histories of a board with many schedules.
-func (b *Board) Trim() {
+// Trim shortens the histories of a board with many schedules, and drops the messages that are not to be sent any more.
+func (b *Board) Trim(now time.Time) {
+	open := map[string]bool{}
 	for _, e := range b.Schedules {
 		e.keepLast(max(1, maxOutcomes/len(b.Schedules)))
+		if q := e.Question; q != nil && q.By == "" {
+			open[q.Message] = true
+		}
 	}
+	b.Outbox.Waiting = slices.DeleteFunc(b.Outbox.Waiting, func(i outbox.Item) bool {
+		return strings.HasPrefix(i.ID, QuestionPrefix) && !open[i.ID]
+	})
+	b.Outbox.Trim(now)
 }
 
 func (e *Entry) keepLast(n int) {
@@ -175,4 +194,14 @@ func (e *Entry) Settle(o Outcome) {
 	o.Reason = fmt.Sprintf("%.*s", reasonLength, o.Reason)
 	e.History = append(e.History, o)
 	e.keepLast(historyLength)
+}
+
+// failedLast reports whether the last firing that was tried did not end well.
+func (e *Entry) failedLast() bool {
+	for _, o := range slices.Backward(e.History) {
+		if o.Run != "" || o.Status == event.Failed {
+			return !o.Succeeded() && o.Status != event.Deferred
+		}
+	}
+	return false
 }

@@ -44,10 +44,8 @@ const (
 	finishWithin = time.Hour
 	// maxTakeovers stops a run that kills its controllers.
 	maxTakeovers = 3
-	// askAgain is when a request for an approval that was not delivered, or held back by a pause, gets another try. maxAsks spares
-	// the recipients that it does reach.
+	// askAgain is how often a request for an approval that a pause holds back gets another try.
 	askAgain = 10 * time.Minute
-	maxAsks  = 3
 )
 
 // Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
@@ -84,6 +82,9 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	case q != nil && q.By != "" && !q.Yes:
 		return drop(event.Skipped, "rejected by "+q.By)
 	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
+		if q.Message != "" && !b.Outbox.Reached(q.Message) {
+			return drop(Missed, "the request for its approval could not be delivered by "+s.Stamp(q.Until))
+		}
 		return drop(event.Skipped, "nobody approved it by "+s.Stamp(q.Until))
 	case s.TooLate(due, now):
 		if other := b.occupant(due, s.LatestStart(due)); other != "" {
@@ -92,11 +93,11 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return drop(Missed, "no controller started it in time")
 	case s.Approval != nil && q == nil:
 		e.Question = &Question{Due: due, Until: s.answerBy(due, now)}
-		return e.Question.ask(now)
-	case q != nil && q.By == "" && !q.Resend.IsZero() && !now.Before(q.Resend):
-		return q.ask(now)
+		return e.Question.ask()
+	case q != nil && q.By == "" && !q.Resend.IsZero():
+		return q.ask()
 	case q != nil && q.By == "":
-		return Decision{Action: Wait, Until: sooner(due, q.Resend)}
+		return Decision{Action: Wait, Until: due}
 	case now.Before(due), b.Busy(now) != "":
 		return Decision{Action: Wait, Until: due}
 	}
@@ -107,16 +108,12 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	if q != nil {
 		f.ApprovedBy = q.By
 	}
-	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now)}, now, h)}
+	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now), AfterFailure: e.failedLast()}, now, h)}
 }
 
-// ask counts an attempt to send the question.
-func (q *Question) ask(now time.Time) Decision {
+func (q *Question) ask() Decision {
 	q.Resend = time.Time{}
-	if q.Tries++; q.Tries < maxAsks {
-		q.Resend = now.Add(askAgain)
-	}
-	return Decision{Action: Ask, Question: *q, Until: sooner(q.Due, q.Resend)}
+	return Decision{Action: Ask, Question: *q, Until: q.Due}
 }
 
 // sooner is the earlier of two times. b may be zero for never.

@@ -3,10 +3,10 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -16,6 +16,8 @@ import (
 
 // BootIDFile identifies the running kernel, which a node shares with its containers.
 const BootIDFile = "/proc/sys/kernel/random/boot_id"
+
+const loginWithin = 15 * time.Second
 
 type login struct {
 	Finding
@@ -27,7 +29,7 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) login {
 	var r transport.Result
 	conn, err := s.net.Open(ctx, h)
 	if err == nil {
-		r, err = conn.Run(ctx, transport.Command{Script: "id -u; cat " + BootIDFile, Timeout: askWithin})
+		r, err = conn.Run(ctx, transport.Command{Script: "id -u; cat " + BootIDFile, Timeout: loginWithin})
 		_ = conn.Close() // it has only read
 	}
 	uid, boot, _ := strings.Cut(strings.TrimSpace(string(r.Stdout)), "\n")
@@ -62,21 +64,13 @@ func (k checker) checkHosts(names []string) []Finding {
 func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
 	st := k.store(cluster)
 	defer st.close()
-	var names []string
-	for _, h := range st.hosts {
-		names = append(names, h.Name)
-	}
+	names := st.Hosts()
 	all := k.checkHosts(names)
 	if Failed(all) {
 		return all
 	}
 	subject := "state on " + cmp.Or(cluster, strings.Join(names, ", "))
-	_, _, err := st.read(ctx)
-	if err == nil {
-		// No board has this revision, so the script writes its temporary file, takes the lock, and replaces nothing.
-		_, err = st.run(ctx, transport.Command{Script: boardScript, Argv: []string{st.place, rand.Text(), rand.Text(), "1"}, Stdin: []byte("\n"), Mutates: true})
-	}
-	if err != nil {
+	if err := st.Check(ctx); err != nil {
 		return append(all, Finding{CheckFailed, subject, err.Error(), "it needs quorum, free space and synchronized clocks; see " + k.command("status")})
 	}
 	return append(all, passed(subject, "can be read and written; the clocks agree"))

@@ -43,24 +43,24 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 	if w.sch.TooLate(due, w.c.Now()) {
 		return schedule.Decision{Action: schedule.Done}, nil
 	}
-	var week []Status
-	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		if week = nil; !due.After(b.Digest) {
+	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		if !due.After(b.Digest) {
 			return nil
 		}
 		b.Digest = due
+		var week []Status
 		for _, d := range w.doc.Schedules {
 			if d.Cluster == w.sch.Cluster {
 				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now})
 			}
 		}
+		m := digestOf(week, due.AddDate(0, 0, -7), w.command("runs"))
+		m.ID = w.firingID(due)
+		post(m)
 		return nil
 	})
 	if err != nil {
 		return schedule.Decision{Action: schedule.Wait}, err
-	}
-	if week != nil {
-		w.send(ctx, digestOf(week, due.AddDate(0, 0, -7), w.command("runs")))
 	}
 	return schedule.Decision{Action: schedule.Done}, nil
 }

@@ -106,7 +106,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if !s.site.AutoApprove && s.c.Prompter == nil {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
-	w := &worker{Scheduler: s, sch: sch, board: s.store(sch.Cluster), signals: signals}
+	w := s.worker(sch, signals)
 	defer w.board.close()
 	heldBack := func(reason string) error {
 		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -31,37 +31,71 @@ func (w *worker) subject(what string) string {
 	return "pxrun: schedule " + w.sch.Name + on(w.sch.Cluster) + " " + what
 }
 
-// send logs a message and sends it. It reports whether that succeeded.
-func (w *worker) send(ctx context.Context, m notify.Message, only ...string) bool {
+// firingID begins the IDs of the messages about a firing.
+func (w *worker) firingID(due time.Time) string { return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix()) }
+
+// items routes a message to the blocks that ask for its moment, or to those that only names.
+func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
 	if w.site.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	w.c.View.Info(m.Subject + "\n" + m.Body)
-	err := w.c.Notify(ctx, w.doc, m, only...)
-	if err != nil {
-		w.c.View.Warn(err.Error())
+	to := notify.Recipients(w.outbox.Targets, m.Moment)
+	if len(only) > 0 {
+		to = slices.DeleteFunc(slices.Clone(w.outbox.Targets), func(t notify.Target) bool { return !slices.Contains(only, t.Name) })
 	}
-	return err == nil
+	return w.outbox.Items(m, to)
 }
 
-// ask sends the request for an approval.
-func (w *worker) ask(ctx context.Context, q schedule.Question) error {
+// post puts a message into the outbox of a board, and reports whether any block gets it.
+type post func(m notify.Message, only ...string) bool
+
+// decide changes the board. The messages that change posts are stored in the same write, so no decision is without its
+// message. They are logged here, and sent by the next flush.
+func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now time.Time, post post) error) error {
+	var posted []notify.Message
+	waiting := false
+	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		posted = nil
+		defer func() { waiting = len(b.Outbox.Waiting) > 0 }()
+		return change(b, now, func(m notify.Message, only ...string) bool {
+			items := w.items(m, only...)
+			b.Outbox.Add(items...)
+			posted = append(posted, m)
+			return len(items) > 0
+		})
+	})
+	if waiting {
+		w.outbox.Watch()
+	}
+	if err == nil {
+		for _, m := range posted {
+			w.c.View.Info(m.Subject + "\n" + m.Body)
+		}
+	}
+	return err
+}
+
+// postHere logs a message and puts it into this machine's outbox, for when the board cannot be written.
+func (w *worker) postHere(m notify.Message) {
+	w.c.View.Info(m.Subject + "\n" + m.Body)
+	w.outbox.Post(w.items(m)...)
+}
+
+// ask posts the request for an approval.
+func (w *worker) ask(q *schedule.Question, post post) {
 	approve := w.command("schedule approve", w.sch.Name)
 	body := fmt.Sprintf("%s is due %s. To approve it: %s\nWithout an answer by %s it is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
 		w.sch.Runbook, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", w.sch.Name), approve)
-	if !w.send(ctx, notify.Message{Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body}, w.sch.Approval.Ask...) {
-		return errors.New("the request for an approval did not reach everybody")
+	m := notify.Message{
+		ID: schedule.QuestionPrefix + w.firingID(q.Due), Expires: q.Until, Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body,
 	}
-	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
-		if open := b.Entry(w.sch.Name).Question; open != nil && open.Due.Equal(q.Due) {
-			open.Resend = time.Time{}
-		}
-		return nil
-	})
+	if post(m, w.sch.Approval.Ask...) {
+		q.Message = m.ID
+	}
 }
 
-// report tells of an outcome that no run has told of. moment may be "" for that of its status.
-func (w *worker) report(ctx context.Context, o schedule.Outcome, moment string) {
+// outcome is the message for an outcome that no run reports. moment may be "" for that of its status.
+func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 	what, usual := "ended as "+string(o.Status), string(event.Failed)
 	switch {
 	case o.Status == event.Skipped:
@@ -87,20 +121,23 @@ func (w *worker) report(ctx context.Context, o schedule.Outcome, moment string) 
 	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
 		body += "\nThe next firing is " + w.sch.Stamp(next) + "."
 	}
-	w.send(ctx, notify.Message{Moment: cmp.Or(moment, usual), Subject: w.subject(what), Body: body})
+	return notify.Message{ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Subject: w.subject(what), Body: body}
 }
 
 // reportUnknown tells of a firing whose time has passed while this controller could not read the board.
-func (w *worker) reportUnknown(ctx context.Context, due time.Time, cause error) {
+func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, free := w.sch.Blackout.Covers(due); free {
 		return
 	}
 	body := fmt.Sprintf("%s could not reach the cluster for %s of %s. To see whether another controller ran it: %s\n%s",
 		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
-	w.send(ctx, notify.Message{Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body})
+	w.postHere(notify.Message{
+		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
+	})
 }
 
-func (w *worker) reportTakeover(ctx context.Context, dead schedule.Claim) {
+func (w *worker) takenOver(dead schedule.Claim) notify.Message {
 	body := fmt.Sprintf("%s stopped during %s, and %s goes on with it. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
-	w.send(ctx, notify.Message{Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body})
+	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
+	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -44,24 +45,38 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		o.Versions = w.fingerprint(ctx)
 	}
 	o.Reason = w.c.Secrets.Redact(o.Reason)
-	err := w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+	report := moment != "" && claim.StartedBy == ""
+	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		e, err := w.held(b)
+		if err != nil {
+			return err
+		}
 		o.Ended = now
-		e.Settle(o)
+		if e.Settle(o); report {
+			post(w.outcome(o, moment))
+		}
+		return nil
 	})
-	if moment != "" && claim.StartedBy == "" && !errors.Is(err, errClaimLost) {
-		w.report(ctx, o, moment)
+	if report && err != nil && !errors.Is(err, errClaimLost) {
+		w.postHere(w.outcome(o, moment))
 	}
 	return cmp.Or(failure, err)
+}
+
+// request is what a claim asks of the controller.
+func (w *worker) request(claim schedule.Claim) controller.Request {
+	r := w.Request(w.sch)
+	r.BeginBy = claim.Deadline.In(w.sch.Location)
+	if claim.StartedBy == "" {
+		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.firingID(claim.Due), claim.AfterFailure
+	}
+	return r
 }
 
 // run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
 func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
 	o.Firing = claim.Firing
-	r := w.Request(w.sch)
-	r.BeginBy = claim.Deadline.In(w.sch.Location)
-	if claim.StartedBy == "" {
-		r.Schedule, r.AutoApprove = w.sch.Name, true
-	}
+	r := w.request(claim)
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
 		if claim.Run == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks
@@ -128,11 +143,19 @@ func (w *worker) keep(ctx context.Context) {
 // holding changes the schedule's entry if this process still holds its claim.
 func (w *worker) holding(ctx context.Context, change func(e *schedule.Entry, now time.Time)) error {
 	return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		e := b.Entry(w.sch.Name)
-		if e.Claim == nil || e.Claim.Token != w.me.Token {
-			return errClaimLost
+		e, err := w.held(b)
+		if err == nil {
+			change(e, now)
 		}
-		change(e, now)
-		return nil
+		return err
 	})
+}
+
+// held is the schedule's entry, if this process still holds its claim.
+func (w *worker) held(b *schedule.Board) (*schedule.Entry, error) {
+	e := b.Entry(w.sch.Name)
+	if e.Claim == nil || e.Claim.Token != w.me.Token {
+		return nil, errClaimLost
+	}
+	return e, nil
 }

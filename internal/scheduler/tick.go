@@ -143,13 +143,16 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // pending lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
 func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
-	for _, sch := range s.timed() {
+	for _, sch := range append(s.timed(), s.dueOutboxes()...) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
-		due, ok := sch.Pending(c.Settled, now)
+		due, ok := now, true
+		if !isOutbox(sch) {
+			due, ok = sch.Pending(c.Settled, now)
+		}
 		if !ok || running[sch.Name] {
 			continue
 		}

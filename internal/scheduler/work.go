@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/schedule"
 )
 
@@ -17,7 +18,14 @@ type worker struct {
 	*Scheduler
 	sch     schedule.Schedule
 	board   *store
+	outbox  *notify.Outbox
 	signals *controller.Interrupts
+}
+
+// worker connects to nothing yet. Its board must be closed.
+func (s *Scheduler) worker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
+	st := s.store(sch.Cluster)
+	return &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
 }
 
 const (
@@ -28,7 +36,7 @@ const (
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := s.timed()
+	all := append(s.timed(), s.outboxes()...)
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -42,8 +50,12 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	w := &worker{Scheduler: s, sch: all[i], board: s.store(all[i].Cluster), signals: signals}
+	w := s.worker(all[i], signals)
 	defer w.board.close()
+	if isOutbox(w.sch) {
+		w.outbox.Flush(ctx)
+		return nil
+	}
 	follow := w.follow
 	if isDigest(w.sch) {
 		follow = w.digest
@@ -57,6 +69,9 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		}
 		var d schedule.Decision
 		d, err = follow(ctx, due)
+		if w.outbox.Due() {
+			w.outbox.Flush(ctx)
+		}
 		if settled = d.Action == schedule.Done; settled {
 			c.Settled, c.NotBefore = due, time.Time{}
 		} else if d.Until.After(c.NotBefore) {
@@ -73,8 +88,12 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 	watched := false // the claim's holder has had a chance to renew it while the board could be read
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
-		err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-			d = w.sch.Decide(b, due, now, w.me)
+		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
+				w.ask(b.Entry(w.sch.Name).Question, post)
+			} else if d.Action == schedule.Drop {
+				post(w.outcome(d.Outcome, ""))
+			}
 			return nil
 		})
 		if err != nil {
@@ -87,17 +106,14 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				}
 				continue
 			}
-			w.reportUnknown(ctx, due, err)
+			w.reportUnknown(due, err)
 			return done, err
 		}
 		pause := watchEvery
 		switch d.Action {
-		case schedule.Done, schedule.Wait:
+		case schedule.Done, schedule.Wait, schedule.Ask:
 			return d, nil
-		case schedule.Ask:
-			return d, w.ask(ctx, d.Question)
 		case schedule.Drop:
-			w.report(ctx, d.Outcome, "")
 			return done, nil
 		case schedule.Start:
 			return wait, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
@@ -131,9 +147,9 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	if record != nil && record.State == journal.Running {
 		return nil, nil
 	}
-	var settled *schedule.Outcome
-	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		taken, settled = nil, nil
+	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		var settled *schedule.Outcome
+		taken = nil
 		e := b.Entry(w.sch.Name)
 		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
 			return nil
@@ -141,6 +157,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		switch reason := w.sch.NoTakeover(b, now, record != nil || unreadable != nil); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status}
+			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
 		case reason != "":
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped, and " + reason}
 		case unreadable != nil:
@@ -152,21 +169,20 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 				next.Run = ""
 			}
 			taken = new(e.Take(next, now, w.me))
+			post(w.takenOver(dead))
 			return nil
 		}
 		if record == nil && unreadable == nil {
 			settled.Run = ""
 		}
-		e.Settle(*settled)
+		if e.Settle(*settled); settled.Status == schedule.Interrupted {
+			post(w.outcome(*settled, ""))
+		}
+		b.Outbox.Withdraw(notify.QuestionsOf(dead.Run), now)
 		return nil
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case taken != nil:
-		w.reportTakeover(ctx, dead)
-	case settled != nil && !settled.Succeeded(): // its controller may have died before it could tell
-		w.report(ctx, *settled, "")
 	}
 	return taken, nil
 }

@@ -1,0 +1,77 @@
+package nighttest_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// failing adds a runbook of that name, which changes web1 and then fails.
+func (n *night) failing() {
+	n.site += "runbook \"failing\" {\n task \"command\" \"try\" {\n hosts = host.web1\n run = \"echo -n x >>/root/visits; sleep 5; test -e /root/mended\"\n}\n}\n"
+}
+
+func (c *controller) setMute(mute bool) { c.set(func() { c.mute = mute }) }
+
+func (c *controller) connections() (count int) {
+	c.set(func() { count = len(c.conns) })
+	return count
+}
+
+func TestAFailureIsDeliveredWhenTheServiceIsBackAndThenTicksConnectToNothing(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.failing()
+		n.nightly("failing")
+		ann := n.server("ann")
+		ann.setMute(true)
+		n.ends("nightly", "failed")
+		n.pass(6 * time.Minute)
+		ann.setMute(false)
+		n.pass(4 * time.Minute)
+		n.received("pager", "(?s)failing failed at web1.*Delayed")
+		before := ann.connections()
+		n.pass(10 * time.Minute)
+		require.Equal(t, before, ann.connections())
+		n.received("pager")
+	})
+}
+
+// The controller is killed at each second around the end of its run. It has delivered nothing.
+func TestTheMessageOfAKilledControllerIsDeliveredOnce(t *testing.T) {
+	for _, second := range []int{2, 6, 7, 20} {
+		t.Run(fmt.Sprint(second), func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.plainHosts()
+				n.failing()
+				n.nightly("failing")
+				ann, bob := n.server("ann"), n.server("bob")
+				ann.setMute(true)
+				bob.timer = false
+				n.untilVisits("x,")
+				n.pass(time.Duration(second-1) * time.Second)
+				ann.kill()
+				bob.timer = true
+				n.ends("nightly", "failed")
+				n.pass(2 * time.Minute)
+				n.received("pager", "failing failed at web1")
+			})
+		})
+	}
+}
+
+func TestAFiringWhoseQuestionWasNeverDeliveredIsMissed(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit", `window = "2m"`, "approval {\n ask = [notify.chat]\n}")
+		ann := n.server("ann")
+		ann.setMute(true)
+		n.ends("nightly", "missed")
+		ann.setMute(false)
+		n.pass(3 * time.Minute)
+		n.received("pager", "was missed.*\n.*could not be delivered")
+		n.received("chat")
+	})
+}
