@@ -220,6 +220,9 @@ func (h *host) software(release cluster.Release) error {
 		if err != nil {
 			return err
 		}
+		if err := guests.Provide(h.spec.Files); err != nil {
+			return err
+		}
 		admin.Install(node, guests.HandleOnNode)
 		h.disks.ShowGuestVolumes(h.guestVolumes)
 		checklist.Install(checklist.Node{Cluster: node, Guests: l.guests, Storage: l.storage})

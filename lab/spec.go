@@ -78,6 +78,8 @@ type HostSpec struct {
 	NextPin string   `json:"next_pin,omitempty"`
 	// Sources are the files that apt reads, by their paths; without any they are those of the installation.
 	Sources map[string]string `json:"sources,omitempty"`
+	// Files are further files and devices of a node that guests need, with their content.
+	Files map[string]string `json:"files,omitempty"`
 	// Bridges are those that the node has besides vmbr0 and one for each further link.
 	Bridges []string `json:"bridges,omitempty"`
 	// Guests are the virtual machines and containers that the node holds from the beginning. A node with guests cannot join a

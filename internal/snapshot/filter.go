@@ -1,11 +1,14 @@
 package snapshot
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
 // Of each file only keys on its list get into a snapshot: what Proxmox adds some day, or an admin by hand, stays out until
@@ -44,11 +47,18 @@ var allowed = map[string][]string{
 	"ha/rules.cfg":     {"affinity", "disable", "nodes", "resources", "strict"},
 }
 
-// guestKeys are the options of a guest's config that matter to where it runs, how long it takes to move, and what stops.
-var guestKeys = regexp.MustCompile(`^(agent|arch|balloon|bios|boot|cores|cpu|cpulimit|cpuunits|features|freeze|hostname|hotplug|kvm|lock|machine|memory|meta|migrate_downtime|migrate_speed|name|numa|onboot|ostype|parent|protection|runningcpu|runningmachine|scsihw|shares|smbios1|snaptime|sockets|startup|swap|tags|template|unprivileged|vcpus|vga|vmgenid|vmstate|ivshmem|amd-sev|intel-tdx|rootfs|(net|usb|hostpci|serial|parallel|virtiofs|dev|ide|sata|scsi|virtio|unused|mp|efidisk|tpmstate)[0-9]+)$`)
+// guestKeys are the options of a guest's config that are kept besides those that decide where it can run.
+const guestKeys = `agent|balloon|bios|boot|cpulimit|cpuunits|freeze|hotplug|meta|migrate_downtime|migrate_speed|numa|ostype|` +
+	`parent|protection|runningcpu|runningmachine|scsihw|shares|snaptime|startup|swap|unprivileged|vcpus|vmgenid`
 
-// guestGrep is guestKeys for grep -E on the node, with headers of files and sections.
-var guestGrep = "^(==> |[[]|" + strings.TrimSuffix(strings.TrimPrefix(guestKeys.String(), "^"), "$") + ":)"
+var snippetName = regexp.MustCompile(`snippets/[^,\s]+`)
+
+// hideSnippets replaces the names of snippets, which are free text, in the same way in configs and in paths.
+func hideSnippets(text string) string {
+	return snippetName.ReplaceAllStringFunc(text, func(name string) string {
+		return fmt.Sprintf("snippets/%.4x", sha256.Sum256([]byte(name)))
+	})
+}
 
 var (
 	// userInfo are credentials in an address: https://user:password@host.
@@ -172,23 +182,22 @@ func keepPools(text string) string {
 	return b.String()
 }
 
-// keepConfig reduces a guest's config. Pending changes are left out: they concern the guest's next start.
-func keepConfig(text string) string {
+// keepConfig reduces a guest's config. Of an option that pxrun does not know, only the name is kept.
+func keepConfig(kind guest.Kind, text string) string {
 	var b strings.Builder
 	skip := false
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "[") && strings.HasSuffix(line, "]") {
-			name := strings.Trim(line, "[]")
-			if skip = strings.EqualFold(name, "pending") || strings.Contains(name, ":"); !skip {
-				b.WriteString("\n" + line + "\n")
-			}
+			skip = strings.Contains(line, ":") && line != "[pve:pending]"
+			b.WriteString("\n" + line + "\n")
 			continue
 		}
-		key, value, ok := strings.Cut(line, ":")
-		if ok && !skip && guestKeys.MatchString(key) {
-			b.WriteString(key + ": " + clean(strings.TrimSpace(value)) + "\n")
+		key, value, needed := guest.ReduceLine(kind, line)
+		if skip || !needed && !slices.Contains(strings.Split(guestKeys, "|"), key) {
+			continue
 		}
+		b.WriteString(key + ": " + clean(hideSnippets(value)) + "\n")
 	}
 	return b.String()
 }

@@ -64,6 +64,9 @@ type Node struct {
 	CPUFlags   []string    `json:"cpu_flags,omitempty"`
 	Interfaces []Interface `json:"interfaces,omitempty"`
 	Disks      []Disk      `json:"disks,omitempty"`
+	// Files are those that the node has of the files and devices that guests' options need. Only root's ranges of IDs and
+	// the name of the entropy source have a content.
+	Files map[string]string `json:"files,omitempty"`
 	// Packages are the versions of those that decide, and of those with updates.
 	Packages map[string]string `json:"packages,omitempty"`
 	// Updates are what apt would do now, with lists of the age Lists in seconds, or NoLists; Unknown is why apt does not say.

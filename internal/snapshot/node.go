@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -113,4 +114,31 @@ func interfacesOf(list []pve.Interface) []Interface {
 		out = append(out, one)
 	}
 	return out
+}
+
+// guestFiles notes which nodes have the files that the options of guests need.
+func (r *reader) guestFiles(ctx context.Context, configs []byte) {
+	site := guest.Site{
+		Guests: guest.ParseConfigs(configs), Storages: storage.ParseStorages([]byte(r.Files["storage.cfg"])), Nodes: map[string]*guest.Node{},
+	}
+	conns := map[string]transport.Conn{}
+	for i, n := range r.Nodes {
+		if n.Online {
+			site.Nodes[n.Name], conns[n.Name] = &guest.Node{}, r.conns[i]
+		}
+	}
+	site.ReadFiles(ctx, func(_ context.Context, name string) (transport.Conn, error) { return conns[name], nil })
+	for i := range r.Nodes {
+		n, read := &r.Nodes[i], site.Nodes[r.Nodes[i].Name]
+		if read != nil && read.FilesErr != nil {
+			r.note("the files that guests need could not be read on %s: %v", n.Name, read.FilesErr)
+		}
+		if read == nil || len(read.Files) == 0 {
+			continue
+		}
+		n.Files = map[string]string{}
+		for path, text := range read.Files {
+			n.Files[hideSnippets(path)] = text
+		}
+	}
 }

@@ -44,7 +44,7 @@ var sharedProbe = func() transport.Command {
 		{Name: "members", Seconds: fileSeconds, Command: "cat /etc/pve/.members", Pmxcfs: true},
 		{Name: "manager", Seconds: fileSeconds, Command: "cat /etc/pve/ha/manager_status", Pmxcfs: true},
 		{Name: "rrd", Seconds: fileSeconds, Command: "cat /etc/pve/.rrd", Pmxcfs: true},
-		{Name: "configs", Seconds: 3 * fileSeconds, Pmxcfs: true, Command: `sh -c 'head -v -n 100000 /etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf 2>/dev/null | grep -E "` + guestGrep + `"; :'`},
+		{Name: "configs", Seconds: 3 * fileSeconds, Pmxcfs: true, Command: guest.ConfigsCommand(guestKeys)},
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		command := "cat /etc/pve/" + files[name]
@@ -67,6 +67,7 @@ type reader struct {
 	// statuses are what the cluster last heard of guests, for those of nodes that cannot be asked.
 	statuses map[int]string
 	ceph     map[string]*ceph.Node
+	conns    []transport.Conn // as Nodes
 }
 
 // Read reads a cluster: what is shared from the given node, then every node. A node that cannot be read is told in Notes.
@@ -98,6 +99,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		return nil, err
 	}
 	r.guests(guests)
+	r.guestFiles(ctx, guests)
 	return r.Snapshot, r.askCeph(ctx, conn)
 }
 
@@ -167,7 +169,7 @@ func (r *reader) nodes(ctx context.Context, first pve.NodeState, conn transport.
 			places = append(places, place{n.Name, address})
 		}
 	}
-	r.Nodes = make([]Node, len(places))
+	r.Nodes, r.conns = make([]Node, len(places)), make([]transport.Conn, len(places))
 	running, disks, why := make([]map[int]guest.Kind, len(places)), make([]*ceph.Node, len(places)), make([][]string, len(places))
 	work := pool.New().WithMaxGoroutines(asked)
 	for i, p := range places {
@@ -180,6 +182,7 @@ func (r *reader) nodes(ctx context.Context, first pve.NodeState, conn transport.
 				r.Nodes[i], why[i] = Node{Name: p.name, Address: p.address}, []string{fmt.Sprintf("%s cannot be reached: %v", p.name, err)}
 				return
 			}
+			r.conns[i] = c
 			r.Nodes[i], running[i], disks[i], why[i] = readNode(ctx, p.name, p.address, c, r.surveys)
 		})
 	}
@@ -214,7 +217,7 @@ func (r *reader) guests(text []byte) {
 	var g *Guest
 	flush := func() {
 		if g != nil {
-			g.Config = keepConfig(body.String())
+			g.Config = keepConfig(guest.Kind(g.Kind), body.String())
 			if on, known := r.running[g.Node]; known {
 				_, g.Running = on[g.ID]
 			} else {

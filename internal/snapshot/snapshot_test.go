@@ -2,8 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -86,7 +84,9 @@ func TestNothingSecretIsKept(t *testing.T) {
 	for name, text := range secretive {
 		require.NotContains(t, keep(name, []byte(text)), "S3CRET", name)
 	}
-	require.NotContains(t, keepConfig(secretiveGuest), "S3CRET")
+	require.NotContains(t, keepConfig(guest.VM, secretiveGuest), "S3CRET")
+	require.NotContains(t, keepConfig(guest.CT, "env: A=S3CRET\nlxc.environment: S3CRET\nlxc.hook.mount: sh -c S3CRET\nlater: S3CRET\n"+
+		"lxc.mount.entry: //nas/x mnt cifs user=a,password=S3CRET 0 0\n"), "S3CRET")
 	require.NotContains(t, keepSource("# S3CRET\ndeb https://user:S3CRET@mirror.example.com/debian trixie main\n"), "S3CRET")
 	require.NotContains(t, keepSource("Types: deb\nURIs: https://user:S3CRET@mirror.example.com/pve\nSigned-By:\n -----BEGIN PGP PUBLIC KEY BLOCK-----\n S3CRET\nSuites: trixie\n"), "S3CRET")
 }
@@ -106,31 +106,22 @@ func TestWhatIsNeededIsKept(t *testing.T) {
 	require.Contains(t, storages, "options vers=3.0\n")
 	require.Contains(t, storages, "username backup\n")
 	require.Contains(t, storages, "server https://192.0.2.61\n")
-	require.Equal(t, "boot: order=scsi0\nmemory: 2048\nname: web\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nscsi0: vm:vm-100-disk-0,size=32G\n\n[before]\nmemory: 1024\nsnaptime: 1700000000\n", keepConfig(secretiveGuest))
+	require.Equal(t, "args: ?\nboot: order=scsi0\nhookscript: local:"+hideSnippets("snippets/S3CRET")+"\nmemory: 2048\nname: web\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nscsi0: vm:vm-100-disk-0,size=32G\n\n[PENDING]\nmemory: 4096\n\n[before]\nmemory: 1024\nsnaptime: 1700000000\n", keepConfig(guest.VM, secretiveGuest))
 	require.Equal(t, "Types: deb\nURIs: https://mirror.example.com/pve\nSuites: trixie\n", keepSource("# mine\nTypes: deb\nURIs: https://u:p@mirror.example.com/pve\nSigned-By:\n -----BEGIN\n x\nSuites: trixie\n"))
 }
 
 // What decides where a guest can run is what the reasoning about guests reads: a key that only that package knew would make a copy
 // that is freer than the original.
 func TestConfigsSayAsMuchAboutMovesAsTheOriginal(t *testing.T) {
-	for _, text := range []string{
-		secretiveGuest,
-		"cores: 4\ncpu: host,flags=+aes\nhostpci0: mapping=gpu1\nide2: local:iso/x.iso,media=cdrom\nivshmem: size=32\nlock: backup\nmemory: 1\nname: a\nonboot: 1\nsmbios1: uuid=5a0b\nsockets: 2\ntags: a;b\nunused0: vm:vm-1-disk-9\nusb0: host=1234:5678\nvga: std,clipboard=vnc\nvirtiofs0: dirid=x\n\n[s]\nvmstate: vm:vm-1-state-s\nscsi1: vm:vm-1-disk-3,size=1G\n",
-		"hostname: box\nmemory: 512\nrootfs: local-lvm:vm-1-disk-0,size=4G\nmp0: /mnt/data,mp=/data,shared=1\ndev0: /dev/ttyUSB0\nnet0: name=eth0,bridge=vmbr3\ntemplate: 1\n",
+	for text, kind := range map[string]guest.Kind{
+		secretiveGuest: guest.VM,
+		"cores: 4\ncpu: host,flags=+aes\nhostpci0: mapping=gpu1\nide2: local:iso/x.iso,media=cdrom\nivshmem: size=32\nlock: backup\nmemory: 1\nname: a\nonboot: 1\nsmbios1: uuid=5a0b\nsockets: 2\ntags: a;b\nunused0: vm:vm-1-disk-9\nusb0: host=1234:5678\nvga: std,clipboard=vnc\nvirtiofs0: dirid=x\n\n[s]\nvmstate: vm:vm-1-state-s\nscsi1: vm:vm-1-disk-3,size=1G\n": guest.VM,
+		"affinity: 8\nhugepages: 2\nkvm: 0\nlater: 1\nnuma0: cpus=0,hostnodes=1\nrng0: /dev/hwrng\nvga: virtio-gl,x=1\n[special:later]\na: b\n":                                guest.VM,
+		"lxc.idmap: u 0 5 1\nlxc.idmap = g 0 5 1\nlxc.mount.entry: /srv srv none bind\n[pve:pending]\ndev0: /dev/dri\ndelete: net0\n":                                          guest.CT,
+		"hostname: box\nmemory: 512\nrootfs: local-lvm:vm-1-disk-0,size=4G\nmp0: /mnt/data,mp=/data,shared=1\ndev0: /dev/ttyUSB0\nnet0: name=eth0,bridge=vmbr3\ntemplate: 1\n": guest.CT,
 	} {
-		for _, kind := range []guest.Kind{guest.VM, guest.CT} {
-			require.Equal(t, guest.Parse(kind, 100, "pve1", text), guest.Parse(kind, 100, "pve1", keepConfig(text)))
-		}
+		require.Equal(t, guest.Parse(kind, 100, "pve1", hideSnippets(text)), guest.Parse(kind, 100, "pve1", keepConfig(kind, text)))
 	}
-}
-
-func TestGrepOnTheNodeTakesTheSameKeys(t *testing.T) {
-	pattern := regexp.MustCompile(guestGrep)
-	for line := range strings.Lines(secretiveGuest) {
-		key, _, _ := strings.Cut(line, ":")
-		require.Equal(t, guestKeys.MatchString(key) || strings.HasPrefix(line, "["), pattern.MatchString(line), line)
-	}
-	require.True(t, pattern.MatchString("==> /etc/pve/nodes/pve1/qemu-server/100.conf <=="))
 }
 
 func TestReadingToleratesWhatItDoesNotKnow(t *testing.T) {
@@ -164,6 +155,6 @@ func FuzzKeepTellsNoSecret(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, text string) {
 		// A line with free text never gets through, wherever it stands.
 		require.NotContains(t, keep(name, []byte(text+"\n\tcomment S3CRETWORD\n\tpassword S3CRETWORD\n")), "S3CRETWORD")
-		require.NotContains(t, keepConfig(text+"\ncipassword: S3CRETWORD\ndescription: S3CRETWORD\n"), "S3CRETWORD")
+		require.NotContains(t, keepConfig(guest.VM, text+"\ncipassword: S3CRETWORD\ndescription: S3CRETWORD\n"), "S3CRETWORD")
 	})
 }

@@ -3,6 +3,7 @@ package guest
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ func newConfig() *Config {
 	return &Config{Values: map[string]string{}, Pending: map[string]string{}, Snapshots: map[string]map[string]string{}, Special: map[string]string{}}
 }
 
+// rawKey is a line for LXC itself. It may be repeated: the values are then joined by line ends.
+var rawKey = regexp.MustCompile(`^(lxc\.[a-z0-9_.-]+) *[:=] *(.*?)\s*$`)
+
 // ParseConfig reads a guest's config. Lines that it cannot read are skipped, as Proxmox does with a warning.
 func ParseConfig(text string) *Config {
 	c := newConfig()
@@ -32,7 +36,7 @@ func ParseConfig(text string) *Config {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "["); ok && strings.HasSuffix(name, "]") {
 			name, special = strings.TrimSuffix(name, "]"), ""
 			switch {
-			case strings.EqualFold(name, "pending"):
+			case strings.EqualFold(name, "pending"), name == "pve:pending":
 				into = c.Pending
 			case strings.HasPrefix(name, "special:"), strings.HasPrefix(name, "pve:"):
 				special = name
@@ -52,6 +56,13 @@ func ParseConfig(text string) *Config {
 			} else {
 				c.Description = append(c.Description, comment)
 			}
+			continue
+		}
+		if raw := rawKey.FindStringSubmatch(line); raw != nil {
+			if old, repeated := into[raw[1]]; repeated {
+				raw[2] = old + "\n" + raw[2]
+			}
+			into[raw[1]] = raw[2]
 			continue
 		}
 		key, value, ok := strings.Cut(line, ":")
@@ -75,12 +86,22 @@ func (c *Config) String() string {
 	}
 	section := func(values map[string]string) {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
-			fmt.Fprintf(&b, "%s: %s\n", key, values[key])
+			lines := []string{values[key]}
+			if strings.HasPrefix(key, "lxc.") {
+				lines = strings.Split(values[key], "\n")
+			}
+			for _, value := range lines {
+				fmt.Fprintf(&b, "%s: %s\n", key, value)
+			}
 		}
 	}
 	section(c.Values)
 	if len(c.Pending) > 0 || len(c.Deleted) > 0 {
-		b.WriteString("\n[PENDING]\n")
+		if c.Values["rootfs"] != "" {
+			b.WriteString("\n[pve:pending]\n")
+		} else {
+			b.WriteString("\n[PENDING]\n")
+		}
 		pending := maps.Clone(c.Pending)
 		if len(c.Deleted) > 0 {
 			pending["delete"] = strings.Join(c.Deleted, ",")

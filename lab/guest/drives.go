@@ -121,6 +121,7 @@ func (d drive) with(file string) string {
 // storage is an entry of storage.cfg.
 type storage struct {
 	id, kind string
+	path     string
 	content  []string
 	nodes    []string // nil is all
 	disabled bool
@@ -139,6 +140,7 @@ func parseStorages(text string) map[string]*storage {
 	out := map[string]*storage{}
 	for _, s := range pvetool.ParseSections(text) {
 		one := &storage{id: s.ID, kind: s.Type, shared: s.Values["shared"] == "1" || slices.Contains(sharedKinds, s.Type)}
+		one.path = s.Values["path"]
 		one.chained = s.Values["snapshot-as-volume-chain"] == "1"
 		disable, ok := s.Values["disable"]
 		one.disabled = ok && disable != "0"
@@ -155,7 +157,7 @@ func parseStorages(text string) map[string]*storage {
 		out[s.ID] = one
 	}
 	if out["local"] == nil {
-		out["local"] = &storage{id: "local", kind: "dir", content: []string{"iso", "vztmpl", "backup"}}
+		out["local"] = &storage{id: "local", kind: "dir", path: "/var/lib/vz", content: []string{"iso", "vztmpl", "backup"}}
 	}
 	return out
 }

@@ -104,6 +104,9 @@ func (m *migration) moveRunning(ctx context.Context) error {
 	if err == nil {
 		err = m.mirror(ctx)
 	}
+	if err == nil && virGL(m.conf) {
+		err = fmt.Errorf("VM %d qmp command 'migrate' failed - virgl is not yet migratable", m.id)
+	}
 	if err == nil {
 		err = m.sendMemory(ctx)
 	}

@@ -263,6 +263,9 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := a.activate(ctx, k, c, o.storages); err != nil {
 		return err
 	}
+	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
+		return err
+	}
 	if err := a.node.Phase(ctx, "guest:start", startTime); err != nil {
 		return err
 	}

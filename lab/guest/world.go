@@ -105,6 +105,9 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 			return nil, err
 		}
 	}
+	if err := h.Provide(standardFiles); err != nil {
+		return nil, err
+	}
 	h.m.ProcFile("/net/unix", h.unixSockets)
 	h.m.ProcessImages(h.initImage)
 	h.m.Register("lxc-info", h.lxcInfo)

@@ -104,6 +104,9 @@ func (m *Machine) cpuinfo() []byte {
 	return b
 }
 
+// CPUs is the number of processors.
+func (m *Machine) CPUs() int { return m.opt.CPUs }
+
 // SetCPU changes the processors, as when the machine is replaced by another, and returns what they were.
 func (m *Machine) SetCPU(model string, level int) (oldModel string, oldLevel int) {
 	m.mu.Lock()

@@ -37,6 +37,7 @@ type migrateArgs struct {
 	MigrationNetwork netip.Prefix      `hcl:"migration_network,optional" doc:"The network that the data goes over (default: that of the datacenter's options)."`
 	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Overcommit       bool              `hcl:"overcommit,optional" doc:"Move guests even if that overcommits the target's memory."`
+	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
 	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"Maximum concurrent migrations from a node, and to a node."`
 	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE waits as long once more; then the move fails, and the container keeps running."`
 	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take. After it the run fails and the migration continues: it is not cancelled."`
@@ -71,7 +72,7 @@ func (a migrateArgs) options() guest.Options {
 	if a.TargetStorage != "" {
 		storages = map[string]string{"": a.TargetStorage}
 	}
-	return guest.Options{LocalDisks: a.WithLocalDisks, Storages: storages, Restart: a.Restart, Overcommit: a.Overcommit}
+	return guest.Options{LocalDisks: a.WithLocalDisks, Storages: storages, Restart: a.Restart, Overcommit: a.Overcommit, Ignore: a.IgnoreOptions}
 }
 
 // target is the node that a guest is to go to; "" if none is named.

@@ -24,11 +24,12 @@ import (
 var drainDoc string
 
 type drainArgs struct {
-	Policy     string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"Policy for VMs that cannot migrate live: copy their disks, shut them down temporarily, leave them running until the node goes down, or refuse."`
-	Containers string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"Policy for containers, which never migrate live."`
-	Tags       map[string]string `hcl:"tagged,optional" doc:"Policy by guest tag, also for guests that could migrate live: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
-	Guests     map[string]string `hcl:"guests,optional" doc:"Policy by guest ID; takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
-	BringHome  string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release migrates back: none, all that were moved, or those on fuller nodes. HA guests return automatically."`
+	Policy        string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"Policy for VMs that cannot migrate live: copy their disks, shut them down temporarily, leave them running until the node goes down, or refuse."`
+	Containers    string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"Policy for containers, which never migrate live."`
+	Tags          map[string]string `hcl:"tagged,optional" doc:"Policy by guest tag, also for guests that could migrate live: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
+	Guests        map[string]string `hcl:"guests,optional" doc:"Policy by guest ID; takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
+	IgnoreOptions []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
+	BringHome     string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release migrates back: none, all that were moved, or those on fuller nodes. HA guests return automatically."`
 
 	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory that stays free on every node: bytes with a unit, or a percentage of the node's." example:"\"10%\""`
 	Overcommit bool               `hcl:"overcommit,optional" doc:"Let nodes take guests with more configured memory than they have."`
@@ -94,6 +95,7 @@ func reserveOf(text string) (rolling.Reserve, error) {
 
 func (a drainArgs) policies() rolling.Policies {
 	p := rolling.Policies{Default: rolling.Policy(a.Policy), Containers: rolling.Policy(a.Containers), Tags: map[string]rolling.Policy{}, Guests: map[int]rolling.Policy{}}
+	p.IgnoreOptions = a.IgnoreOptions
 	for tag, policy := range a.Tags {
 		p.Tags[tag] = rolling.Policy(policy)
 	}

@@ -243,6 +243,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		Summary: fmt.Sprintf("move %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
+			m.options.Ignore = e.args.IgnoreOptions
 			return m.run(ctx, t)
 		},
 	}

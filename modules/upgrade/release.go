@@ -285,7 +285,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
 			continue // it is as well off where it is
 		}
-		if m := guest.CanMove(f.w.Site, g, f.node, guest.Options{LocalDisks: true, Restart: true}); !m.Can() {
+		if m := guest.CanMove(f.w.Site, g, f.node, guest.Options{LocalDisks: true, Restart: true, Returning: true}); !m.Can() {
 			stay = append(stay, fmt.Sprintf("%s stays on %s: %s", g, g.Node, m.Reasons[0]))
 			continue
 		}

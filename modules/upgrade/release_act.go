@@ -175,7 +175,7 @@ func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int
 // bringHome moves a guest back. One that cannot come is a warning: it runs where it is.
 func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) error {
 	j := &moves.Move{
-		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: guest.Options{LocalDisks: true, Restart: true},
+		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: guest.Options{LocalDisks: true, Restart: true, Returning: true},
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true,
 	}
 	took, err := timed(ctx, t, f.w.actor, func() error { return j.Run(ctx, t) })

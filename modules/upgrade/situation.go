@@ -65,6 +65,7 @@ func look(ctx context.Context, t module.Target, avoid string, away []string) (*w
 		}
 		w.Site, w.actor = site, name
 		w.takeNodes(nodes)
+		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
 		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {
 			w.askCeph(ctx, t, w.actors(avoid, nil))

@@ -15,7 +15,7 @@ runbook "maintenance" {
   }
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests reserve overcommit parallel on_stall" {}
+  arguments "rolling_upgrade" "policy containers tagged guests reserve overcommit ignore_options parallel on_stall" {}
   argument "bring_home" {
     type        = string
     default     = "moved"
@@ -38,6 +38,8 @@ runbook "maintenance" {
     over = [arg.node]
 
     task "drain" "evacuate" {
+      ignore_options = arg.ignore_options
+
       policy      = arg.policy
       containers  = arg.containers
       tagged      = arg.tagged

@@ -31,7 +31,7 @@ runbook "major_upgrade" {
   }
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit parallel on_stall" {}
+  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
 
   # What is installed.
   argument "channel" {
@@ -113,6 +113,8 @@ runbook "major_upgrade" {
     stop_after = arg.stop_after
 
     task "drain" "evacuate" {
+      ignore_options = arg.ignore_options
+
       policy     = arg.policy
       containers = arg.containers
       tagged     = arg.tagged

@@ -39,6 +39,11 @@ runbook "rolling_upgrade" {
     default     = false
     description = "Allow the guests' configured memory to exceed a node's memory"
   }
+  argument "ignore_options" {
+    type        = list(string)
+    default     = []
+    description = "Guest options that are not checked against the target node: a name, or ID:name"
+  }
   argument "parallel" {
     type        = number
     default     = 0
@@ -276,6 +281,8 @@ runbook "rolling_upgrade" {
     on_node_failure = arg.on_node_failure
 
     task "drain" "evacuate" {
+      ignore_options = arg.ignore_options
+
       policy      = arg.policy
       containers  = arg.containers
       tagged      = arg.tagged

@@ -18,38 +18,79 @@ var (
 	deviceKey      = regexp.MustCompile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
 )
 
-// Parse reads a guest's config. Pending changes are left out: they concern neither the guest as it runs nor its moves
-// (record 24). A template of a description, a comment or an unknown line is skipped.
+// Parse reads a guest's config. Pending changes count only where a move applies them or takes their volumes along.
 func Parse(kind Kind, id int, node, text string) Guest {
 	g := Guest{ID: id, Kind: kind, Node: node}
-	current, snapshots := sectionsOf(text)
-	g.plain(current)
-	g.hardware(current)
-	g.volumes(current, snapshots)
+	c := sectionsOf(text)
+	g.plain(c.current)
+	if kind == CT {
+		g.hardware(c.next())
+	} else {
+		g.hardware(c.current)
+	}
+	g.volumes(c.current, c.snapshots)
+	g.ties(c)
 	return g
 }
 
-// sectionsOf takes a config apart: what holds now, and the snapshots by name.
-func sectionsOf(text string) (current map[string]string, snapshots map[string]map[string]string) {
-	current, snapshots = map[string]string{}, map[string]map[string]string{}
-	into := current
+// sections are the parts of a config. The values of a repeated raw LXC key are joined by line ends.
+type sections struct {
+	current, pending map[string]string
+	snapshots        map[string]map[string]string
+	unknown          []string // names of sections
+}
+
+func sectionsOf(text string) sections {
+	c := sections{current: map[string]string{}, pending: map[string]string{}, snapshots: map[string]map[string]string{}}
+	into := c.current
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "["); ok && strings.HasSuffix(name, "]") {
 			name = strings.TrimSuffix(name, "]")
 			into = map[string]string{}
-			if name != "PENDING" && !strings.Contains(name, ":") {
-				snapshots[name] = into
+			switch {
+			case strings.EqualFold(strings.TrimPrefix(name, "pve:"), "pending"):
+				into = c.pending
+			case !strings.Contains(name, ":"):
+				c.snapshots[name] = into
+			case !slices.Contains(knownSections, name):
+				c.unknown = append(c.unknown, name)
 			}
 			continue
 		}
-		key, value, ok := strings.Cut(line, ":")
-		if !ok || key == "" || key[0] == '#' {
-			continue
+		key, value, ok := cutOption(line)
+		if old, repeated := into[key]; repeated && strings.HasPrefix(key, "lxc.") {
+			value = old + "\n" + value
 		}
-		into[key] = strings.TrimSpace(value)
+		if key == "cdrom" {
+			key = "ide2"
+		}
+		if ok {
+			into[key] = value
+		}
 	}
-	return current, snapshots
+	return c
+}
+
+// cutOption takes "key: value" apart, and "lxc.key = value". ok is false for any other line.
+func cutOption(line string) (key, value string, ok bool) {
+	i := strings.IndexAny(line, ":=")
+	if i < 0 {
+		return "", "", false
+	}
+	key = strings.TrimSpace(line[:i])
+	notInKey := func(r rune) bool { return (r < 'a' || r > 'z') && !strings.ContainsRune("0123456789_.-", r) }
+	return key, strings.TrimSpace(line[i+1:]), key != "" && !strings.ContainsFunc(key, notInKey)
+}
+
+// next are the options after the guest's next start.
+func (c sections) next() map[string]string {
+	values := maps.Clone(c.current)
+	maps.Copy(values, c.pending)
+	for _, key := range append(config.SplitList(c.pending["delete"]), "delete") {
+		delete(values, strings.TrimPrefix(key, "!"))
+	}
+	return values
 }
 
 // plain reads the options that are not devices.
@@ -66,7 +107,8 @@ func (g *Guest) plain(values map[string]string) {
 	g.Memory = int64(number(memory, standard)) << 20
 	g.Cores = number(values["cores"], 1)
 	if g.Kind == VM {
-		g.Cores *= number(values["sockets"], 1)
+		g.Cores *= number(values["sockets"], number(values["smp"], 1))
+		g.Emulated = values["kvm"] != "" && !config.Bool(values["kvm"])
 		cpu := config.ParseProperties(values["cpu"], "cputype")
 		g.CPU = cpu["cputype"]
 		g.UUID = strings.ToLower(config.ParseProperties(values["smbios1"], "")["uuid"])
@@ -93,9 +135,6 @@ func (g *Guest) hardware(values map[string]string) {
 			continue
 		}
 		if g.Kind == CT {
-			if strings.HasPrefix(key, "dev") && len(key) > 3 {
-				g.Devices = append(g.Devices, key)
-			}
 			continue
 		}
 		family := strings.TrimRight(key, "0123456789")
@@ -107,7 +146,7 @@ func (g *Guest) hardware(values map[string]string) {
 			kind := map[string]string{"hostpci": "pci", "usb": "usb"}[family]
 			g.Mapped = append(g.Mapped, Device{key, kind + "/" + options["mapping"]})
 		case family == "usb" && options["host"] == "spice", family == "serial" && value == "socket":
-		case deviceKey.MatchString(key), key == "ivshmem", key == "amd-sev", key == "intel-tdx":
+		case deviceKey.MatchString(key), key == "ivshmem", key == "amd-sev", key == "intel-tdx", key == "hostpci", key == "hostusb":
 			g.Devices = append(g.Devices, key)
 		}
 	}

@@ -83,7 +83,7 @@ func TestConfigOfAContainer(t *testing.T) {
 	g := Parse(CT, 201, "pve2", "hostname: box\nlock: backup\nmp0: /srv/data,mp=/data\nmp1: /mnt/all,mp=/all,shared=1\nrootfs: tank:subvol-201-disk-0,size=8G\ndev0: /dev/ttyUSB0\nnet0: name=eth0,bridge=vmbr0\nmemory: 1024\n")
 	require.Equal(t, "ct 201 (box)", g.String())
 	require.Equal(t, "backup", g.Lock)
-	require.Equal(t, []string{"dev0"}, g.Devices)
+	require.Equal(t, Tie{Option: "dev0", need: needOwnDevice, what: "/dev/ttyUSB0"}, g.Ties[0])
 	require.Equal(t, []Volume{
 		{Key: "mp0", File: "/srv/data", Replicate: true, Format: "raw"},
 		{Key: "mp1", File: "/mnt/all", Declared: true, Replicate: true, Format: "raw"},

@@ -63,6 +63,9 @@ type Guest struct {
 	Devices   []string
 	Mapped    []Device
 	Snapshots []string
+	// Ties are what its other options ask of a node. Emulated says that a VM runs without KVM.
+	Ties     []Tie
+	Emulated bool
 	// Clipboard says that the clipboard is VNC's, which old machines cannot take along.
 	Clipboard bool
 	Jobs      []Job
@@ -155,6 +158,12 @@ type Node struct {
 	Speeds        map[netip.Addr]int64
 	Vendor, Model string // of the processors
 	Flags         map[string]bool
+	// CPUs is their number; -1 if it could not be read.
+	CPUs int
+	// Files are those that exist of the files that guests need, a few with their content; nil if none was asked for.
+	Files         map[string]string
+	FilesErr      error
+	MTUs          map[string]int // by interface
 	Interfaces    []string
 	QEMU, Manager string // versions of the packages pve-qemu-kvm and pve-manager
 	HAManager     string // and of pve-ha-manager

@@ -46,6 +46,8 @@ const (
 	CPUDiffers        Code = "cpu"          // the target cannot run its processor
 	OlderTarget       Code = "version"      // the target runs an older Proxmox VE
 	MemoryShort       Code = "memory"       // the target has not enough left
+	TargetLacks       Code = "target-lacks" // CPUs, a file, or something else that an option needs
+	UnknownOption     Code = "unknown-option"
 	NeedsRestart      Code = "needs-restart"
 	ClipboardNotLive  Code = "clipboard"
 	PreconditionsSaid Code = "preconditions" // Proxmox VE's own check, of the target
@@ -72,6 +74,10 @@ type Options struct {
 	Restart bool
 	// Overcommit lets more memory be promised on the target than it has.
 	Overcommit bool
+	// Ignore names options whose ties are not checked: "args", or "104:args" for one guest.
+	Ignore []string
+	// Returning says that the guest goes back to its own node, so an option that binds it to one is no reason.
+	Returning bool
 	// Mine says that the guest's lock, if it is a migration's, belongs to the one who asks: a move that an earlier run began.
 	Mine bool
 	// Promised is the memory that is on its way to the target already, in bytes.
@@ -137,6 +143,7 @@ func canMove(s *Site, x *Index, g Guest, to string, o Options) Move {
 	d.target()
 	d.managed()
 	d.devices()
+	d.ties()
 	d.volumes()
 	d.replication()
 	if running {

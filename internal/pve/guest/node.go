@@ -21,7 +21,7 @@ const memory = `sh -c 'cat /proc/meminfo; ps -C ceph-osd -o rss= | while read -r
 var nodeProbe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 	frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
 	frame.Read{Name: "memory", Seconds: readSeconds, Command: memory},
-	frame.Read{Name: "cpu", Seconds: readSeconds, Command: "sed '/^$/q' /proc/cpuinfo"},
+	frame.Read{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
 	frame.Read{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
 	frame.Read{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
 	frame.Read{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
@@ -62,6 +62,7 @@ func (s *Site) ReadNodes(ctx context.Context, nodes []string, connect func(conte
 	}
 	asking.Wait()
 	s.keep()
+	s.ReadFiles(ctx, connect)
 }
 
 // arcShare is the part of a node's memory that the cache of ZFS is left, if it uses as much: one in so many. It is what Proxmox VE's installer
@@ -104,6 +105,8 @@ func ParseNode(name string, out []byte) *Node {
 	})
 	fields(answers["cpu"].Text, ":", func(key, value string) {
 		switch key {
+		case "cpus":
+			n.CPUs = number(value, -1)
 		case "vendor_id":
 			n.Vendor = value
 		case "cpu family", "model":
@@ -116,6 +119,9 @@ func ParseNode(name string, out []byte) *Node {
 			}
 		}
 	})
+	if answers["cpu"].RC != 0 {
+		n.CPUs = -1
+	}
 	known, _ := answers["qemu_flags"].Found()
 	n.qemuFlags = flagSet(string(known))
 	fields(answers["interfaces"].Text, ":", func(key, _ string) {
@@ -123,7 +129,11 @@ func ParseNode(name string, out []byte) *Node {
 			n.Interfaces = append(n.Interfaces, key)
 		}
 	})
-	n.Speeds = speeds(answers["speeds"].Text, answers["addresses"].Text)
+	links, _ := pve.ParseInterfaces(answers["addresses"].Text) // without them, speeds and MTUs are not known
+	n.Speeds, n.MTUs = speeds(answers["speeds"].Text, links), map[string]int{}
+	for _, link := range links {
+		n.MTUs[link.Name] = link.MTU
+	}
 	fields(answers["versions"].Text, " ", func(key, value string) {
 		switch key {
 		case "pve-qemu-kvm":
@@ -138,7 +148,7 @@ func ParseNode(name string, out []byte) *Node {
 }
 
 // speeds are those of links by their addresses. What cannot be read is not known: times are reckoned with what is usual then.
-func speeds(speed, addresses []byte) map[netip.Addr]int64 {
+func speeds(speed []byte, links []pve.Interface) map[netip.Addr]int64 {
 	of := map[string]int64{}
 	fields(speed, " ", func(name, mbit string) {
 		if n, err := strconv.ParseInt(mbit, 10, 64); err == nil && n > 0 { // -1 is a link that is down, or has no speed
@@ -146,10 +156,6 @@ func speeds(speed, addresses []byte) map[netip.Addr]int64 {
 		}
 	})
 	out := map[netip.Addr]int64{}
-	links, err := pve.ParseInterfaces(addresses)
-	if err != nil {
-		return out
-	}
 	for _, link := range links {
 		for _, addr := range link.Addrs {
 			if n := of[link.Name]; n > 0 {

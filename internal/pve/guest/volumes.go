@@ -200,6 +200,7 @@ func (d *decision) hardware() {
 			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm", "free memory there, or name another target").Override = "overcommit = true"
 	}
 	from := d.s.Nodes[d.g.Node]
+	d.machine(from, to)
 	if d.g.Kind != VM || from == nil || from.Err != nil {
 		return
 	}
@@ -213,7 +214,17 @@ func (d *decision) hardware() {
 		d.no(CPUDiffers, why, "processors that can run it", d.show()+"; lscpu", "name another target, or give it a portable cpu type and restart it")
 	} else if from.Vendor != to.Vendor {
 		d.note(CPUDiffers, fmt.Sprintf("%s has CPUs of another vendor: some VMs hang after such a migration", d.to))
+	} else if namedModel(d.g.CPU) {
+		if flag := lostFlag(from, to); flag != "" {
+			d.note(CPUDiffers, fmt.Sprintf("%s lacks CPU flags such as %s: the migration fails if the type %s needs one", d.to, flag, d.g.CPU))
+		}
 	}
+}
+
+// namedModel reports whether a CPU type is a vendor's model or a custom one. Their flags are not known here.
+func namedModel(cpu string) bool {
+	portable := func(prefix string) bool { return strings.HasPrefix(cpu, prefix) }
+	return cpu != "" && !slices.ContainsFunc([]string{"host", "max", "x86-64-v", "kvm", "qemu"}, portable)
 }
 
 // levels are the flags that the portable processors x86-64-v2 to v4 need beside the basic ones.
@@ -244,10 +255,10 @@ func (d *decision) processor(from, to *Node) string {
 				break
 			}
 		}
-		if strings.HasSuffix(cpu, "-AES") && !to.Flags["aes"] {
+		if cpu != "x86-64-v2" && !to.Flags["aes"] {
 			return d.to + " lacks the flag aes of " + cpu
 		}
-	case cpu != "" && from.Vendor != to.Vendor && !strings.HasPrefix(cpu, "kvm") && !strings.HasPrefix(cpu, "qemu"):
+	case namedModel(cpu) && from.Vendor != to.Vendor:
 		return fmt.Sprintf("its processor is %s, and the nodes' are of %s and %s", cpu, from.Vendor, to.Vendor)
 	}
 	return ""

@@ -122,7 +122,7 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 	if r.transient() {
 		g.Managed.Service.State = "started"
 	}
-	o.Overcommit = true
+	o.Overcommit, o.Ignore = true, m.s.Policies.IgnoreOptions
 	move := m.x.CanMove(g, m.places[to].name, o)
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
 		move.Add(said, o)

@@ -200,6 +200,8 @@ func (m *sim) give(l *leaving, to int, move guest.Move, why string) {
 func (m *sim) fall(l *leaving, blocks []Block) {
 	// Memory that is short is no property of the guest: it stops only if that was said of this very guest.
 	short := slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == MemoryGate })
+	// The same holds for a guest that may well be able to move.
+	short = short || !slices.ContainsFunc(blocks, func(b Block) bool { return b.Code != guest.UnknownOption })
 	switch {
 	case l.otherwise == Shutdown && !short:
 		m.stop(l, "it cannot move: "+blocks[0].Saw)
@@ -277,12 +279,15 @@ var policyAdvice = map[guest.Code]struct{ fix, override string }{
 	guest.LocalPath:    {"", shutIt},
 	guest.StorageKind:  {"move the disk first: move_disk", shutIt},
 	guest.MoveRefused:  {"resolve what Proxmox VE reports", shutIt},
+	guest.TargetLacks:  {"give it a node that can run it, or change its config", shutIt},
 	guest.CPUDiffers:   {"give it a portable cpu type and restart it", shutIt},
 }
 
 func blockOf(r guest.Reason) Block {
 	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: r.Fix, Override: r.Override}
-	if a, ok := policyAdvice[r.Code]; ok {
+	if strings.HasPrefix(r.Override, guest.IgnoreOptionsArgument) {
+		b.Override += ", or " + shutIt
+	} else if a, ok := policyAdvice[r.Code]; ok {
 		b.Fix, b.Override = a.fix, a.override
 	}
 	switch r.Code {

@@ -150,6 +150,8 @@ type Policies struct {
 	Default, Containers Policy
 	Tags                map[string]Policy
 	Guests              map[int]Policy
+	// IgnoreOptions is guest.Options.Ignore.
+	IgnoreOptions []string
 }
 
 // Return says which guests come home when their node is back. Guests under HA come back by themselves, whatever it says.
