@@ -30,7 +30,7 @@ func newRunsCommand(a *app) *cobra.Command {
 	}
 	show := &cobra.Command{
 		Use: "show [RUN]", Short: "Show a run",
-		Long: long(`Shows a run from its journal: what changed, what failed, and what was left in place. RUN is an id, or its beginning or end; the
+		Long: long(`Shows a run from its journal: what changed, what failed, what was left in place, and its package versions. RUN is an id, or its beginning or end; the
 default is the last run. With --json it writes the run's events. Command output is in the run's folder, in one log for each host.`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -121,6 +121,9 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 		}
 	}
 	if err := sink.Close(); err != nil || a.global.json {
+		return err
+	}
+	if err := report.PackageSets(a.Out, record.History.Packages, a.look()); err != nil {
 		return err
 	}
 	return a.aboutRun(record)

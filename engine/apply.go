@@ -134,6 +134,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		r.stop(ErrInterrupted) // it came in the last moment of planning
 		return ErrInterrupted
 	}
+	r.e.approvePackages(ctx, r.b)
 	release, err := r.hold(ctx, work, true)
 	if err != nil {
 		return err

@@ -65,6 +65,8 @@ type Config struct {
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)
 	// Past is what an earlier process of the same run left in the journal.
 	Past *event.History
+	// Tested binds a new run to the package versions of another cluster. A resumed run has those of Past.
+	Tested *module.TestedPackages
 	// Pending are temporary changes of any run that the journal still knows as being in place.
 	Pending []event.Pending
 	// DueHooks maps the after hooks that other runs have left due to those runs. It is called often, and may be nil.

@@ -19,6 +19,7 @@ type Engine struct {
 	forks chan struct{} // one token for each host that is worked on
 
 	censuses censusLog
+	packages packageTerms
 
 	asking sync.Mutex // one question at a time
 
@@ -86,6 +87,7 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 			started.Cluster = rb.Cluster.Name
 		}
 		e.tell(ctx, "", "", started)
+		e.bindPackages(ctx)
 	}
 	return b, problems
 }

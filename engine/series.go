@@ -65,6 +65,7 @@ func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
 	}
 	e.opened = true
 	e.tell(ctx, "", "", started)
+	e.bindPackages(ctx)
 	e.tellUnknown(ctx)
 
 	work, cancel := context.WithCancelCause(ctx)
@@ -251,6 +252,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 		r.lease, r.unlock = lease, func() func() error { return s.unlock(going, r) }
 	}
 	r.approved = approve(p)
+	s.e.approvePackages(s.work, r.b)
 	r.steps(s.work, r.b.rb.Steps, nil)
 	return r.whole(), r.failed()
 }

@@ -92,6 +92,10 @@ func every() []event.Event {
 		event.Interrupted{Count: 1},
 		event.RunDone{Status: event.Failed, Summary: summary, Duration: time.Minute},
 		module.RebootCheck{Reasons: []string{"a newer kernel"}},
+		module.PackageSet{Task: "nodes/packages", Groups: []module.PackageGroup{
+			{Hosts: []string{"pve1"}, Packages: []module.Version{{Package: "libc6", Before: "2.41-12", After: "2.41-13"}}},
+		}},
+		module.TestedPackages{By: "cluster stage", Versions: map[string]string{"libc6": "2.41-13"}, Kernels: []string{"6.17.4-1-pve"}},
 	}
 	var all []event.Event
 	for i, b := range bodies {

@@ -84,6 +84,7 @@ type History struct {
 	Summary  Summary
 	Duration time.Duration
 	Censuses []module.Census // which guests ran where, oldest first
+	Packages Packages        // the versions that bind the run
 }
 
 // Turn is that of a host in a rolling block.
@@ -185,6 +186,8 @@ func (f *Folding) Add(e Event) {
 		h.InTurn = slices.DeleteFunc(slices.Clone(h.InTurn), func(t Turn) bool { return t == Turn{b.Block, e.Host} })
 	case StageDone:
 		f.stages[b.Stage] = b.Result
+	case module.PackageSet, module.TestedPackages:
+		h.Packages = h.Packages.With(b)
 	case module.Census:
 		h.Censuses = append(h.Censuses, b)
 	case UndoRegistered:

@@ -19,6 +19,7 @@ var kinds = []Body{
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{},
 	StageStarted{}, StageDone{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{},
+	module.PackageSet{}, module.TestedPackages{},
 	Interrupted{}, RunDone{},
 }
 

@@ -172,7 +172,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 	case event.Paused:
 		m.soon()
 		return m.start()
-	case event.StageDone, event.Continued:
+	case module.PackageSet, event.StageDone, event.Continued:
 		m.soon()
 	}
 	return nil

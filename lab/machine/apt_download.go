@@ -77,6 +77,10 @@ func (a *apt) download(c *change, f AptFaults) int {
 			fmt.Fprintf(p.Stderr, "E: Failed to fetch %s  Temporary failure resolving '%s'\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?\n", a.uri(x.to), host)
 			return aptError
 		}
+		if m.dropped(x.to) {
+			fmt.Fprintf(p.Stderr, "E: Failed to fetch %s  404  Not Found [IP: 192.0.2.80 80]\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?\n", a.uri(x.to))
+			return aptError
+		}
 		component, _, _ := strings.Cut(from.components, " ")
 		if !a.silent {
 			p.Printf("Get:%d %s %s/%s amd64 %s %s %s [%s]\n", i+1, from.uri, from.suite, component, x.to.Name, x.to.arch(), x.to.Version, aptSize(x.to.size()))
@@ -96,6 +100,12 @@ func (a *apt) download(c *change, f AptFaults) int {
 		a.say("Download complete and in download only mode")
 	}
 	return 0
+}
+
+// dropped reports whether the repository of a package has another version in its place.
+func (m *Machine) dropped(p Package) bool {
+	others := slices.DeleteFunc(m.Published(), func(o Package) bool { return o.Name != p.Name || o.Repo != p.Repo || o.Suite != p.Suite })
+	return p.Repo != "" && len(others) > 0 && !slices.ContainsFunc(others, func(o Package) bool { return o.Version == p.Version })
 }
 
 // clean empties the cache of archives.

@@ -206,6 +206,9 @@ func (n *Node) publish(name, version, suite string) {
 		p.Depends = []string{image}
 		m.Publish(n.update(image, version, suite))
 	}
+	if p.Repo == "debian" { // Debian has one version in a suite, Proxmox keeps the old ones
+		m.Unpublish(func(o machine.Package) bool { return o.Name == name && o.Repo == p.Repo && o.Suite == suite })
+	}
 	m.Publish(p)
 }
 

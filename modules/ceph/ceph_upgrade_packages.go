@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
@@ -24,10 +23,13 @@ var upgradePackagesDoc string
 type upgradePackagesArgs struct {
 	upgradeArgs
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
+	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
 
 const (
+	cephRelease apt.Installer = "ceph_upgrade_packages"
+
 	upgradeJob = "ceph-upgrade"
 	// unpackSpace must be free on / beside the archives. A monitor stops when its file system is full.
 	unpackSpace = 1 << 30
@@ -35,7 +37,7 @@ const (
 
 func cephUpgradePackages() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_upgrade_packages", Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
+		Name: string(cephRelease), Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
 	}, module.Funcs[upgradePackagesArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradePackagesArgs) []module.Probe {
 			list := probes(t)
@@ -46,7 +48,7 @@ func cephUpgradePackages() module.Module {
 		},
 		Plan: func(ctx context.Context, t module.Target, args upgradePackagesArgs) ([]module.Change, error) {
 			return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change {
-				return installer{u, packages.Limits{Removals: args.Removals, Repositories: args.Repositories, FreeRoot: unpackSpace}}.changes(ctx, t)
+				return installer{u, packages.Limits{Removals: args.Removals, Repositories: args.Repositories, FreeRoot: unpackSpace}, args.Other}.changes(ctx, t)
 			})
 		},
 		Read: func(ctx context.Context, t module.Target, _ upgradePackagesArgs) (cephOut, error) {
@@ -59,6 +61,7 @@ func cephUpgradePackages() module.Module {
 type installer struct {
 	*upgrade
 	limits packages.Limits
+	other  []string
 }
 
 func readPackages(ctx context.Context, t module.Target, host string) (packages.State, error) {
@@ -130,30 +133,30 @@ func (in installer) objections(host string, s packages.State, about ...string) m
 	return out
 }
 
-func aptInstall(names []string, options ...string) transport.Command {
-	return apt.Get(slices.Concat([]string{"-q", "-o", "DPkg::Lock::Timeout=300"}, options, []string{"--only-upgrade", "install"}, names)...)
-}
-
-// selection returns the packages to upgrade on a node whose lists are fresh, and refuses an offer that would do harm.
-func (in installer) selection(ctx context.Context, t module.Target, host string, s packages.State) ([]string, error) {
+// selection simulates the upgrade of Ceph's packages alone, on a node whose lists are fresh.
+func (in installer) selection(ctx context.Context, t module.Target, host string, s packages.State) (packages.Simulation, error) {
 	if o := in.judgeOffer(s); o != nil {
-		return nil, in.refusal(host, *o)
+		return packages.Simulation{}, in.refusal(host, *o)
 	}
-	var names []string
+	simulate := apt.Get("-q", "-s", "-o", "Debug::NoLocking=1", "--only-upgrade", "install")
+	simulate.Timeout = 5 * time.Minute
 	for _, c := range s.Upgrade.Installs {
 		if c.From != "" && in.step.Includes(c.Name, c.To) {
-			names = append(names, c.Name)
+			simulate.Argv = append(simulate.Argv, c.Name)
 		}
 	}
-	simulate := aptInstall(names, "-s", "-o", "Debug::NoLocking=1")
-	simulate.Timeout = 5 * time.Minute
 	r, err := output(ctx, t, host, simulate)
 	if err == nil {
 		s.Upgrade, err = packages.ParseSimulation(string(r.Stdout))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: simulate the installation: %w", host, err)
+		return s.Upgrade, fmt.Errorf("%s: simulate the installation: %w", host, err)
 	}
+	return s.Upgrade, in.judge(host, s)
+}
+
+// judge refuses an installation that would do harm.
+func (in installer) judge(host string, s packages.State) error {
 	refusals := in.objections(host, s, "removals", "space")
 	for _, touch := range s.Upgrade.Touches() {
 		if slices.Contains([]string{"corosync", "pmxcfs", "ha", "network"}, touch.Code) {
@@ -161,9 +164,29 @@ func (in installer) selection(ctx context.Context, t module.Target, host string,
 		}
 	}
 	if len(refusals) > 0 {
-		return nil, refusals
+		return refusals
 	}
-	return names, nil
+	return nil
+}
+
+// stock pins Ceph's packages of a node, unless the run has done so, and downloads them.
+func (in installer) stock(ctx context.Context, t module.Target, host string, s packages.State) (err error) {
+	if !cephRelease.Bind(t, host, s).Terms.Pinned {
+		if s.Upgrade, err = in.selection(ctx, t, host, s); err != nil {
+			return err
+		}
+	}
+	_, err = apt.Stock{
+		Installer: cephRelease, Gate: in.gate, Job: "ceph-download", Allow: in.other,
+		Refresh: func(ctx context.Context) error { return refresh(ctx, t, host) },
+		Judge: func(_ context.Context, s packages.State) error {
+			if o := in.judgeOffer(s); o != nil {
+				return in.refusal(host, *o)
+			}
+			return in.judge(host, s)
+		},
+	}.Fill(ctx, t, host, cephRelease.Follow(t, host, s))
+	return err
 }
 
 func updatesFirst(saw string) ceph.Obstacle {
@@ -217,7 +240,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 	return c
 }
 
-func (in installer) fetch(ctx context.Context, t module.Target, host string) error {
+func refresh(ctx context.Context, t module.Target, host string) error {
 	r, err := apt.Refresh(ctx, t, host)
 	switch lost := apt.Unfetched(r); {
 	case err != nil && strings.Contains(err.Error(), "Unauthorized"):
@@ -227,16 +250,18 @@ func (in installer) fetch(ctx context.Context, t module.Target, host string) err
 	case len(lost) > 0:
 		return fmt.Errorf("%s: apt-get update: %s", host, strings.Join(lost, "; "))
 	}
+	return nil
+}
+
+func (in installer) fetch(ctx context.Context, t module.Target, host string) error {
+	if err := refresh(ctx, t, host); err != nil {
+		return err
+	}
 	s, err := readPackages(ctx, t, host)
 	if err != nil {
 		return err
 	}
-	names, err := in.selection(ctx, t, host, s)
-	if err != nil {
-		return err
-	}
-	_, err = apt.Job(ctx, t, host, "ceph-download", aptInstall(names, "-y", "--download-only"))
-	return err
+	return in.stock(ctx, t, host, s)
 }
 
 func (in installer) installation(host string, s packages.State) module.Change {
@@ -254,12 +279,12 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 	if err != nil {
 		return err
 	}
-	var names, active []string
+	var active []string
 	if _, installing := s.Running(upgradeJob); !installing {
 		if len(in.step.Missing(s.Installed)) == 0 {
 			return nil
 		}
-		if names, err = in.selection(ctx, t, host, s); err == nil {
+		if err = in.stock(ctx, t, host, s); err == nil {
 			err = in.awaitHealthy(ctx, t)
 		}
 		if err != nil {
@@ -267,8 +292,11 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 		}
 		active = slices.DeleteFunc(in.storagesOf("rbd", "cephfs"), func(id string) bool { return inactive(ctx, t, host, id) != nil })
 	}
-	c := aptInstall(names, "-y", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
-	c.Script = keepRepositories + ` && exec "$@"`
+	c := apt.Get(slices.Concat(apt.FromStock, []string{
+		"-q", "-y", "-o", "DPkg::Lock::Timeout=300", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold",
+		"dist-upgrade",
+	})...)
+	c.Script = keepRepositories + ` && "$@" && ` + apt.DropStock
 	r, err := t.Detach(ctx, host, module.Job{Name: upgradeJob, ByName: true, Command: c, Timeout: time.Hour})
 	if err != nil {
 		return fmt.Errorf("%s: install Ceph %s: %w", host, in.step.To, err)

@@ -30,6 +30,7 @@ type MajorArgs struct {
 	Mirrors     map[string]string `hcl:"mirrors,optional" doc:"For mirrors that serve trixie at another address: the present address and the new one." example:"{ \"file:/mnt/pve_bookworm\" = \"file:/mnt/pve_trixie\" }"`
 	Removals    []string          `hcl:"allow_removals,optional" doc:"Manually installed packages that the upgrade may remove, by their exact names. Vital packages are never removed." example:"[\"megacli\"]"`
 	Repos       []string          `hcl:"allow_repositories,optional" doc:"Repositories, by address, that stay enabled although they are a third party's, or whose subscription is not checked." example:"[\"https://packages.example.com/agent\"]"`
+	Other       []string          `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
 	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the package lists of 9. Until then, nodes that fetched them together get the same versions."`
 	MinFreeRoot int               `hcl:"min_free_root,optional" default:"5120" min:"0" doc:"MiB that must be free on / after the download."`
 	MinFreeBoot int               `hcl:"min_free_boot,optional" default:"300" min:"0" doc:"MiB that must be free at /boot."`
@@ -49,7 +50,7 @@ func (a *MajorArgs) Validate() error {
 			}
 		}
 	}
-	return (&upgradeArgs{Removals: a.Removals}).Validate()
+	return (&upgradeArgs{Removals: a.Removals, Other: a.Other}).Validate()
 }
 
 func (a MajorArgs) limits() packages.Limits {
@@ -73,7 +74,9 @@ func aptStateProbes(t module.Target) []module.Probe {
 }
 
 func readAptState(ctx context.Context, t module.Target) (major.AptState, error) {
-	return readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
+	s, err := readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
+	s.Live, s.Staged = majorUpgrade.Bind(t, t.Host().Name, s.Live), majorUpgrade.Follow(t, t.Host().Name, s.Staged)
+	return s, err
 }
 
 func readParsed[T any](ctx context.Context, t module.Target, c transport.Command, parse func([]byte) (T, error)) (T, error) {
@@ -118,12 +121,12 @@ func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptStat
 		return sources, "", err
 	}
 	switch {
-	case !a.fetched(s, sources), len(s.Staged.Missing) > 0:
+	case !a.fetched(s, sources), !s.Staged.Stocked():
 		return sources, "the packages are known once the lists of 9 are fetched", nil
 	case plannedBy(t, "major_prepare") != "":
 		return sources, "the node is prepared first", nil
 	}
-	_, err = judgeMajor(ctx, t, s.Staged, a.limits(), major.StagedOptions)
+	_, err = judgeMajor(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))
 	return sources, "", err
 }
 
@@ -141,7 +144,7 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 }
 
 func (a MajorArgs) fetched(s major.AptState, sources major.Sources) bool {
-	return s.Fetched == sources.Digest() && s.FetchedAge <= a.MaxAge
+	return s.Fetched == sources.Digest() && (s.FetchedAge <= a.MaxAge || s.Staged.Terms.Pinned)
 }
 
 // judgeMajor refuses an upgrade that does not lead to a whole node of 9. options are those of its simulation.
@@ -169,18 +172,39 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 	if err != nil {
 		return err
 	}
-	removals, err := judgeMajor(ctx, t, s.Staged, a.limits(), major.StagedOptions)
-	if err != nil {
-		// The next run fetches the lists again: a mirror may be the cause.
-		return errors.Join(err, act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
+	judge := func(ctx context.Context, s packages.State, options []string) (major.Removals, error) {
+		removals, err := judgeMajor(ctx, t, s, a.limits(), options)
+		if err != nil {
+			// The next run fetches the lists again: a mirror may be the cause.
+			err = errors.Join(err, act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
+		}
+		return removals, err
 	}
-	t.Log(host, fmt.Sprintf("%s; %s to download", s.Staged.Upgrade.Count(), packages.Bytes(s.Staged.Download())))
-	if gone := slices.Concat(removals.Manual, removals.Unneeded); len(gone) > 0 {
-		t.Warn(host, "the upgrade removes without a replacement: "+strings.Join(gone, ", "))
+	if terms := s.Staged.Terms; !terms.Pinned && (terms.Tested == nil || s.Staged.Unknown != "") {
+		if _, err := judge(ctx, s.Staged, major.StagedOptions); err != nil {
+			return err
+		}
 	}
-	download := slices.Concat(major.StagedOptions, []string{major.FixBroken, "-y", "-q", "-o", lock, "--download-only", "dist-upgrade"})
-	_, err = apt.Job(ctx, t, host, "major-download", apt.Get(download...))
+	stock := a.stock()
+	stock.Lists, stock.Options = major.StagingDir+"/lists", slices.Concat(major.StagedOptions, stock.Options)
+	stock.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
+	stock.Judge = func(ctx context.Context, s packages.State) error {
+		removals, err := judge(ctx, s, slices.Concat(major.StagedOptions, apt.StockLists))
+		if err != nil {
+			return err
+		}
+		t.Log(host, s.Upgrade.Count())
+		if gone := slices.Concat(removals.Manual, removals.Unneeded); len(gone) > 0 {
+			t.Warn(host, "the upgrade removes without a replacement: "+strings.Join(gone, ", "))
+		}
+		return nil
+	}
+	_, err = stock.Fill(ctx, t, host, s.Staged)
 	return err
+}
+
+func (a MajorArgs) stock() apt.Stock {
+	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
 }
 
 func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) error {

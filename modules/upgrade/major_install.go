@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
 //go:embed major_install.md
@@ -32,7 +33,7 @@ func (a *majorInstallArgs) Validate() error {
 
 func majorInstall() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_install", Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
+		Name: string(majorUpgrade), Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
 	}, module.Funcs[majorInstallArgs, struct{}]{
 		Probes: func(t module.Target, _ majorInstallArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorInstall,
@@ -62,6 +63,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		if install.Predicted = predicted; predicted == "" {
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
+			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged})
 			install.Varies = true
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
@@ -131,13 +133,30 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 }
 
 func (a majorInstallArgs) judgeAndInstall(ctx context.Context, t module.Target, s packages.State, l packages.Limits) error {
-	if _, err := judgeMajor(ctx, t, s, l, nil); err != nil || s.Upgrade.Nothing() && len(s.Unfinished) == 0 {
+	host := t.Host().Name
+	if !s.Terms.Pinned && !s.Estimated() {
+		if _, err := judgeMajor(ctx, t, s, l, nil); err != nil {
+			return module.Untouched(err)
+		}
+	}
+	stock := a.stock()
+	stock.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
+	stock.Judge = func(ctx context.Context, s packages.State) error {
+		_, err := judgeMajor(ctx, t, s, l, apt.StockLists)
+		return err
+	}
+	s, err := stock.Fill(ctx, t, host, s)
+	if err != nil || s.Upgrade.Nothing() && len(s.Unfinished) == 0 {
 		return module.Untouched(err)
 	}
 	if rs := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).clusterGates(ctx, t, majorGate, s); len(rs) > 0 {
 		return module.Untouched(rs)
 	}
-	return runUpgradeJob(ctx, t, s, upgradeCommand(major.FixBroken))
+	return runUpgradeJob(ctx, t, s, majorCommand())
+}
+
+func majorCommand() transport.Command {
+	return upgradeCommand(append([]string{major.FixBroken}, apt.FromStock...)...)
 }
 
 // resumeFreeRoot caps min_free_root for an upgrade that has already used part of that space.
@@ -147,7 +166,7 @@ const resumeFreeRoot = 1024 * mib
 func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.AptState) error {
 	host := t.Host().Name
 	if _, running := s.Live.Running(Job); running {
-		return runUpgradeJob(ctx, t, s.Live, upgradeCommand(major.FixBroken))
+		return runUpgradeJob(ctx, t, s.Live, majorCommand())
 	}
 	if len(s.Live.Unfinished) > 0 || s.Live.Interrupted {
 		// dpkg cannot configure a package whose dependencies are not unpacked yet; apt brings them.
@@ -163,7 +182,7 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	if len(s.Live.Missing) > 0 || !s.Staging { // the mirror may no longer have the versions of the lists
+	if !s.Live.Stocked() && (len(s.Live.Missing) > 0 || !s.Staging) { // the mirror may no longer have the versions of the lists
 		if err := refreshLists(ctx, t, host, majorGate); err != nil {
 			return err
 		}

@@ -22,7 +22,13 @@ func packageProbes(t module.Target) []module.Probe {
 	return []module.Probe{{Host: t.Host().Name, Command: packages.Probe()}}
 }
 
-// readPackages reads what the host says about its packages.
+// The modules that install sets of packages.
+const (
+	minorUpgrade apt.Installer = "upgrade"
+	majorUpgrade apt.Installer = "major_install"
+)
+
+// readPackages reads what the host says about its packages, under the terms of the run.
 func readPackages(ctx context.Context, t module.Target) (packages.State, error) {
 	return readPackagesOf(ctx, t, t.Host().Name)
 }
@@ -36,7 +42,8 @@ func readPackagesOf(ctx context.Context, t module.Target, host string) (packages
 	if err != nil {
 		return packages.State{}, err
 	}
-	return packages.Read(r.Stdout)
+	s, err := packages.Read(r.Stdout)
+	return minorUpgrade.Bind(t, host, s), err
 }
 
 // refused turns objections into refusals.
@@ -104,6 +111,20 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 		Host: host, Gate: gate, Saw: "apt-get update says: " + strings.Join(lost, "; "), Want: "every enabled repository read",
 		Look: "apt-get update", Fix: "disable the repository if it no longer exists, or wait until it responds",
 	}
+}
+
+// minorStock is the stock of the module upgrade. judge objects to what apt has worked out.
+func minorStock(t module.Target, host, gate string, hold, allow []string, judge func(packages.State) packages.Objections) apt.Stock {
+	return apt.Stock{
+		Installer: minorUpgrade, Gate: gate, Job: "packages-download", Hold: hold, Allow: allow,
+		Refresh: func(ctx context.Context) error { return refreshLists(ctx, t, host, gate) },
+		Judge:   func(_ context.Context, s packages.State) error { return asError(refused(host, gate, judge(s))) },
+	}
+}
+
+// testedFirst is why a plan cannot know the upgrade of a run that is bound to another cluster.
+func testedFirst(s packages.State) string {
+	return "apt has yet to work out the upgrade to the versions of " + s.Terms.Tested.By
 }
 
 // unsubscribed refuses to plan a refresh of the package lists that is known to fail.

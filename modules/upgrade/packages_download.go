@@ -4,11 +4,12 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
 //go:embed packages_download.md
@@ -17,6 +18,8 @@ var downloadDoc string
 type downloadArgs struct {
 	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
 	Repos       []string      `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
+	Hold        []string      `hcl:"hold,optional" doc:"As in the module upgrade. In a schedule with after, their tested versions are not asked for."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 }
 
@@ -74,6 +77,8 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
+	case s.Estimated():
+		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has run", testedFirst(s)
 	case len(anotherRelease(s)) > 0:
 		return nil, refused(host, gate, anotherRelease(s))
 	case len(s.Missing) > 0 && !s.Interrupted:
@@ -81,6 +86,8 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 			return nil, rs
 		}
 		c.Summary = fmt.Sprintf("download %s, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download()))
+	case !s.Upgrade.Nothing() && !s.Stocked() && !s.Interrupted:
+		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, whatever is published meanwhile"
 	default:
 		if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
 			return nil, asError(refused(host, gate, s.Objections(args.limits()).Only("dpkg")))
@@ -118,13 +125,34 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		t.Warn(host, "dpkg was interrupted, and apt downloads nothing until that is repaired; the upgrade module repairs it")
 		return nil
 	}
-	if rs := refused(host, gate, append(s.Objections(a.limits()).Only("sources", "dpkg", "space"), anotherRelease(s)...)); len(rs) > 0 {
+	judge := func(s packages.State) packages.Objections {
+		return append(s.Objections(a.limits()).Only("sources", "dpkg", "space"), anotherRelease(s)...)
+	}
+	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
 		return rs
 	}
-	if len(s.Missing) == 0 {
+	if s.Terms.Tested != nil && !s.Terms.Pinned {
+		warnOfNotOffered(t, host, s, a.Hold)
+		if s.Upgrade.Nothing() {
+			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
+		}
+	}
+	if s.Upgrade.Nothing() || s.Stocked() {
 		return nil
 	}
-	t.Log(host, fmt.Sprintf("%s to download, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download())))
-	_, err = apt.Job(ctx, t, host, "packages-download", apt.Get("-y", "-q", "-o", lock, "--download-only", "dist-upgrade"))
+	stock := minorStock(t, host, gate, a.Hold, a.Other, judge)
+	stock.Open = true
+	_, err = stock.Fill(ctx, t, host, s)
 	return err
+}
+
+// warnOfNotOffered names packages that stay older than the tested ones, because the host's lists have no update at all.
+func warnOfNotOffered(t module.Target, host string, s packages.State, hold []string) {
+	names := slices.DeleteFunc(s.NotOffered(), func(name string) bool {
+		_, offered := s.Offer.Find(name)
+		return offered || slices.Contains(hold, name)
+	})
+	if len(names) > 0 {
+		t.Warn(host, fmt.Sprintf("older than on %s, and apt offers no update: %s", s.Terms.Tested.By, strings.Join(names, ", ")))
+	}
 }

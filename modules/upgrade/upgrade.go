@@ -25,6 +25,7 @@ type upgradeArgs struct {
 	Hold        []string           `hcl:"hold,optional" doc:"Packages that are kept at their version: they are put on hold and stay so." example:"[\"pve-qemu-kvm\"]"`
 	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
 	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the pending download."`
 	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
@@ -39,7 +40,7 @@ var ignorable = []string{"others", "quorum"}
 // Validate checks names.
 func (a *upgradeArgs) Validate() error {
 	var errs []error
-	for field, names := range map[string][]string{"hold": a.Hold, "allow_removals": a.Removals} {
+	for field, names := range map[string][]string{"hold": a.Hold, "allow_removals": a.Removals, "allow_other_versions": a.Other} {
 		for i, name := range names {
 			if !debianName.MatchString(name) {
 				errs = append(errs, schema.At(fmt.Sprintf("%s[%d]", field, i), fmt.Errorf("%q is not a valid Debian package name", name)))
@@ -66,7 +67,7 @@ type upgradeOut struct {
 
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
-		Name: "upgrade", Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
+		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planUpgrade,
@@ -108,7 +109,17 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
 		changes = append(changes, c)
 	}
+	if overtaken := s.Overtaken(); len(overtaken) > 0 {
+		t.Warn(host, "newer versions were installed meanwhile, and stay: "+strings.Join(overtaken, ", "))
+	}
+	// The versions are pinned when they are first shown, unless the nodes are still to be compared.
+	pin := func() {
+		if (c.Predicted == "" || c.Predicted == afterDownload) && plannedBy(t, checkModule) == "" {
+			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
+		}
+	}
 	if len(changes) == 0 {
+		pin()
 		t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Boot.Reasons())})
 		return nil, nil
 	}
@@ -126,6 +137,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 	for _, text := range s.Warnings(args.limits()) {
 		t.Warn(host, text)
 	}
+	pin()
 	return changes, nil
 }
 
@@ -180,6 +192,8 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		c.Predicted = "the package lists will be newer by then"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
+	case s.Estimated():
+		c.Predicted = testedFirst(s)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: what is left to do is known when that is mended"
 	case plannedBy(t, "packages_download") != "":
@@ -273,7 +287,7 @@ func readUpgrade(ctx context.Context, t module.Target, _ upgradeArgs) (upgradeOu
 	}
 	needed, reasons := s.Boot.Reboot(packages.RebootAuto)
 	out.RebootRequired, out.RebootReasons = needed, packages.Texts(reasons)
-	out.Pending, out.Kernel, out.NextKernel = len(s.Upgrade.Installs), s.Boot.Running, s.Boot.Next()
+	out.Pending, out.Kernel, out.NextKernel = len(s.Offer.Installs), s.Boot.Running, s.Boot.Next()
 	for _, c := range done.Packages {
 		out.Upgraded[c.Name] = c.To
 	}

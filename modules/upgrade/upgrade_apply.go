@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc"
+	"github.com/sourcegraph/conc/iter"
 )
 
 const (
@@ -36,12 +37,13 @@ log=` + logDir + `/upgrade-$(date -u +%Y%m%dT%H%M%SZ).log
 mkdir -p /run/pxrun && rc=$(mktemp /run/pxrun/rc.XXXXXX) || exit 1
 began=$(date +%s)
 {
-	apt-get -y -q -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o ` + strings.Join(append([]string{lock}, options...), " ") + ` dist-upgrade </dev/null
+	apt-get -y -q -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o ` + strings.Join(slices.Concat([]string{lock}, options), " ") + ` dist-upgrade </dev/null
 	echo $? >"$rc"
 } 2>&1 | tee -a "$log"
 ` + restoreVoteScript + `
 read -r code <"$rc"
 rm -f "$rc"
+if [ "$code" = 0 ]; then ` + apt.DropStock + `; fi
 ls -t ` + logDir + `/upgrade-*.log 2>/dev/null | tail -n +21 | while read -r f; do rm -f "$f"; done
 echo "pxrun: took $(($(date +%s) - began)) seconds, output kept in $log"
 exit "${code:-1}"
@@ -69,7 +71,7 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 			t.Log(host, touch.Text)
 		}
 	}
-	if err := runUpgradeJob(ctx, t, s, upgradeCommand()); err != nil {
+	if err := runUpgradeJob(ctx, t, s, upgradeCommand(apt.FromStock...)); err != nil {
 		return err
 	}
 	if _, upgraded := s.Upgrade.Find(qdevice); upgraded || running { // a running job may be past that package
@@ -157,30 +159,71 @@ func backAgain(ctx context.Context, t module.Target, was bool) error {
 	}})
 }
 
-// prepare reads the gates right before the upgrade, fetches lists that are old, and looks again at what apt would do.
+// prepare puts the set of the host in stock, and reads the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, s packages.State) (packages.State, error) {
 	host := t.Host().Name
 	if rs := together(t, host); len(rs) > 0 {
 		return s, rs
 	}
+	downloaded := s.Stocked()
+	s, err := a.stock(ctx, t, host, s)
+	if err != nil || s.Upgrade.Nothing() {
+		return s, err
+	}
+	if !downloaded {
+		if err := a.stockLater(ctx, t); err != nil {
+			return s, err
+		}
+	}
+	return s, asError(a.clusterGates(ctx, t, gate, s))
+}
+
+// stock fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
+func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+	gate := "upgrade " + host
+	judge := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
 	if s.ListAge > a.MaxAge {
-		if rs := refused(host, gate, s.Objections(a.limits()).Only("sources")); len(rs) > 0 {
+		if rs := refused(host, gate, judge(s).Only("sources")); len(rs) > 0 {
 			return s, rs
 		}
 		if err := refreshLists(ctx, t, host, gate); err != nil {
 			return s, err
 		}
 		var err error
-		if s, err = readPackages(ctx, t); err != nil {
+		if s, err = readPackagesOf(ctx, t, host); err != nil {
 			return s, err
 		}
 	}
 	if s.Upgrade.Nothing() && s.Unknown == "" {
+		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil
 	}
-	rs := refused(host, gate, s.Objections(a.limits()))
-	rs = append(rs, a.clusterGates(ctx, t, gate, s)...)
-	return s, asError(rs)
+	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
+		return s, rs
+	}
+	return minorStock(t, host, gate, a.Hold, a.Other, judge).Fill(ctx, t, host, s)
+}
+
+// stockLater lets the first host of a rolling block do for the others what packages_download has not done: all get their sets
+// before any is changed. A host that cannot be read now is left to its own turn.
+func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
+	b := t.Block()
+	if b == nil || len(b.Done)+len(b.Away) > 0 {
+		return nil
+	}
+	hosts := module.TaskHosts(t)
+	_, err := iter.Mapper[string, struct{}]{MaxGoroutines: 64}.MapErr(b.Later, func(host *string) (none struct{}, _ error) {
+		if !slices.Contains(hosts, *host) {
+			return none, nil
+		}
+		s, err := readPackagesOf(ctx, t, *host)
+		if _, running := s.Running(Job); err != nil || running || s.Interrupted || len(s.Unfinished) > 0 {
+			return none, nil //nolint:nilerr // its own turn reports that
+		}
+		_, err = a.stock(ctx, t, *host, s)
+		return none, err
+	})
+	return err
 }
 
 // clusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a

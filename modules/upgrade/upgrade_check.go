@@ -71,6 +71,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		if n.State, err = packages.Read(r[0].Stdout); err != nil {
 			return n, fmt.Errorf("%s: %w", h.Name, err)
 		}
+		n.State = minorUpgrade.Bind(t, h.Name, n.State)
 		if known := gates.ParseBaseline(r[1].Stdout).Problems(); len(known) > 0 && !module.Performing(t) {
 			t.Warn(h.Name, strings.Join(known, "; ")+": a problem that exists before the drain does not keep the node out of service afterwards")
 		}
@@ -115,8 +116,18 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	if len(changes) > 0 {
 		return append(changes, last), nil
 	}
-	return nil, a.judge(t, nodes)
+	if err := a.judge(t, nodes); err != nil || !module.Performing(t) {
+		return nil, err
+	}
+	// What was just fetched and compared is pinned for all nodes at once. Older lists are for the task upgrade to judge.
+	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.ListAge > freshLists }) {
+		minorUpgrade.Pin(t, nodes...)
+	}
+	return nil, nil
 }
+
+// freshLists is the default of max_age.
+const freshLists = time.Hour
 
 // upgradedAlready marks a refresh that is not expected: the others only catch up with the node. No upgrade is planned for it.
 const upgradedAlready = "it is upgraded already: only if the other nodes find still newer packages, which then need a new plan"
@@ -147,10 +158,13 @@ func (a upgradeCheckArgs) outdated(nodes []packages.Node) []string {
 
 // catchUp fetches the lists of a node and what they bring, so that it is not downloaded while the node is out of service.
 func (a upgradeCheckArgs) catchUp(ctx context.Context, t module.Target, host string) error {
+	if minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned {
+		return nil
+	}
 	if err := refreshLists(ctx, t, host, checkGate); err != nil {
 		return err
 	}
-	return downloadArgs{MaxAge: time.Hour, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkGate)
+	return downloadArgs{MaxAge: freshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkGate)
 }
 
 // recheck judges after a refresh. That may have overtaken the node with the newest lists, which then follows.
@@ -169,7 +183,11 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
-	return a.judge(t, nodes)
+	if err := a.judge(t, nodes); err != nil {
+		return err
+	}
+	minorUpgrade.Pin(t, nodes...)
+	return nil
 }
 
 // judge refuses an upgrade that would stop at a node or leave the nodes different. In a plan the task upgrade raises its own

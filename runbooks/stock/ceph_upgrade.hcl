@@ -17,6 +17,11 @@ runbook "ceph_upgrade" {
     default     = []
     description = "Packages that the installation may remove"
   }
+  argument "allow_other_versions" {
+    type        = list(string)
+    default     = []
+    description = "Packages that may get another version if the one of the run can no longer be had"
+  }
   argument "allow_repositories" {
     type        = list(string)
     default     = []
@@ -45,6 +50,8 @@ runbook "ceph_upgrade" {
 
     allow_removals     = arg.allow_removals
     allow_repositories = arg.allow_repositories
+
+    allow_other_versions = arg.allow_other_versions
   }
 
   task "ceph_upgrade_daemons" "daemons" {

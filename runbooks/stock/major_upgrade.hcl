@@ -44,7 +44,7 @@ runbook "major_upgrade" {
     default     = {}
     description = "New addresses of repositories, by their present address"
   }
-  arguments "rolling_upgrade" "allow_removals allow_repositories" {}
+  arguments "rolling_upgrade" "allow_removals allow_repositories allow_other_versions" {}
   argument "min_free_root" {
     type        = number
     default     = 5120
@@ -100,6 +100,8 @@ runbook "major_upgrade" {
     allow_repositories = arg.allow_repositories
     min_free_root      = arg.min_free_root
     min_free_boot      = arg.min_free_boot
+
+    allow_other_versions = arg.allow_other_versions
   }
 
   task "ha_groups_save" "groups" {}
@@ -147,6 +149,8 @@ runbook "major_upgrade" {
       allow_repositories = arg.allow_repositories
       min_free_root      = arg.min_free_root
       min_free_boot      = arg.min_free_boot
+
+      allow_other_versions = arg.allow_other_versions
     }
 
     task "boot_ready" "bootable" {

@@ -77,6 +77,11 @@ runbook "rolling_upgrade" {
     default     = []
     description = "Packages that may end up in different versions on different nodes"
   }
+  argument "allow_other_versions" {
+    type        = list(string)
+    default     = []
+    description = "Packages that may get another version if the one of the run can no longer be had"
+  }
   argument "min_free_root" {
     type        = number
     default     = 2048
@@ -255,6 +260,9 @@ runbook "rolling_upgrade" {
   task "packages_download" "fetch" {
     allow_repositories = arg.allow_repositories
     min_free_root      = arg.min_free_root
+    hold               = arg.hold
+
+    allow_other_versions = arg.allow_other_versions
   }
 
   task "upgrade_check" "versions" {
@@ -314,7 +322,9 @@ runbook "rolling_upgrade" {
       min_free_root      = arg.min_free_root
       min_free_boot      = arg.min_free_boot
 
-      # The last node gets what was fetched and compared before the first, however long the run takes.
+      allow_other_versions = arg.allow_other_versions
+
+      # The lists were fetched before the first node.
       max_age = "168h"
     }
 

@@ -34,6 +34,10 @@ type State struct {
 	// Upgrade is what apt-get dist-upgrade would do with these lists, and Unknown why that is not known.
 	Upgrade Simulation
 	Unknown string
+	// Terms and Offer are set by Under. Stock is the content of StockFile.
+	Terms Terms
+	Offer Simulation
+	Stock string
 	// Missing are archives that would have to be fetched for it.
 	Missing []Archive
 	// Unfinished are packages that dpkg has not finished with; Interrupted that apt refuses to work before it has.
@@ -112,6 +116,7 @@ func Reads() []frame.Read {
 		{Name: "offered", Seconds: 30, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},
 		{Name: "summary", Seconds: 5, Command: "cat " + SummaryFile},
+		{Name: "stock", Seconds: 5, Command: "cat " + StockFile},
 		{Name: "jobs", Seconds: 10, Command: detach.ListCommand("")},
 	}, BootReads()...)
 }
@@ -139,7 +144,7 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	for _, r := range Reads() {
 		a, there := frames[r.Name]
 		switch r.Name {
-		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary":
+		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary", "stock":
 			continue // judged below, or an extra
 		}
 		if !there || a.RC != 0 {
@@ -190,6 +195,8 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	s.Offered = strings.Fields(text("offered"))
 	slices.Sort(s.Offered)
 	s.Summary, _ = frames["summary"].Found()
+	stock, _ := frames["stock"].Found()
+	s.Stock = strings.TrimSpace(string(stock))
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil
 }

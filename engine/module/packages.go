@@ -1,0 +1,40 @@
+package module
+
+// PackageSet is a Record of the exact versions that a task of a run installs. For a host, the latest one counts.
+type PackageSet struct {
+	// Task is the path of the task that installs them.
+	Task   string         `json:"task"`
+	Groups []PackageGroup `json:"groups"`
+}
+
+// PackageGroup are hosts that get the same packages. Without packages they get none.
+type PackageGroup struct {
+	Hosts    []string  `json:"hosts"`
+	Packages []Version `json:"packages,omitempty"`
+}
+
+// TestedPackages is a Record of what another cluster has been running. The run installs no other version of these packages.
+type TestedPackages struct {
+	// By names the other cluster.
+	By       string            `json:"by"`
+	Versions map[string]string `json:"versions"`
+	// Kernels are those that its nodes have booted.
+	Kernels []string `json:"kernels"`
+}
+
+// Kind names the record.
+func (PackageSet) Kind() string { return "package_set" }
+
+// Kind names the record.
+func (TestedPackages) Kind() string { return "tested_packages" }
+
+// PackageKeeper is a Target that keeps the package versions of its run, across a resume too. installer is the name of the
+// module that installs them: they belong to the first task of that module on the host, from the asking task on.
+type PackageKeeper interface {
+	// PinnedPackages returns the set of a host, and whether it has one.
+	PinnedPackages(installer, host string) ([]Version, bool)
+	// PinPackages records the sets of some hosts at once. While the plan is being made, they count from its approval on.
+	PinPackages(installer string, byHost map[string][]Version)
+	// TestedPackages is nil if the run is not bound to another cluster.
+	TestedPackages() *TestedPackages
+}

@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+var _ module.PackageKeeper = (*target)(nil)
+
+// packageTerms are the package versions that bind the run.
+type packageTerms struct {
+	mu sync.Mutex
+	event.Packages
+}
+
+// proposedPackages are the sets that a plan shows. The lock of packageTerms guards them.
+type proposedPackages struct {
+	sets     map[event.TaskHost][]module.Version
+	approved bool
+}
+
+// bindPackages takes over the versions of an earlier process of the run, or records those that a new run is bound to.
+func (e *Engine) bindPackages(ctx context.Context) {
+	e.packages.mu.Lock()
+	defer e.packages.mu.Unlock()
+	if e.cfg.Past != nil {
+		e.packages.Packages = e.cfg.Past.Packages
+	}
+	if e.cfg.Tested != nil && e.packages.Tested == nil {
+		e.packages.Tested = e.cfg.Tested
+		e.tell(ctx, "", "", *e.cfg.Tested)
+	}
+}
+
+// approvePackages pins the sets that the plan of a book has shown.
+func (e *Engine) approvePackages(ctx context.Context, b *book) {
+	e.packages.mu.Lock()
+	defer e.packages.mu.Unlock()
+	e.pin(ctx, b.proposed.sets)
+	b.proposed = proposedPackages{approved: true}
+}
+
+// pin needs the lock. A journal that cannot take the record stops the run at its next change.
+func (e *Engine) pin(ctx context.Context, sets map[event.TaskHost][]module.Version) {
+	for _, set := range (event.Packages{Sets: sets}).Grouped() {
+		e.packages.Packages = e.packages.With(set)
+		e.tell(ctx, "", "", set)
+	}
+}
+
+// installing finds the task whose set this one works on. Without one, the set is the asking task's own.
+func (t *target) installing(installer, host string) event.TaskHost {
+	for _, n := range t.b.nodes[t.n.index:] {
+		n.mu.Lock()
+		on := n.hosts == nil || slices.Contains(n.hosts, host)
+		n.mu.Unlock()
+		if on && n.spec.Name == installer && n.left == "" {
+			return event.TaskHost{Task: n.task.Path, Host: host}
+		}
+	}
+	return event.TaskHost{Task: t.n.task.Path, Host: host}
+}
+
+// PinnedPackages implements module.PackageKeeper.
+func (t *target) PinnedPackages(installer, host string) ([]module.Version, bool) {
+	key := t.installing(installer, host)
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	set, ok := t.e.packages.Sets[key]
+	return set, ok
+}
+
+// PinPackages implements module.PackageKeeper.
+func (t *target) PinPackages(installer string, byHost map[string][]module.Version) {
+	sets := make(map[event.TaskHost][]module.Version, len(byHost))
+	for host, set := range byHost {
+		sets[t.installing(installer, host)] = set
+	}
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	switch proposed := &t.b.proposed; {
+	case proposed.approved:
+		t.e.pin(context.Background(), sets)
+	case proposed.sets == nil:
+		proposed.sets = sets
+	default:
+		maps.Copy(proposed.sets, sets)
+	}
+}
+
+// TestedPackages implements module.PackageKeeper.
+func (t *target) TestedPackages() *module.TestedPackages {
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	return t.e.packages.Tested
+}

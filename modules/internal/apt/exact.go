@@ -1,0 +1,277 @@
+package apt
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// Installer is the name of a module that upgrades to the exact versions of its run.
+type Installer string
+
+// Bind returns the state of a host under the terms of the run.
+func (in Installer) Bind(t module.Target, host string, s packages.State) packages.State {
+	var terms packages.Terms
+	if keeper, ok := t.(module.PackageKeeper); ok {
+		var set []module.Version
+		set, terms.Pinned = keeper.PinnedPackages(string(in), host)
+		for _, v := range set {
+			terms.Set = append(terms.Set, packages.Change{Name: v.Package, From: v.Before, To: v.After})
+		}
+		if tested := keeper.TestedPackages(); tested != nil {
+			terms.Tested = &packages.Tested{By: tested.By, Versions: tested.Versions, Kernels: tested.Kernels}
+		}
+	}
+	return s.Under(terms)
+}
+
+// Follow is Bind for a host that has just fetched its lists. If other nodes of its cluster have a set already, it is limited to
+// their versions: something newer may have been published since.
+func (in Installer) Follow(t module.Target, host string, s packages.State) packages.State {
+	bound := in.Bind(t, host, s)
+	keeper, ok := t.(module.PackageKeeper)
+	if !ok || bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil {
+		return bound
+	}
+	peers := &packages.Tested{Versions: map[string]string{}}
+	ahead := false
+	for _, node := range t.Cluster().Nodes {
+		set, _ := keeper.PinnedPackages(string(in), node)
+		for _, v := range set {
+			if c, offered := s.Upgrade.Find(v.Package); offered && v.After != "" && !packages.AtLeast(v.After, c.To) {
+				peers.By, peers.Versions[v.Package], ahead = node, v.After, true
+			} else if v.After != "" && v.Before == "" && !offered && s.Versions[v.Package] == "" {
+				peers.Versions[v.Package] = v.After
+			}
+		}
+	}
+	if !ahead {
+		return bound
+	}
+	return s.Under(packages.Terms{Tested: peers})
+}
+
+// Pin makes the upgrades of some hosts terms of the run. Those that are pinned already, or not known exactly, are left out.
+func (in Installer) Pin(t module.Target, nodes ...packages.Node) {
+	in.record(t, slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool {
+		return n.Terms.Pinned || n.Estimated() || n.Unknown != "" || n.Interrupted || len(n.Unfinished) > 0
+	})...)
+}
+
+func (in Installer) record(t module.Target, nodes ...packages.Node) {
+	sets := map[string][]module.Version{}
+	for _, n := range nodes {
+		sets[n.Name] = nil
+		for _, c := range n.Set() {
+			sets[n.Name] = append(sets[n.Name], module.Version{Package: c.Name, Before: c.From, After: c.To})
+		}
+	}
+	if keeper, ok := t.(module.PackageKeeper); ok && len(sets) > 0 {
+		keeper.PinPackages(string(in), sets)
+	}
+}
+
+const (
+	archivesDir = "/var/cache/apt/archives"
+	pinsFile    = packages.StockDir + "/pins"
+)
+
+// StockLists make apt see the lists and pins of the stock. Its binary caches are left alone: they belong to the live lists.
+var StockLists = []string{
+	"-o", "Dir::State::Lists=" + packages.StockDir + "/lists", "-o", "Dir::Etc::Preferences=" + pinsFile,
+	"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=",
+}
+
+// FromStock are the options with which dist-upgrade installs the set that Stock.Fill has returned.
+var FromStock = slices.Concat(StockLists, []string{"-o", "Dir::Cache::archives=" + packages.StockDir + "/archives"})
+
+// DropStock is the command that removes the stock.
+const DropStock = "rm -rf " + packages.StockDir
+
+// Stock puts aside on a host what the installation of its set needs.
+type Stock struct {
+	Installer Installer
+	// Gate names refusals, Job the download.
+	Gate, Job string
+	// Lists is the folder of the package lists, if not apt's own. Options are those that apt needs with them.
+	Lists   string
+	Options []string
+	// Hold are packages that stay as they are, Allow those that may get another version than the run's.
+	Hold, Allow []string
+	// Refresh fetches the lists again.
+	Refresh func(context.Context) error
+	// Judge objects to the upgrade that apt has worked out, before anything is downloaded.
+	Judge func(context.Context, packages.State) error
+	// Open leaves a set that is not pinned yet unpinned: the nodes are still to be compared.
+	Open bool
+}
+
+// Fill has apt work out the set of a bound state, refuses other versions, and downloads. The state that it returns has exactly
+// the upgrade that dist-upgrade makes with FromStock. Nothing is installed.
+func (k Stock) Fill(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+	k.Open = k.Open && !s.Terms.Pinned && s.Terms.Tested == nil
+	if k.Open {
+		k.Hold = nil
+	}
+	next, err := k.fill(ctx, t, host, s)
+	if err != nil && strings.Contains(err.Error(), " 404 ") && !k.Open {
+		// The lists name archives that the repository has dropped. New ones tell what it has instead.
+		if err := k.Refresh(ctx); err != nil {
+			return s, err
+		}
+		next, err = k.fill(ctx, t, host, s)
+	}
+	return next, err
+}
+
+func (k Stock) fill(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+	next, err := k.resolve(ctx, t, host, s)
+	if err != nil {
+		return s, err
+	}
+	if err := k.Judge(ctx, next); err != nil {
+		return s, err
+	}
+	digest := packages.Digest(next.Set())
+	if !k.Open && (!s.Terms.Pinned || digest != packages.Digest(s.Set())) {
+		k.Installer.record(t, packages.Node{Name: host, State: next})
+	}
+	if len(next.Missing) > 0 {
+		t.Log(host, fmt.Sprintf("%s to download, %s", packages.Count(len(next.Missing)), packages.Bytes(next.Download())))
+		download := slices.Concat(k.Options, StockLists, []string{"-y", "-q", "-o", lockTimeout, "--download-only", "dist-upgrade"})
+		if _, err := Job(ctx, t, host, k.Job, Get(download...)); err != nil {
+			return s, err
+		}
+	}
+	switch {
+	case next.Upgrade.Nothing() && len(s.Unfinished) == 0:
+		_, err = run(ctx, t, host, transport.Command{Script: DropStock, Mutates: true})
+	case !s.Stocked() || digest != s.Stock:
+		_, err = run(ctx, t, host, keepArchives(digest, next.Upgrade.Installs))
+	}
+	next.Missing, next.Stock = nil, digest
+	return next, err
+}
+
+// resolve asks apt what it would do under the pins.
+func (k Stock) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+	pins := s.Pins(k.Hold)
+	if _, err := run(ctx, t, host, k.putPins(pins, s.Stocked())); err != nil {
+		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; look: df -h %s", err, path.Dir(packages.StockDir))
+	}
+	c := k.simulation(s.Stocked())
+	r, err := run(ctx, t, host, c)
+	if err != nil {
+		return s, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
+	}
+	sim, err := packages.ParseSimulation(string(r.Stdout))
+	if err != nil {
+		return s, err
+	}
+	if err := k.refuse(t, host, s, s.Deviations(pins, sim)); err != nil {
+		return s, err
+	}
+	next := s.Resolved(sim)
+	next.Missing = packages.ParseURIs(string(r.Stdout))
+	k.warn(t, host, s, sim)
+	return next, nil
+}
+
+// putPins writes the pins, before the host's own. A stock that has another set is begun anew, with a copy of the lists.
+func (k Stock) putPins(pins packages.Pins, stocked bool) transport.Command {
+	script := "# pin the versions of the run\nset -e\numask 022\n"
+	if !stocked {
+		script += DropStock + `
+mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
+for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
+	if [ -f "$f" ]; then cp -p "$f" ` + packages.StockDir + `/lists/; fi
+done
+`
+	}
+	script += "cat >" + pinsFile + "\nif [ -f /etc/apt/preferences ]; then cat /etc/apt/preferences >>" + pinsFile + "; fi\n"
+	return transport.Command{Script: script, Stdin: []byte(pins.String()), Mutates: true, Timeout: simulateLimit}
+}
+
+// simulation also lists the archives that are missing, unless they are in stock.
+func (k Stock) simulation(stocked bool) transport.Command {
+	get := shellescape.QuoteCommand(slices.Concat([]string{"apt-get", "-o", "Debug::NoLocking=1"}, k.Options, StockLists))
+	script := get + " -s -q dist-upgrade"
+	if !stocked {
+		script += " && " + get + " -y -qq --print-uris dist-upgrade"
+	}
+	return transport.Command{Env: Get().Env, Script: script, Timeout: 2 * simulateLimit}
+}
+
+// keepArchives links the archives into the stock. Those of a repository in a local folder are not in the cache.
+func keepArchives(digest string, installs []packages.Change) transport.Command {
+	c := transport.Command{Argv: []string{digest}, Mutates: true, Timeout: 10 * time.Minute, Script: `# keep the archives of the run
+set -e
+digest=$1; shift
+for f in "$@"; do
+	from=` + archivesDir + `/$f to=` + packages.StockDir + `/archives/$f
+	if [ -f "$from" ] && [ ! -f "$to" ]; then ln "$from" "$to" 2>/dev/null || cp "$from" "$to"; fi
+done
+echo "$digest" >` + packages.StockFile + "\n"}
+	for _, p := range installs {
+		c.Argv = append(c.Argv, p.Name+"_"+strings.ReplaceAll(p.To, ":", "%3a")+"_"+p.Arch+".deb")
+	}
+	return c
+}
+
+func (k Stock) refuse(t module.Target, host string, s packages.State, all []packages.Deviation) error {
+	var saw, names []string
+	for _, d := range all {
+		if slices.Contains(k.Allow, d.Name) {
+			t.Warn(host, "allowed by allow_other_versions: "+d.Text)
+			continue
+		}
+		saw, names = append(saw, d.Text), append(names, d.Name)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	r := &module.Refusal{
+		Host: host, Gate: k.Gate, Saw: strings.Join(saw, "; "), Want: "the versions that this run has shown",
+		Look: "apt-cache policy " + names[0], Fix: "start a new run, which plans with what the repositories have now",
+		Override: fmt.Sprintf(`allow_other_versions = ["%s"]`, strings.Join(slices.Concat(k.Allow, names), `", "`)),
+	}
+	if tested := s.Terms.Tested; tested != nil && tested.Kernels != nil {
+		r.Want = "the versions that " + tested.By + " has booted and run with"
+		r.Fix = "upgrade and restart " + tested.By + " first, or use a mirror that keeps old versions"
+	}
+	return r
+}
+
+// warn names what the upgrade does not do although the terms have it, and what it does untested.
+func (k Stock) warn(t module.Target, host string, s packages.State, sim packages.Simulation) {
+	var kept, untested []string
+	for _, c := range s.Upgrade.Installs {
+		if slices.Contains(sim.KeptBack, c.Name) && !slices.Contains(slices.Concat(k.Hold, s.Held), c.Name) {
+			kept = append(kept, c.Name)
+		}
+	}
+	if len(kept) > 0 {
+		t.Warn(host, "kept back by apt and not upgraded: "+strings.Join(kept, ", "))
+	}
+	tested := s.Terms.Tested
+	if s.Terms.Pinned || tested == nil || tested.Kernels == nil {
+		return
+	}
+	for _, c := range sim.Installs {
+		if tested.Versions[c.Name] == "" {
+			untested = append(untested, c.Name)
+		}
+	}
+	if len(untested) > 0 {
+		t.Warn(host, "upgraded without a test, since "+tested.By+" does not have them: "+strings.Join(untested, ", "))
+	}
+}
