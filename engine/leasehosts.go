@@ -54,8 +54,8 @@ func (l *links) exclude(why *transport.UnreachableError) bool {
 	if k == nil {
 		return false
 	}
-	k.dialing.Lock()
-	defer k.dialing.Unlock()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	k.err, k.excluded = why, true
 	return true
 }

@@ -69,12 +69,13 @@ type link struct {
 	of   *links
 	host inventory.Host
 
-	dialing sync.Mutex // held while dialling; guards err
-	err     error
-	// excluded says that err stands for the rest of the run, which has no lease on the host. dialing guards it.
+	mu      sync.Mutex
+	dialing chan struct{} // closed when the attempt to connect ends; nil if there is none
+	err     error         // of the last attempt
+	tries   int           // attempts that were not cancelled
+	// excluded says that err stands for the rest of the run, which has no lease on the host.
 	excluded bool
 
-	mu      sync.Mutex
 	raw     conn                // reports its commands; nil until connected
 	reads   *transport.Prefetch // over raw
 	step    string              // what the host is at, for reported commands
@@ -113,18 +114,41 @@ func (l *links) get(ctx context.Context, site *inventory.Site, host string) (*li
 	return k, k.connect(ctx, false)
 }
 
+// connect dials the host unless it is connected. Callers that come during an attempt share its outcome, so that none
+// waits for more than one. again allows a new attempt after one that failed.
 func (k *link) connect(ctx context.Context, again bool) error {
-	k.dialing.Lock()
-	defer k.dialing.Unlock()
-	if k.excluded {
-		return k.err
+	for {
+		k.mu.Lock()
+		attempt, err, tries := k.dialing, k.err, k.tries
+		switch {
+		case k.excluded, k.raw != nil, attempt == nil && err != nil && !again:
+			k.mu.Unlock()
+			return err
+		case attempt == nil:
+			k.dialing = make(chan struct{})
+			k.mu.Unlock()
+			return k.dial(ctx)
+		}
+		k.mu.Unlock()
+		select {
+		case <-attempt:
+			k.mu.Lock()
+			again = again && k.tries == tries
+			k.mu.Unlock()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	if _, connected := k.conns(); connected != nil {
-		return nil
-	}
-	if k.err != nil && !again {
-		return k.err
-	}
+}
+
+// dial makes the attempt that connect has announced.
+func (k *link) dial(ctx context.Context) error {
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		close(k.dialing)
+		k.dialing = nil
+	}()
 	select {
 	case k.of.dials <- struct{}{}:
 		defer func() { <-k.of.dials }()
@@ -138,15 +162,18 @@ func (k *link) connect(ctx context.Context, again bool) error {
 		return context.Cause(ctx) // nothing was learned about the host
 	}
 	told := event.HostConnected{Address: k.host.Address, Duration: e.cfg.Clock.Now().Sub(start)}
-	k.err = err
+	k.mu.Lock()
+	k.tries++
+	if !k.excluded {
+		k.err = err
+	}
 	if err != nil {
 		told.Error = err.Error()
 	} else {
-		raw := transport.Trace(k.host.Name, k.ran)(c)
-		k.mu.Lock()
-		k.raw, k.reads = raw, transport.NewPrefetch(raw)
-		k.mu.Unlock()
+		k.raw = transport.Trace(k.host.Name, k.ran)(c)
+		k.reads = transport.NewPrefetch(k.raw)
 	}
+	k.mu.Unlock()
 	e.tell(ctx, "", k.host.Name, told)
 	return err
 }
@@ -159,8 +186,8 @@ func (l *links) failed(host string) bool {
 	if k == nil {
 		return false
 	}
-	k.dialing.Lock()
-	defer k.dialing.Unlock()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	return k.err != nil
 }
 
@@ -284,12 +311,11 @@ func (l *links) anew() {
 	defer l.mu.Unlock()
 	for _, k := range l.byHost {
 		k.forget()
-		if k.dialing.TryLock() { // else it is being dialled
-			if !k.excluded {
-				k.err = nil
-			}
-			k.dialing.Unlock()
+		k.mu.Lock()
+		if !k.excluded {
+			k.err = nil
 		}
+		k.mu.Unlock()
 	}
 }
 

@@ -63,7 +63,9 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 	if err != nil {
 		return transport.Result{}, err
 	}
-	began, err := job.start(ctx, c)
+	limited, cancel := context.WithTimeout(ctx, job.Timeout)
+	defer cancel()
+	began, err := job.start(ctx, limited, c)
 	if err != nil {
 		return transport.Result{}, fmt.Errorf("%s: start job %q: %w", host, j.Name, err)
 	}
@@ -71,7 +73,7 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 	if began.found && j.Command.Output != nil {
 		j.Command.Output(transport.Stderr, fmt.Sprintf("pxrun: job %q of run %s already exists, attaching to it", j.Name, began.run))
 	}
-	result, err := job.follow(ctx, c)
+	result, err := job.follow(ctx, limited, c)
 	if err != nil {
 		return result, fmt.Errorf("%s: job %q: %w", host, j.Name, err)
 	}
@@ -217,14 +219,15 @@ type begun struct {
 	run, nonce string
 }
 
-// start starts the job or finds it. A connection that is lost meanwhile leaves open which; then it asks again.
-func (j *job) start(ctx context.Context, c transport.Conn) (begun, error) {
+// start starts the job or finds it. A connection that is lost meanwhile leaves open which; then it asks again, until
+// limited ends. The limit never cuts off a start that was sent.
+func (j *job) start(ctx, limited context.Context, c transport.Conn) (begun, error) {
 	cmd := transport.Command{
 		Script: startScript, Argv: []string{j.dir, j.unit, j.hash, j.run, j.nonce, j.body, strconv.Itoa(len(j.Command.Stdin)), strings.ReplaceAll(j.Name, "\n", " ")},
 		Stdin: j.Command.Stdin, Mutates: true, Timeout: time.Minute,
 	}
 	res, err := c.Run(ctx, cmd)
-	for try := 0; err != nil && try < 5 && isLost(err) && ctx.Err() == nil; try++ {
+	for try := 0; err != nil && try < 5 && isLost(err) && limited.Err() == nil; try++ {
 		if slept := j.sleep(ctx, startPause); slept != nil {
 			return begun{}, slept
 		}

@@ -58,10 +58,8 @@ func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream) (loo
 }
 
 // follow looks at the job until it has ended. Looks that fail, because the connection is away for a while, are made
-// again until the time is up.
-func (j *job) follow(ctx context.Context, c transport.Conn) (transport.Result, error) {
-	limited, cancel := context.WithTimeout(ctx, j.Timeout)
-	defer cancel()
+// again until the time is up: limited is ctx with the job's limit.
+func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.Result, error) {
 	out := &stream{of: transport.Stdout, tell: j.Command.Output}
 	err := &stream{of: transport.Stderr, tell: j.Command.Output}
 	result := func() transport.Result {

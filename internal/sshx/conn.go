@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc"
 )
 
 // conn is the connection to one host that callers hold. It outlives the link below it.
@@ -18,12 +20,23 @@ type conn struct {
 	ended  context.Context // ends with Close, and takes an attempt to connect along
 	end    context.CancelFunc
 
-	turn chan struct{} // held while link is looked at or made; a channel, so that waiting for it can be cancelled
+	dials conc.WaitGroup
+
+	mu      sync.Mutex
+	link    *link
+	dialing *dial // nil unless a link is being made
+}
+
+// dial is one attempt to connect. All callers that need a link meanwhile share its outcome. It belongs to the connection,
+// so a login that takes longer than the limit of one command still serves the next.
+type dial struct {
+	done chan struct{}
 	link *link
+	err  error
 }
 
 func newConn(d *Dialer, h inventory.Host) *conn {
-	c := &conn{dialer: d, host: h, turn: make(chan struct{}, 1)}
+	c := &conn{dialer: d, host: h}
 	c.ended, c.end = context.WithCancel(context.Background())
 	return c
 }
@@ -35,46 +48,65 @@ const traceExchange = "exchange"
 // errClosed is the use of a closed connection.
 var errClosed = errors.New("the connection was closed")
 
-// live returns the link, and makes a new one if it is lost. Only one caller dials; the others wait for it.
+// live returns the link, and waits for a new one if it is lost.
 func (c *conn) live(ctx context.Context) (*link, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	l, d, err := c.current()
+	switch {
+	case err != nil:
+		return nil, err
+	case l != nil:
+		return l, l.prove(ctx)
+	}
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case <-d.done:
+		return d.link, d.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if c.ended.Err() != nil {
-		return nil, errClosed
+}
+
+// current returns the link if it is alive, or else the attempt that replaces it.
+func (c *conn) current() (*link, *dial, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.ended.Err() != nil:
+		return nil, nil, errClosed
+	case c.link != nil && c.link.alive():
+		return c.link, nil, nil
+	case c.dialing != nil:
+		return nil, c.dialing, nil
 	}
-	if c.link != nil {
-		if c.link.alive() {
-			if err := c.link.prove(ctx); err != nil {
-				return nil, err
-			}
-			return c.link, nil
+	d, lost := &dial{done: make(chan struct{})}, c.link
+	c.link, c.dialing = nil, d
+	c.dials.Go(func() {
+		defer close(d.done)
+		if lost != nil {
+			lost.close()
 		}
-		c.link.close()
-		c.link = nil
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(c.ended, cancel)()
-	l, err := c.dialer.link(ctx, c.host)
-	if err != nil {
-		return nil, err
-	}
-	c.link = l
-	return l, nil
+		d.link, d.err = c.dialer.link(c.ended, c.host)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.link, c.dialing = d.link, nil
+	})
+	return nil, d, nil
 }
 
 // Close ends the connection and waits for everything that belongs to it.
 func (c *conn) Close() error {
+	c.mu.Lock()
 	c.end()
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
-	if c.link != nil {
-		c.link.close()
-		c.link = nil
+	c.mu.Unlock()
+	c.dials.Wait()
+	c.mu.Lock()
+	l := c.link
+	c.link = nil
+	c.mu.Unlock()
+	if l != nil {
+		l.close()
 	}
 	return nil
 }
@@ -102,21 +134,31 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 	}
 	results := make([]transport.Result, 0, len(commands))
 	unsent, resent := 0, false
+	var deadline time.Time // of the first command without a result; sending it again does not extend it
 	for len(results) < len(commands) {
 		rest := commands[len(results):]
-		l, err := c.live(ctx)
+		if deadline.IsZero() {
+			deadline = time.Now().Add(timeoutOf(rest[0]))
+		}
+		call, cancel := context.WithDeadline(ctx, deadline)
+		l, err := c.live(call)
 		if err != nil {
-			return results, err
+			cancel()
+			return results, c.unsent(ctx, rest[0], phaseConnect, err)
 		}
 		began := time.Now()
-		some, err := l.run(ctx, rest)
+		some, err := l.run(ctx, call, rest)
+		cancel()
+		if len(some) > 0 {
+			deadline = time.Time{}
+		}
 		c.dialer.trace(c.host.Name, traceExchange, began)
 		results = append(results, some...)
 		lost, ok := errors.AsType[*lostShellError](err)
 		switch {
 		case err == nil:
 		case !ok:
-			return results, err
+			return results, c.unsent(ctx, rest[0], "session", err)
 		case lost.sent && (resent || mutates(commands[len(results):])) || unsent == maxUnsent:
 			return results, &transport.LostError{Host: l.name, Command: unfinished(commands[len(results):]), Cause: lost.cause}
 		case lost.sent:
@@ -128,23 +170,24 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 	return results, nil
 }
 
-// run runs the first of some commands: all that can share a shell, or one that needs a session of its own.
-func (l *link) run(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
+// run runs the first of some commands: all that can share a shell, or one that needs a session of its own. call is
+// ctx with the limit of the first.
+func (l *link) run(ctx, call context.Context, commands []transport.Command) ([]transport.Result, error) {
 	n := slices.IndexFunc(commands, needsSession)
 	if n < 0 {
 		n = len(commands)
 	}
 	if n > 0 {
-		if err := l.checkSudo(ctx); err != nil {
+		if err := l.checkSudo(call); err != nil {
 			return nil, err
 		}
-		return l.runInShell(ctx, commands[:n])
+		return l.runInShell(ctx, call, commands[:n])
 	}
 	near := streams{}
 	if len(commands[0].Stdin) > 0 {
 		near.in = bytes.NewReader(commands[0].Stdin)
 	}
-	r, err := l.runAlone(ctx, commands[0], near)
+	r, err := l.runAlone(ctx, call, commands[0], near)
 	if err != nil {
 		return nil, err
 	}

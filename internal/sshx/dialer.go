@@ -108,6 +108,7 @@ func New(cfg Config) *Dialer {
 func (d *Dialer) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	c := newConn(d, h)
 	if _, err := c.live(ctx); err != nil {
+		_ = c.Close() // it ends the attempt, and cannot fail
 		return nil, err
 	}
 	return c, nil
@@ -149,12 +150,10 @@ func (d *Dialer) trace(host, event string, since time.Time) {
 	}
 }
 
+func hostName(h inventory.Host) string { return cmp.Or(h.Name, h.Address) }
+
 // link makes a live connection to a host.
 func (d *Dialer) link(ctx context.Context, h inventory.Host) (*link, error) {
-	name := h.Name
-	if name == "" {
-		name = h.Address
-	}
 	ep, err := d.endpoint(ctx, h)
 	if err == nil {
 		ep.jump, err = d.route(ctx, ep.jump)
@@ -164,7 +163,7 @@ func (d *Dialer) link(ctx context.Context, h inventory.Host) (*link, error) {
 	}
 	if err != nil {
 		return nil, &transport.UnreachableError{
-			Host: name, Phase: "configure", Cause: err, Hint: "correct the ssh settings of the host; use_ssh_config = false ignores ssh_config",
+			Host: hostName(h), Phase: "configure", Cause: err, Hint: "correct the ssh settings of the host; use_ssh_config = false ignores ssh_config",
 		}
 	}
 	return d.linkTo(ctx, ep)

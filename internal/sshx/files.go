@@ -159,17 +159,19 @@ func (c *conn) alone(ctx context.Context, command transport.Command, near stream
 	if err := check(command); err != nil {
 		return transport.Result{}, err
 	}
+	call, cancel := limit(ctx, command)
+	defer cancel()
 	for unsent := 0; ; unsent++ {
-		l, err := c.live(ctx)
+		l, err := c.live(call)
 		if err != nil {
-			return transport.Result{}, err
+			return transport.Result{}, c.unsent(ctx, command, phaseConnect, err)
 		}
 		began := time.Now()
-		r, err := l.runAlone(ctx, command, near)
+		r, err := l.runAlone(ctx, call, command, near)
 		c.dialer.trace(c.host.Name, traceExchange, began)
 		lost, ok := errors.AsType[*lostShellError](err)
 		if !ok {
-			return r, err
+			return r, c.unsent(ctx, command, "session", err)
 		}
 		if lost.sent || unsent == maxUnsent {
 			return r, &transport.LostError{Host: l.name, Command: command.String(), Cause: lost.cause}

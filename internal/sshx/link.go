@@ -213,13 +213,13 @@ func (l *link) giveUp() {
 
 // runInShell runs commands one after the other in one shell and one round trip. It asks again when the server has no
 // room for a session.
-func (l *link) runInShell(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
+func (l *link) runInShell(ctx, call context.Context, commands []transport.Command) ([]transport.Result, error) {
 	for try := 0; ; try++ {
-		s, err := l.pool.shell(ctx, l)
+		s, err := l.pool.shell(call, l)
 		if err != nil {
 			return nil, err
 		}
-		results, err := s.run(ctx, commands)
+		results, err := s.run(ctx, call, commands)
 		if err == nil {
 			l.pool.back(s)
 			return results, nil
@@ -228,7 +228,7 @@ func (l *link) runInShell(ctx context.Context, commands []transport.Command) ([]
 			l.discard(s)
 			return results, err
 		}
-		if err := l.afterRefusal(ctx, try, err); err != nil {
+		if err := l.afterRefusal(call, try, err); err != nil {
 			return nil, err
 		}
 	}
@@ -355,6 +355,8 @@ func (l *link) prove(ctx context.Context) error {
 	select {
 	case <-answered:
 		return nil
+	case <-l.dead:
+		return nil // it shows when a command is sent
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-limit.C:

@@ -33,7 +33,7 @@ func TestLostSessionRequestBlocksNeitherCommandNorClose(t *testing.T) {
 		conn := losingConn{requests: make(chan *ssh.Request), over: t.Context().Done()}
 		wire, _ := net.Pipe()
 		l := newLink(endpoint{sessions: 1, timeout: time.Minute}, &peer{conn: conn, requests: conn.requests}, newWireConn(wire), time.Hour, 1)
-		_, err := l.runInShell(t.Context(), []transport.Command{{Script: "true"}})
+		_, err := l.runInShell(t.Context(), t.Context(), []transport.Command{{Script: "true"}})
 		require.ErrorContains(t, err, io.ErrUnexpectedEOF.Error())
 		l.close()
 	})

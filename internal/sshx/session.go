@@ -21,20 +21,20 @@ type streams struct {
 }
 
 // runAlone runs one command in a session of its own, within the pool's cap.
-func (l *link) runAlone(ctx context.Context, c transport.Command, near streams) (transport.Result, error) {
+func (l *link) runAlone(ctx, call context.Context, c transport.Command, near streams) (transport.Result, error) {
 	if l.replaced.Load() { // zsh would run the input as commands
 		return transport.Result{}, l.unreachable("shell", errors.New("the login starts zsh instead of the requested command, so large or binary data cannot be transferred"), loginShellHint)
 	}
-	if err := l.checkSudo(ctx); err != nil {
+	if err := l.checkSudo(call); err != nil {
 		return transport.Result{}, err
 	}
 	for try := 0; ; try++ {
-		if err := l.pool.place(ctx, l); err != nil {
+		if err := l.pool.place(call, l); err != nil {
 			return transport.Result{}, err
 		}
-		s, err := l.startSolo(ctx, c, near)
+		s, err := l.startSolo(call, c, near)
 		if err == nil {
-			r, err := s.wait(ctx, c)
+			r, err := s.wait(ctx, call, c)
 			l.pool.gone()
 			l.wire.relax()
 			return r, err
@@ -43,7 +43,7 @@ func (l *link) runAlone(ctx context.Context, c transport.Command, near streams) 
 			l.pool.gone()
 			return transport.Result{}, err
 		}
-		if err := l.afterRefusal(ctx, try, err); err != nil {
+		if err := l.afterRefusal(call, try, err); err != nil {
 			return transport.Result{}, err
 		}
 	}
@@ -259,19 +259,16 @@ var signalNumber = map[string]int{
 }
 
 // wait waits for the end of the command within its time.
-func (s *solo) wait(ctx context.Context, c transport.Command) (transport.Result, error) {
+func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.Result, error) {
 	began := time.Now()
-	limit := time.NewTimer(timeoutOf(c))
-	defer limit.Stop()
-	var cause error
+	limited, cancel := runLimit(ctx, call, c)
+	defer cancel()
 	select {
 	case <-s.ended:
 		return s.outcome(time.Since(began))
-	case <-ctx.Done():
-		cause = ctx.Err()
-	case <-limit.C:
-		cause = &transport.TimeoutError{Host: s.link.name, Command: c.String(), After: timeoutOf(c)}
+	case <-limited.Done():
 	}
+	cause := s.link.killed(ctx, c)
 	pid := 0
 	if s.start.finished() {
 		pid = s.start.status[transport.Stdout]

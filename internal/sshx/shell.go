@@ -2,6 +2,7 @@ package sshx
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -232,10 +233,16 @@ func (s *shell) alive() bool {
 }
 
 // run writes commands in one go and waits for them in turn. It returns the results up to the first that has none. After
-// an error the shell must not be used again.
-func (s *shell) run(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
-	if err := s.awaitOpen(ctx); err != nil {
+// an error the shell must not be used again. first is ctx with the limit of the first command; that of each later one begins
+// when the one before it has ended.
+func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([]transport.Result, error) {
+	if err := cmp.Or(s.awaitOpen(first), first.Err()); err != nil {
 		return nil, err
+	}
+	if len(commands) > 0 {
+		var cancel context.CancelFunc
+		first, cancel = runLimit(ctx, first, commands[0])
+		defer cancel()
 	}
 	text := texts.Get().(*[]byte)
 	*text = slices.Grow((*text)[:0], sizeHint(commands))
@@ -250,9 +257,12 @@ func (s *shell) run(ctx context.Context, commands []transport.Command) ([]transp
 	select {
 	case s.text <- text:
 	case <-s.dead: // it shows where the answers are awaited
-	case <-ctx.Done():
+	case <-first.Done():
 	}
-	if err := s.awaitReady(ctx); err != nil {
+	if err := s.awaitReady(first); err != nil {
+		if len(commands) > 0 && isLimit(err) { // it was sent, and may have begun
+			err = s.link.killed(ctx, commands[0])
+		}
 		return nil, err
 	}
 	if bytes.Contains(s.ready.result().Stdout, []byte(replacedWord+"\n")) {
@@ -260,7 +270,12 @@ func (s *shell) run(ctx context.Context, commands []transport.Command) ([]transp
 	}
 	results := make([]transport.Result, 0, len(commands))
 	for i, c := range calls {
-		r, err := s.await(ctx, c, commands[i])
+		limited, cancel := first, func() {}
+		if i > 0 {
+			limited, cancel = limit(ctx, commands[i])
+		}
+		r, err := s.await(ctx, limited, c, commands[i])
+		cancel()
 		if err != nil {
 			return results, err
 		}
@@ -322,7 +337,7 @@ func lastLines(text string, n int) string {
 }
 
 // await waits for one call within its command's time.
-func (s *shell) await(ctx context.Context, c *call, command transport.Command) (transport.Result, error) {
+func (s *shell) await(ctx, limited context.Context, c *call, command transport.Command) (transport.Result, error) {
 	start := time.Now()
 	finish := func() transport.Result {
 		r := c.result()
@@ -334,9 +349,6 @@ func (s *shell) await(ctx context.Context, c *call, command transport.Command) (
 		return finish(), nil
 	default:
 	}
-	limit := time.NewTimer(timeoutOf(command))
-	defer limit.Stop()
-	var cause error
 	select {
 	case <-c.done:
 		return finish(), nil
@@ -350,20 +362,11 @@ func (s *shell) await(ctx context.Context, c *call, command transport.Command) (
 			return transport.Result{}, s.garbled
 		}
 		return transport.Result{}, &lostShellError{sent: true, cause: s.link.whyDead("the remote shell ended")}
-	case <-ctx.Done():
-		cause = ctx.Err()
-	case <-limit.C:
-		cause = &transport.TimeoutError{Host: s.link.name, Command: command.String(), After: timeoutOf(command)}
+	case <-limited.Done():
 	}
+	cause := s.link.killed(ctx, command)
 	s.stop()
 	return transport.Result{}, cause
-}
-
-func timeoutOf(c transport.Command) time.Duration {
-	if c.Timeout > 0 {
-		return c.Timeout
-	}
-	return transport.DefaultTimeout
 }
 
 // lostShellError is a shell or session that ended before its commands. If nothing was sent, nothing can have run.

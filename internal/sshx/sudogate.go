@@ -52,7 +52,7 @@ func (l *link) checkSudo(ctx context.Context) error {
 	if g.accepted.Load() {
 		return nil
 	}
-	_, err := l.runInShell(ctx, nil)
+	_, err := l.runInShell(ctx, ctx, nil)
 	g.accepted.Store(err == nil)
 	if lost, ok := errors.AsType[*lostShellError](err); ok {
 		return &lostShellError{cause: lost.cause} // no command was sent

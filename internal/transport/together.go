@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 )
@@ -12,6 +14,8 @@ type flight struct {
 	done   chan struct{}
 	result Result
 	err    error
+	// exhausted says that the host was not reached or did not answer in time: asking again at once would only take as long.
+	exhausted bool
 }
 
 // Together is the connection for those who read at the same time as many others, and much the same: a read that is under way is not
@@ -44,15 +48,22 @@ func (t *together) Run(ctx context.Context, c Command) (Result, error) {
 	f, mine := t.board(c, epoch)
 	if mine {
 		f.result, f.err = t.next.Run(ctx, c)
+		_, unreachable := errors.AsType[*UnreachableError](f.err)
+		_, late := errors.AsType[*TimeoutError](f.err)
+		f.exhausted = unreachable || late
 		t.land(c, f)
 		return own(f.result), f.err
 	}
+	asked := time.Now()
 	select {
 	case <-f.done:
 	case <-ctx.Done():
 		return Result{}, context.Cause(ctx)
 	}
 	if f.err != nil { // perhaps because whoever asked was stopped
+		if c.Timeout = cmp.Or(c.Timeout, DefaultTimeout) - time.Since(asked); f.exhausted || c.Timeout <= 0 {
+			return Result{}, f.err
+		}
 		return t.next.Run(ctx, c)
 	}
 	t.mu.Lock()

@@ -100,3 +100,33 @@ func TestWhatWasFetchedAheadIsTakenFirst(t *testing.T) {
 	require.True(t, r.Cached)
 	require.Len(t, h.trips, 1)
 }
+
+// silent is a host whose reads take all of their time.
+type silent struct{ counted }
+
+func (*silent) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+	select {
+	case <-ctx.Done():
+		return transport.Result{}, ctx.Err()
+	case <-time.After(c.Timeout):
+		return transport.Result{}, &transport.TimeoutError{After: c.Timeout}
+	}
+}
+
+func TestWaitForASharedReadCountsAgainstTheLimit(t *testing.T) {
+	for name, senderStops := range map[string]time.Duration{"it times out": time.Hour, "its sender stops": 6 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				conn := transport.NewPrefetch(&silent{}).Together(func() (uint64, bool) { return 0, true })
+				look, began := transport.Command{Script: "look", Timeout: 10 * time.Second}, time.Now()
+				sender, stop := context.WithTimeout(t.Context(), senderStops)
+				defer stop()
+				go func() { _, _ = conn.Run(sender, look) }()
+				synctest.Wait()
+				_, err := conn.Run(t.Context(), look)
+				require.ErrorAs(t, err, new(*transport.TimeoutError))
+				require.Equal(t, look.Timeout, time.Since(began))
+			})
+		})
+	}
+}

@@ -36,7 +36,9 @@ type Command struct {
 	// Mutates says that the command may change the host. Connections used for planning refuse such commands, and the
 	// lab fails a test in which a command that is not marked changed something.
 	Mutates bool
-	// Timeout bounds the run; 0 means DefaultTimeout. Reaching it kills the remote command.
+	// Timeout bounds the whole call, with the wait for a connection and a session; 0 means DefaultTimeout. Reaching it
+	// kills the remote command (*TimeoutError), or keeps it from being sent (*UnreachableError). A command that mutates
+	// has all of it again once it is sent. In a batch it counts from the end of the command before.
 	Timeout time.Duration
 	// Output receives complete lines while the command runs. It must not block for long. May be nil.
 	Output func(stream Stream, line string)
