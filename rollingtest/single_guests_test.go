@@ -32,6 +32,9 @@ func fills(node, id, mebibytes string) lab.Fault {
 	return lab.Fault{Kind: "guests", Target: node, Value: id + " running=1 memory=" + mebibytes}
 }
 
+// viaPve2 leaves one guest, which goes to pve2: the node through which pve1 is drained.
+func viaPve2(s *shape) { s.guests = s.guests[:1] }
+
 // guestFaults are those of guests and of their ways.
 var guestFaults = []single{
 	{name: "nothing goes wrong", shape: three(both), stands: bothNew, never: []string{"failed"}},
@@ -104,6 +107,28 @@ var guestFaults = []single{
 		what: strikes(lab.Fault{Kind: "power-off", Target: "pve3", Phase: "migrate:transfer:100"}),
 		code: partly, says: []string{"vm 100 (guest100)", "the cluster has not seen pve3", "next: bring pve3 back", "pxrun resume"}, stands: "100 stopped, 102 stopped, pve1 new, pve1 out, pve3 down",
 		knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
+	},
+	{
+		name: "the node through which the cluster is read dies while guests come home from it", shape: three(noHA, viaPve2),
+		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve2", Phase: "migrate:transfer:100"}) }),
+		code: partly, says: []string{"the cluster has not seen pve2"}, never: []string{"did not finish within"},
+		stands: "100 stopped, pve1 new, pve1 out, pve2 down", knows: "pve1/drain/vm:100 pve1/ledger",
+	},
+	{
+		name: "the node through which the cluster is read dies while guests move to another", shape: three(noHA, with("parallel=1"), mayStop(103)),
+		what: trouble{begin: func(m *mix, _ *rand.Rand) {
+			m.fault(lab.Fault{Kind: "slow", Target: "pve1", Value: "20s", Phase: "migrate:transfer:100"})
+			when(hasHit, func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve2"}) }).begin(m, nil)
+		}},
+		code: partly, says: []string{"- vm 100 (guest100): pve1 → pve3, live", "pve2 is offline"},
+		stands: "100 on pve3, 103 stopped, pve2 down",
+	},
+	{
+		name: "a migration has died and left its lock", shape: three(),
+		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100:migrate"}) }),
+			func(m *mix) { m.w.on("pve1", "qm unlock 100") }),
+		code: partly, says: []string{"no migration is running", "on pve1: qm unlock 100"}, never: []string{"timed out"},
+		stands: "pve1 out", knows: "pve1/drain/vm:100 pve1/ledger",
 	},
 	{
 		name: "a target dies while guests move to it", shape: three(),

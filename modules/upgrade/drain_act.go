@@ -104,22 +104,6 @@ func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, too
 	}
 }
 
-// unlocked waits until nothing holds the guest: a backup, a snapshot. pxrun never takes a lock away.
-func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Guest) error {
-	locked := func(ctx context.Context) error {
-		site, err := moves.ReadFrom(ctx, t, e.w.actor)
-		if err != nil {
-			return err
-		}
-		g, ok := site.Guest(which.ID)
-		if ok && g.Lock != "" && !(g.Lock == "migrate" && (g.ByHA() || moves.UnderWay(ctx, t, []guest.Guest{g})[g.ID])) {
-			return fmt.Errorf("%s is locked (%s); look: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
-		}
-		return nil
-	}
-	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s is unlocked", which), Check: locked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second})
-}
-
 // stall deals with a machine whose move was ended since it would not have ended by itself.
 func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.StallError) error {
 	if m.args.OnStall != "shutdown" {

@@ -84,7 +84,8 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return f.explain(ctx, t, since, err)
 	}
-	if err := f.awaitEmpty(ctx, t); err != nil {
+	err = members.WhileSeen(ctx, t, []string{f.actor}, f.node, func(ctx context.Context) error { return f.awaitEmpty(ctx, t) })
+	if err != nil {
 		return f.explain(ctx, t, since, err)
 	}
 	return nil
@@ -126,7 +127,7 @@ func (f *evacuation) lockedGuest(ctx context.Context, t module.Target, except ma
 	if len(f.failed) == 0 {
 		return nil, nil
 	}
-	site, err := moves.ReadFrom(ctx, t, f.actor)
+	site, err := moves.Read(ctx, t, f.actor)
 	if err != nil {
 		return nil, err
 	}
@@ -176,21 +177,31 @@ func (f *evacuation) frozenOn(s *ha.State) []string {
 	return frozen
 }
 
+// read reads the HA manager's state from the acting node, or from another if that one fails.
 func (f *evacuation) read(ctx context.Context, t module.Target) (*ha.State, error) {
-	conn, err := t.Conn(ctx, f.actor)
+	return members.Ask(ctx, members.Peers(t, f.actor), func(ctx context.Context, node string) (*ha.State, error) {
+		if node == f.actor {
+			return f.readFrom(ctx, t, node, &f.poll)
+		}
+		return f.readFrom(ctx, t, node, &ha.Follower{})
+	})
+}
+
+func (f *evacuation) readFrom(ctx context.Context, t module.Target, from string, poll *ha.Follower) (*ha.State, error) {
+	conn, err := t.Conn(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	s, err := f.poll.Read(ctx, f.actor, conn, f.node)
+	s, err := poll.Read(ctx, from, conn, f.node)
 	if err != nil {
 		return nil, err
 	}
 	if !s.Quorate {
-		return nil, fmt.Errorf("%s has no quorum: its data is stale", f.actor)
+		return nil, fmt.Errorf("%s has no quorum: its data is stale", from)
 	}
 	for _, name := range []string{"manager", "lrm", "guests"} {
 		if why := s.Unread[name]; why != "" {
-			return nil, fmt.Errorf("the HA manager's %s cannot be read on %s: %s", name, f.actor, why)
+			return nil, fmt.Errorf("the HA manager's %s cannot be read on %s: %s", name, from, why)
 		}
 	}
 	if s.Manager == nil {

@@ -179,11 +179,15 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 	work := pool.New().WithMaxGoroutines(64)
 	for i, node := range nodes {
 		work.Go(func() {
+			read := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{ranFile}, Timeout: 20 * time.Second}
+			var r transport.Result
 			conn, err := t.Conn(ctx, node)
-			if err != nil {
-				return // the proof of health tells of the node
+			if err == nil {
+				r, err = conn.Run(ctx, read)
 			}
-			r, err := conn.Run(ctx, transport.Command{Script: `[ -e "$1" ] && cat "$1"; true`, Argv: []string{ranFile}, Timeout: 20 * time.Second})
+			if (err != nil || r.Exit != 0) && ctx.Err() == nil {
+				t.Warn(node, "the record of the guests that ran on "+node+" cannot be read: they may be missing from this check")
+			}
 			var l ledger
 			if err == nil && json.Unmarshal(r.Stdout, &l) == nil && l.Run == t.Run() {
 				notes[i] = l

@@ -66,7 +66,7 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 	}
 	var dead []deadGuest
 	look := func(ctx context.Context) error {
-		site, err := moves.ReadFrom(ctx, t, f.w.actor)
+		site, err := moves.Read(ctx, t, f.w.actor)
 		if err != nil {
 			return err
 		}

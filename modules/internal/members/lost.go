@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -39,8 +41,8 @@ type sign struct {
 }
 
 // WhileSeen does something that a node is at work on, and ends the wait with a LostError when the cluster has not seen that node for a
-// while. What the cluster sees is asked of others, the first of them that answers and has quorum; where none does, nothing is known, and
-// the wait goes on.
+// while. What the cluster sees is asked of all its nodes, others first; where none answers, nothing is known, and the
+// wait goes on.
 func WhileSeen(ctx context.Context, t module.Target, others []string, node string, do func(context.Context) error) error {
 	return while(ctx, t, do, seen(t, others, node))
 }
@@ -100,7 +102,10 @@ func lasts(ctx context.Context, t module.Target, is func(context.Context) bool) 
 		if pause(ctx, t) != nil {
 			return false
 		}
-		if away += lostEvery; !is(ctx) {
+		asked := time.Now()
+		if is(ctx) {
+			away += lostEvery + time.Since(asked)
+		} else {
 			away = 0
 		}
 	}
@@ -118,22 +123,35 @@ func hangs(ctx context.Context, t module.Target, node string) bool {
 	return late || err == nil && (r.Exit == 124 || r.Exit == 137) // ended by timeout, or killed
 }
 
+// unseen reports whether the cluster has lost a node. A node without quorum is believed only if no quorate one answers,
+// as when one of two nodes has died.
 func unseen(ctx context.Context, t module.Target, others []string, node string) bool {
-	for _, name := range others {
-		if name == node {
-			continue
-		}
+	nodes := slices.DeleteFunc(Peers(t, others...), func(name string) bool { return name == node })
+	if len(nodes) == 0 {
+		return false
+	}
+	var missed atomic.Bool
+	lost, err := Ask(ctx, append(nodes, node), func(ctx context.Context, name string) (bool, error) {
 		conn, err := t.Conn(ctx, name)
 		if err != nil {
-			continue
+			return false, err
 		}
 		r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: lostEvery})
-		if err != nil || r.Exit != 0 {
-			continue
+		if err != nil {
+			return false, err
 		}
-		if m, err := pve.ParseMembers(r.Stdout); err == nil && m.Cluster != nil && bool(m.Cluster.Quorate) {
-			return !m.Online(node)
+		m, err := pve.ParseMembers(r.Stdout)
+		if err != nil {
+			return false, err
 		}
-	}
-	return false
+		if _, member := m.Member(node); m.Cluster == nil || !member {
+			return false, fmt.Errorf("%s is not in a cluster with %s", name, node)
+		}
+		if !m.Cluster.Quorate {
+			missed.CompareAndSwap(false, !m.Online(node))
+			return false, fmt.Errorf("%s has no quorum", name)
+		}
+		return !m.Online(node), nil
+	})
+	return lost || err != nil && missed.Load()
 }

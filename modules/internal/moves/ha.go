@@ -120,6 +120,8 @@ func (f *following) there(ctx context.Context, t module.Target) error {
 		return module.Fatal(fmt.Errorf("the HA manager has %s in state error on %s", g, service.Node))
 	case service.Node == f.m.Guest.Node && (service.State == "started" || service.State == "stopped") && g.Lock == "" && g.Node == f.m.Guest.Node:
 		return module.Fatal(fmt.Errorf("the HA manager tried and failed: %s is %s on %s again", g, service.State, service.Node))
+	case service.State == "started" && service.Node == g.Node && g.Node != f.m.Guest.Node && g.Node != f.m.Target:
+		return module.Fatal(fmt.Errorf("the HA manager has put %s on %s instead", g, g.Node))
 	case Migrating(service) && f.tries.Failed(g.SID()) > 0:
 		return module.Fatal(fmt.Errorf("the HA manager tried and failed, and keeps trying: %s is still on %s", g, service.Node))
 	default:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ReadFrom reads the cluster's guests from a node. One that cannot tell all of it is of no use.
@@ -28,9 +29,20 @@ func ReadFrom(ctx context.Context, t module.Target, host string) (*guest.Site, e
 	return site, nil
 }
 
-// Again reads the cluster from the acting node, and some nodes themselves.
+// Read reads the cluster's guests from the acting node, or from another of its cluster if that one fails.
+func Read(ctx context.Context, t module.Target, actor string) (*guest.Site, error) {
+	return members.Ask(ctx, members.Peers(t, actor), func(ctx context.Context, node string) (*guest.Site, error) {
+		site, err := ReadFrom(ctx, t, node)
+		if err == nil && node != actor && !slices.Contains(site.Names(), actor) {
+			return nil, fmt.Errorf("%s is not in a cluster with %s", node, actor)
+		}
+		return site, err
+	})
+}
+
+// Again reads the cluster, and some nodes themselves.
 func Again(ctx context.Context, t module.Target, actor string, nodes ...string) (*guest.Site, error) {
-	site, err := ReadFrom(ctx, t, actor)
+	site, err := Read(ctx, t, actor)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ type Move struct {
 	guest.Move
 	// Mine is a guest that is on its way already, by a job of an earlier run.
 	Mine bool
-	// Actor is the node on which the cluster is read.
+	// Actor is the node on which the cluster is read, as long as it answers.
 	Actor   string
 	Options guest.Options
 	// Shutdown is how long a container may take to shut down, Timeout how long the whole move may take.
@@ -113,11 +113,16 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	m.running, _ = site.Runs(g)
 	switch {
 	case m.Mine:
-		return m.follow(ctx, t)
+		return m.watched(ctx, t, func(ctx context.Context) error { return m.follow(ctx, t) })
 	case m.ByHA:
-		return m.byHA(ctx, t, site)
+		return m.watched(ctx, t, func(ctx context.Context) error { return m.byHA(ctx, t, site) })
 	}
 	return m.byHand(ctx, t)
+}
+
+// watched ends a wait for the move when its source or its target is lost, or hangs.
+func (m *Move) watched(ctx context.Context, t module.Target, wait func(context.Context) error) error {
+	return members.WhileAnswering(ctx, t, []string{m.Actor}, []string{m.Guest.Node, m.Target}, wait)
 }
 
 // jobName is the name of the job that moves a guest.
@@ -130,20 +135,30 @@ func UnderWay(ctx context.Context, t module.Target, guests []guest.Guest) map[in
 		if g.Lock != "migrate" {
 			continue
 		}
-		if active, err := jobActive(ctx, t, g); err == nil && active {
+		if active, err := JobActive(ctx, t, g); err == nil && active {
 			out[g.ID] = true
 		}
 	}
 	return out
 }
 
-func jobActive(ctx context.Context, t module.Target, g guest.Guest) (bool, error) {
+// JobActive reports whether the job that moves a guest is running. An answer that does not say so is an error.
+func JobActive(ctx context.Context, t module.Target, g guest.Guest) (bool, error) {
 	conn, err := t.Conn(ctx, g.Node)
 	if err != nil {
 		return false, err
 	}
 	r, err := conn.Run(ctx, transport.Command{Argv: []string{"systemctl", "is-active", detach.Unit(g.Node, jobName(g.ID))}})
-	return err == nil && r.Out() == "active", err
+	if err != nil {
+		return false, err
+	}
+	switch r.Out() {
+	case "active", "activating", "deactivating":
+		return true, nil
+	case "inactive", "failed", "unknown":
+		return false, nil
+	}
+	return false, fmt.Errorf("%s: whether the migration of %s runs is not known: systemctl is-active: exit %d", g.Node, g, r.Exit)
 }
 
 // follow waits for the end of a migration that an earlier run began, and judges by where the guest is then.
@@ -153,7 +168,7 @@ func (m *Move) follow(ctx context.Context, t module.Target) error {
 		m.running = false // it may be down for its restart: whether it ran before is not known
 	}
 	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", source), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
-		active, err := jobActive(ctx, t, source)
+		active, err := JobActive(ctx, t, source)
 		if err == nil && active {
 			err = errors.New("it is running (look: " + m.look() + ")")
 		}
@@ -215,7 +230,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 	var lines Tail
 	c.Output = func(_ transport.Stream, line string) { lines.Add(line) }
 	var r transport.Result
-	err := members.WhileAnswering(ctx, t, []string{m.Actor, m.Guest.Node}, []string{m.Guest.Node, m.Target}, func(ctx context.Context) (err error) {
+	err := m.watched(ctx, t, func(ctx context.Context) (err error) {
 		r, err = t.Detach(ctx, m.Guest.Node, module.Job{Name: jobName(m.Guest.ID), Command: c, Timeout: m.Timeout})
 		return err
 	})
@@ -274,7 +289,7 @@ const endTime = 3 * time.Minute
 // end tells a migration that is still at work to end: qm defers the signal, ends the migration and cleans up (reference §6.1). It
 // returns nil if the migration was not at work any more.
 func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
-	if active, err := jobActive(ctx, t, m.Guest); err == nil && !active {
+	if active, err := JobActive(ctx, t, m.Guest); err == nil && !active {
 		return nil
 	}
 	conn, err := t.Conn(ctx, m.Guest.Node)
@@ -290,7 +305,7 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 	}
 	var last verdict
 	err = t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
-		if active, err := jobActive(ctx, t, m.Guest); err != nil || active {
+		if active, err := JobActive(ctx, t, m.Guest); err != nil || active {
 			return errors.Join(err, errors.New("it is running (look: "+m.look()+")"))
 		}
 		site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
@@ -320,6 +335,9 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 func (m *Move) stuck(ctx context.Context, t module.Target, why error) error {
 	failed := fmt.Errorf("%s: %w", m.Guest, why)
 	if m.running && m.Guest.Kind == guest.VM {
+		if _, hangs := errors.AsType[*members.HungError](why); hangs {
+			failed = fmt.Errorf("%w\n  check: if it hung at the switch-over, the machine is paused: qm status %d --verbose", failed, m.Guest.ID)
+		}
 		if _, ended := errors.AsType[*StallError](m.end(ctx, t, nil)); ended {
 			return failed
 		}
@@ -430,21 +448,27 @@ func (m *Move) paused(ctx context.Context, t module.Target) error {
 	if m.Guest.Kind != guest.VM || !m.running {
 		return nil
 	}
-	conn, err := t.Conn(ctx, m.Target)
-	if err != nil {
-		return err
+	state, err := QEMUState(ctx, t, m.Target, m.Guest.ID)
+	if err == nil && state != "running" {
+		return fmt.Errorf("QEMU says %s (look: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
 	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"qm", "status", strconv.Itoa(m.Guest.ID), "--verbose"}})
+	return err
+}
+
+// QEMUState is what QEMU on a node says of a machine: running, paused, postmigrate.
+func QEMUState(ctx context.Context, t module.Target, node string, id int) (string, error) {
+	conn, err := t.Conn(ctx, node)
 	if err != nil {
-		return err
+		return "", err
+	}
+	r, err := conn.Run(ctx, transport.Command{Argv: []string{"qm", "status", strconv.Itoa(id), "--verbose"}})
+	if err != nil {
+		return "", err
 	}
 	for line := range strings.Lines(string(r.Stdout)) {
 		if state, ok := strings.CutPrefix(strings.TrimSpace(line), "qmpstatus:"); ok {
-			if state = strings.TrimSpace(state); state != "running" {
-				return fmt.Errorf("QEMU says %s (look: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
-			}
-			return nil
+			return strings.TrimSpace(state), nil
 		}
 	}
-	return errors.New("its state cannot be read")
+	return "", errors.New("its state cannot be read")
 }

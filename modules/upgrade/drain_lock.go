@@ -1,0 +1,67 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// orphanLooks is how often in a row a lock must be seen without its task: the task may end between the two reads.
+const orphanLooks = 3
+
+// unlocked waits until nothing holds the guest: a backup, a snapshot. pxrun never takes a lock away.
+func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Guest) error {
+	orphaned := 0
+	locked := func(ctx context.Context) error {
+		site, err := moves.Read(ctx, t, e.w.actor)
+		if err != nil {
+			return err
+		}
+		g, ok := site.Guest(which.ID)
+		if !ok || g.Lock == "" || g.Lock == "migrate" && (g.ByHA() || moves.UnderWay(ctx, t, []guest.Guest{g})[g.ID]) {
+			return nil
+		}
+		if orphaned++; g.Lock != "migrate" || mayMigrate(ctx, t, g) {
+			orphaned = 0
+		}
+		if orphaned == orphanLooks {
+			return module.Fatal(orphanedLock(ctx, t, g))
+		}
+		return fmt.Errorf("%s is locked (%s); look: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
+	}
+	return members.WhileSeen(ctx, t, nil, e.node, func(ctx context.Context) error {
+		return t.WaitFor(ctx, module.Condition{
+			Name: fmt.Sprintf("%s is unlocked", which), Check: locked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second,
+		})
+	})
+}
+
+// mayMigrate reports whether a task is running for a guest, or a node cannot tell.
+func mayMigrate(ctx context.Context, t module.Target, g guest.Guest) bool {
+	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true})
+	return f.WorkersErr != nil || slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Err != nil }) ||
+		slices.ContainsFunc(f.Workers, func(w gates.Worker) bool { return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" })
+}
+
+// orphanedLock explains the lock of a migration that has died. One that died at the switch-over has left its VM paused.
+func orphanedLock(ctx context.Context, t module.Target, g guest.Guest) error {
+	saw, cure := "", fmt.Sprintf("%s unlock %d", g.Kind.Tool(), g.ID)
+	if g.Kind == guest.VM {
+		if state, err := moves.QEMUState(ctx, t, g.Node, g.ID); err != nil {
+			saw = ", and it may be paused"
+		} else if state != "running" {
+			saw, cure = ", and QEMU says "+state, fmt.Sprintf("%s; qm resume %d", cure, g.ID)
+		}
+	}
+	return fmt.Errorf("%s is locked (migrate), and no migration is running: the last one has died%s\n"+
+		"  next: check that it runs on no other node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
+}
