@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -68,6 +69,7 @@ type ended struct {
 	code    int    // of the first run
 	out     string // of the first run
 	resumes int
+	advice  []string // what a person had to do because a resume said so
 }
 
 const (
@@ -108,11 +110,44 @@ func (m *mix) run(r *rand.Rand) ended {
 			_ = m.w.lab.Clock().Sleep(m.t.Context(), time.Minute)
 		}
 		m.keep("resumed", code, out)
+		if code != done {
+			e.advice = append(e.advice, m.followAdvice(out)...)
+		}
 	}
 	if left := m.clean(); left != "" {
 		m.fail("in the end: %s", left)
 	}
 	return e
+}
+
+var (
+	deadLock   = regexp.MustCompile(`no migration is running: the last one has died.*\s+next: .* then, on (\w+): (.*)`)
+	onNewerOut = regexp.MustCompile(`fix: stop the machine until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
+)
+
+// followAdvice does what the guide's table says for the two outcomes that a resume alone does not end. Neither is
+// accepted without a fault of the lab.
+func (m *mix) followAdvice(out string) (did []string) {
+	if len(m.faults) == 0 {
+		return nil
+	}
+	for _, lock := range deadLock.FindAllStringSubmatch(out, -1) {
+		m.w.on(lock[1], lock[2])
+		did = append(did, lock[2])
+	}
+	var policies []string
+	for _, vm := range onNewerOut.FindAllStringSubmatch(out, -1) {
+		id, _ := strconv.Atoi(vm[1])
+		m.w.watch.allowStop(id)
+		policies = append(policies, fmt.Sprintf(`"%d"="shutdown"`, id))
+	}
+	if len(policies) > 0 {
+		arg := "guests={" + strings.Join(slices.Compact(policies), ",") + "}"
+		code, out := m.next.upgrade("--arg", arg)
+		m.keep("started again", code, out)
+		did = append(did, arg)
+	}
+	return did
 }
 
 // mend ends all troubles, as people do who see to a cluster.

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -55,6 +57,15 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 	}
 	mixes(t, 20247897, 1)  // without HA, a resume must still begin with the node that has noout
 	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
+	for seed, advice := range map[uint64]string{
+		20247963: `guests={"103"="shutdown"}`,    // HA returns a VM to a half upgraded node whose agent is down
+		20248247: "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
+	} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			require.Equal(t, []string{advice}, mixOf(t, seed).advice)
+		})
+	}
 }
 
 // mixes runs those of n seeds, several at once.
@@ -69,9 +80,15 @@ func mixes(t *testing.T, first uint64, n int) {
 					t.Logf("again: go test ./rollingtest -run TestMixes -seed %d", seed)
 				}
 			})
-			r := rand.New(rand.NewPCG(seed, 1))
-			s := draw(r)
-			upgradeWith(t, s, seed, drawTroubles(r, s)...)
+			mixOf(t, seed)
 		})
 	}
+}
+
+// mixOf runs the mix of a seed.
+func mixOf(t *testing.T, seed uint64) ended {
+	t.Helper()
+	r := rand.New(rand.NewPCG(seed, 1))
+	s := draw(r)
+	return upgradeWith(t, s, seed, drawTroubles(r, s)...)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pxrun/pxrun/lab"
 )
 
 // How long what must always hold may fail to hold while daemons agree on a change.
@@ -43,6 +45,7 @@ type watch struct {
 	since   map[string]time.Duration
 	excused map[int]string // guests that a fault stopped
 	missing map[int]string // guests that nothing excuses so far
+	paused  map[int]bool   // VMs that a hanging pmxcfs has caught at their switch-over; they must run again in the end
 	drained bool           // whether any node was ever out
 	reboots map[string]int // that pxrun asked for
 	must    map[int]placed // guests that ran in the beginning
@@ -51,8 +54,8 @@ type watch struct {
 func newWatch(w *world) *watch {
 	v := &watch{
 		w: w, stop: make(chan struct{}), said: map[string]bool{}, boot: map[string]string{}, up: map[string]bool{}, sent: map[string]bool{},
-		reboots: map[string]int{},
-		hits:    map[int]int{}, runs: map[int][]string{}, since: map[string]time.Duration{}, excused: map[int]string{}, missing: map[int]string{}, must: map[int]placed{},
+		reboots: map[string]int{}, paused: map[int]bool{},
+		hits: map[int]int{}, runs: map[int][]string{}, since: map[string]time.Duration{}, excused: map[int]string{}, missing: map[int]string{}, must: map[int]placed{},
 	}
 	for _, g := range w.shape.guests {
 		if g.Running {
@@ -195,7 +198,8 @@ func (v *watch) guests() {
 		}
 		was, must := v.must[g.ID]
 		away := v.lasting(fmt.Sprint("guest ", g.ID), must && len(where) == 0, guestHolds)
-		if away && !was.mayStop && v.excused[g.ID] == "" && v.missing[g.ID] == "" {
+		v.paused[g.ID] = len(where) == 0 && (v.paused[g.ID] || v.hangsUnder(g))
+		if away && !was.mayStop && !v.paused[g.ID] && v.excused[g.ID] == "" && v.missing[g.ID] == "" {
 			v.missing[g.ID] = fmt.Sprintf("guest %d, which may not stop, runs no more since %s (last on %s)", g.ID, v.w.lab.Clock().Elapsed().Round(time.Second), strings.Join(v.runs[g.ID], ", "))
 		}
 		if len(where) > 0 {
@@ -203,6 +207,13 @@ func (v *watch) guests() {
 			v.runs[g.ID] = where
 		}
 	}
+}
+
+// hangsUnder reports whether pmxcfs hangs on the node where a VM ran last.
+func (v *watch) hangsUnder(g placed) bool {
+	return g.Type != "lxc" && slices.ContainsFunc(v.w.lab.Faults(), func(f lab.Fault) bool {
+		return f.Kind == "pmxcfs-hang" && f.Hits > 0 && slices.Contains(v.runs[g.ID], f.Target)
+	})
 }
 
 // direction notes a guest that has gone from Proxmox VE 9 to 8.
@@ -251,4 +262,13 @@ func (v *watch) troubled() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return len(v.broken) > 0
+}
+
+// allowStop notes that a person has given a guest the policy shutdown.
+func (v *watch) allowStop(id int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	g := v.must[id]
+	g.mayStop = true
+	v.must[id] = g
 }

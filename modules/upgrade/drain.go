@@ -133,7 +133,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 	return rolling.Situation{
 		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away, Policies: args.policies(), Return: rolling.Return(args.BringHome),
 		Tolerated: args.Tolerate, Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
-		Scheduler: w.Scheduler, Space: w.Space,
+		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 	}
 }
 
@@ -163,7 +163,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if b != nil {
 		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed
 	}
-	w, err := look(ctx, t, node, away)
+	w, err := lookWithLedgers(ctx, t, node, away)
 	if err != nil {
 		return nil, false, err
 	}

@@ -6,22 +6,47 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/sourcegraph/conc"
 )
 
-// addEarlierDrains tells a proof what earlier drains of these nodes have done to guests. Only nodes in maintenance are asked for
-// their ledgers, so that an ordinary plan costs no further round trip.
-func (w *world) addEarlierDrains(ctx context.Context, t module.Target, s *rolling.Situation, nodes []string) error {
-	if w.HA == nil || w.HA.Manager == nil {
-		return nil
+// lookWithLedgers is look for those who choose nodes and targets: it also reads which nodes a drain has left out of service.
+// Without HA only their ledgers tell.
+func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
+	if t.Cluster() == nil {
+		return nil, errNoCluster
 	}
-	s.Displaced = map[int]string{}
-	for _, node := range w.HA.Manager.Maintenance {
-		if n := w.Nodes[node]; n == nil || n.Err != nil || !slices.Contains(nodes, node) {
-			continue
+	nodes := t.Cluster().Nodes
+	ledgers, errs := make([]*ledger, len(nodes)), make([]error, len(nodes))
+	var reads conc.WaitGroup
+	for i, node := range nodes {
+		if !slices.Contains(away, node) {
+			reads.Go(func() { ledgers[i], errs[i] = readLedger(ctx, t, node) })
 		}
-		l, err := readLedger(ctx, t, node)
-		if err != nil {
-			return err
+	}
+	w, err := look(ctx, t, avoid, away)
+	reads.Wait()
+	if err != nil {
+		return nil, err
+	}
+	w.ledgers = map[string]*ledger{}
+	for i, node := range nodes {
+		if n := w.Nodes[node]; errs[i] != nil && n != nil && n.Err == nil {
+			n.Err = errs[i] // it may be out, so it neither goes nor gets guests
+		}
+		if ledgers[i] != nil {
+			w.ledgers[node] = ledgers[i]
+		}
+	}
+	return w, nil
+}
+
+// addEarlierDrains tells a proof what earlier drains of these nodes have done to guests.
+func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
+	s.Displaced = map[int]string{}
+	for _, node := range nodes {
+		l := w.ledgers[node]
+		if l == nil {
+			continue
 		}
 		s.Suspended = append(s.Suspended, l.suspendedIDs(w.Site)...)
 		for _, g := range w.Guests {
@@ -30,5 +55,4 @@ func (w *world) addEarlierDrains(ctx context.Context, t module.Target, s *rollin
 			}
 		}
 	}
-	return nil
 }

@@ -20,7 +20,7 @@ const drainRetry = 30 * time.Second
 
 // roll proves the whole run on one snapshot, or says which node is next.
 func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (module.Course, error) {
-	w, err := look(ctx, t, "", slices.Concat(r.Away, r.Failed))
+	w, err := lookWithLedgers(ctx, t, "", slices.Concat(r.Away, r.Failed))
 	if err != nil {
 		return module.Course{}, err
 	}
@@ -154,7 +154,6 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			continue
 		}
 		n := rolling.Node{Name: h.Name, Work: workOf(h), Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
-		n.Drained = slices.Contains(asked, h.Name) && w.keepsNoout(ctx, t, h.Name)
 		if host, ok := t.Site().Host(h.Name); ok {
 			n.Site = siteOf(host)
 		}
@@ -162,9 +161,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	w.keepVersions(s.Nodes)
 	alike(s.Nodes)
-	if err := w.addEarlierDrains(ctx, t, &s, asked); err != nil {
-		return s, err
-	}
+	w.addEarlierDrains(&s, asked)
 	if r.Planning {
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
 	}

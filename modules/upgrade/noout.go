@@ -20,15 +20,6 @@ func (e emptying) wantsNoout() []string {
 	return slices.DeleteFunc(e.w.buckets(e.node), func(b string) bool { return e.w.ceph.Map.HasOn(b, "noout") })
 }
 
-// keepsNoout reports whether a drain has left noout set for a node. Its ledger is read only if the flag is there.
-func (w *world) keepsNoout(ctx context.Context, t module.Target, node string) bool {
-	if w.ceph == nil || !slices.ContainsFunc(w.buckets(node), func(b string) bool { return w.ceph.Map.HasOn(b, "noout") }) {
-		return false
-	}
-	l, err := readLedger(ctx, t, node)
-	return err == nil && l != nil && l.Noout
-}
-
 // nooutNote is a file for each host of the CRUSH map for which this tool has set noout, on the node from which it did: what the note is
 // missing for was set by somebody else, and is not taken away.
 const nooutNote = notesDir + "/noout-"

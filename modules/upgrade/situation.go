@@ -28,6 +28,8 @@ type world struct {
 	ceph  *ceph.Cluster // nil without Ceph
 	// silence is why Ceph, which is there, says nothing.
 	silence string
+	// ledgers are those of the nodes that are out of service; only lookWithLedgers reads them.
+	ledgers map[string]*ledger
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is

@@ -209,6 +209,10 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 		m.leave(l, "it cannot move: "+blocks[0].Saw)
 	default:
 		for _, b := range blocks {
+			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {
+				// No other node can be upgraded first while this one is out.
+				b.Fix, b.Override = "stop the machine until "+l.plan.From+" is finished: live migrations go to newer versions only", shutIt
+			}
 			l.block(b)
 		}
 	}

@@ -20,14 +20,14 @@ func (m *sim) without(set []int) []string {
 	return slices.Compact(names)
 }
 
-// others are nodes that are out without the run's doing: offline, or in maintenance and not to be released by the run.
+// others are nodes that are out without the run's doing: offline, or out of service and not to be released by the run.
 func (m *sim) others() (names []string) {
 	for i := range m.places {
 		p := &m.places[i]
 		if slices.Contains(m.s.Failed, p.name) || slices.Contains(m.s.Away, p.name) {
 			continue
 		}
-		if !m.x.Online(p.name) || p.maintained && p.back {
+		if !m.x.Online(p.name) || (p.maintained || p.drained) && p.back {
 			names = append(names, p.name)
 		}
 	}
@@ -56,9 +56,13 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	}
 	is(m.counted, "out already (offline or in maintenance), and not by this run")
 	is(failed, "out already, having failed in this run")
+	fix := "bring it back, or end its maintenance"
+	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
+		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
+	}
 	return &Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: "no more than " + fmt.Sprint(m.limit(one)) + " out at once",
-		Look: "pvecm nodes; ha-manager status", Fix: "bring it back, or end its maintenance", Override: "name it in tolerate, or raise max_unavailable",
+		Look: "pvecm nodes; ha-manager status", Fix: fix, Override: "name it in tolerate, or raise max_unavailable",
 	}
 }
 

@@ -18,7 +18,7 @@ func (t turn) free() bool { return t >= anytime && t <= haMaster }
 // turn is that of a node.
 func (m *sim) turn(p *place) turn {
 	switch {
-	case p.maintained, p.node.Drained:
+	case p.maintained, p.drained:
 		return begun
 	case p.name == m.s.Own.Node:
 		return ours

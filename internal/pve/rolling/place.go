@@ -140,7 +140,7 @@ func (m *sim) board() *board {
 	b := &board{open: make([]int, 0, n), free: make([]int64, n), back: make([]bool, n), part: make([]float64, n)}
 	for i := range m.places {
 		p := &m.places[i]
-		if p.unfit == "" && !p.out {
+		if p.unfit == "" && !p.out && !p.drained {
 			b.open = append(b.open, i)
 		}
 		b.free[i], b.back[i], b.part[i] = p.free, p.back, 1/float64(max(p.capacity, 1))

@@ -45,7 +45,8 @@ type place struct {
 	out, back, maintained bool
 	first                 int64 // what was free at the beginning
 	upgraded              bool
-	hardware              int // nodes of one number can run the same
+	drained               bool // out of service by an earlier drain
+	hardware              int  // nodes of one number can run the same
 	// ahead is how many older versions nodes run that are yet to be upgraded: machines that run here cannot go there before.
 	ahead    int
 	here     []int
@@ -104,6 +105,7 @@ func newSim(s *Situation) *sim {
 // place reads what is known of a node.
 func (m *sim) place(name string) place {
 	p := place{name: name, back: true, haOnline: true}
+	p.drained = slices.Contains(m.s.Drained, name) && !slices.Contains(m.s.Done, name)
 	asked := m.s.Site.Nodes[name]
 	switch {
 	case !m.x.Online(name):
@@ -240,7 +242,7 @@ func (r *resident) flip(from, to string) {
 // finish says that a node is through.
 func (m *sim) finish(at int) {
 	p := &m.places[at]
-	p.out, p.back, p.upgraded = false, true, true
+	p.out, p.drained, p.back, p.upgraded = false, false, true, true
 	_, started := m.autostarted(at)
 	p.free -= started
 	if p.maintained {

@@ -23,6 +23,9 @@ type Situation struct {
 	// Away are nodes of the run that are out right now, Failed those whose state is not known: both take no guests and are
 	// counted as nodes that do not vote.
 	Away, Failed []string
+	// Drained are nodes that a drain has taken out of service and that are not released yet, with or without HA. They take no
+	// guests and go first; those that the run does not go over count as out. Nodes that are Done are in service.
+	Drained []string
 	// Tolerated are nodes that may be out without the run's doing: they do not count against its number.
 	Tolerated []string
 	Policies  Policies
@@ -65,8 +68,6 @@ type Node struct {
 	Idle string
 	// Site is the place that it stands in, for limits by site.
 	Site string
-	// Drained says that an earlier drain has left noout set for it, which keeps all other nodes from going.
-	Drained bool
 	// Canary says that it is to go first.
 	Canary bool
 	// ReserveBytes of memory are not for guests here: the ARC of ZFS, say.

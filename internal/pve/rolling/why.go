@@ -65,6 +65,8 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 		return strings.TrimPrefix(p.unfit, p.name+" "), 0
 	case p.out:
 		return "is out itself", 0
+	case p.drained:
+		return "is out of service: a drain has not been released", 0
 	}
 	move, known := v.no[to]
 	if !known {
