@@ -8,6 +8,8 @@ type Census struct {
 	At int64 `json:"at"`
 	// Running are the IDs of the guests, sorted.
 	Running []int `json:"running,omitempty"`
+	// Arrived names those of them that have come or started since the node's last census: "vm 100 (web01)".
+	Arrived []string `json:"arrived,omitempty"`
 }
 
 // Kind names the record.

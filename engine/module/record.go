@@ -27,6 +27,8 @@ type (
 		Took time.Duration `json:"took_ns"`
 		// Least says that it is still down: Took is how long it has been so far.
 		Least bool `json:"least,omitempty"`
+		// Ago is how long before this record it ran again, where that was found out later.
+		Ago time.Duration `json:"ago_ns,omitempty"`
 	}
 	// Votes is a reading of the quorum.
 	Votes struct {

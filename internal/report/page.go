@@ -184,6 +184,8 @@ type (
 	PageMove struct {
 		At time.Time `json:"at"`
 		module.Moved
+		// Inferred says that no process saw it end: the guest was found on the other node, at At.
+		Inferred bool `json:"inferred,omitempty"`
 	}
 	// PageGuest is what a guest's users felt.
 	PageGuest struct {
@@ -194,6 +196,8 @@ type (
 		Stopped   time.Duration `json:"stopped_ns,omitempty"`
 		Restarts  int           `json:"restarts,omitempty"`
 		Stops     int           `json:"stops,omitempty"`
+		// Unmeasured are those of Restarts whose time is not known, and not in Restarted.
+		Unmeasured int `json:"unmeasured_restarts,omitempty"`
 		// Down says that it was not seen running again; Since when it is down.
 		Down  bool      `json:"down,omitempty"`
 		Since time.Time `json:"since,omitzero"`

@@ -22,6 +22,7 @@ type pageMaker struct {
 	open    map[[2]string]time.Time   // changes under way: since when, by step and host
 	broken  map[[2]string]event.Event // changes that failed in tasks that have not ended
 	guests  map[string]int
+	where   whereabouts
 	gates   map[gateKey]int
 	pkgs    map[[2]string]int // host and package to changes
 	changes []pageChange
@@ -43,8 +44,9 @@ type pageChange struct {
 
 func newPageMaker(of PageOf) *pageMaker {
 	return &pageMaker{
-		p:  &Page{Type: "report", Run: of.Run, Command: of.Command, Runbook: of.Runbook, Cluster: of.Cluster, By: of.By, Version: of.Version, Lab: of.Lab, Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location, flags: of.Flags},
-		of: of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
+		p:     &Page{Type: "report", Run: of.Run, Command: of.Command, Runbook: of.Runbook, Cluster: of.Cluster, By: of.By, Version: of.Version, Lab: of.Lab, Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location, flags: of.Flags},
+		where: newWhereabouts(),
+		of:    of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
 		gates: map[gateKey]int{}, broken: map[[2]string]event.Event{}, pkgs: map[[2]string]int{}, kept: map[[2]string]int{}, seen: map[string]int{},
 	}
 }
@@ -71,6 +73,7 @@ func (m *pageMaker) add(e event.Event) {
 	}
 	now := m.attempt()
 	now.Ended = e.Time
+	m.follow(e)
 	switch b := e.Body.(type) {
 	case event.Interrupted:
 		now.Interrupts = max(now.Interrupts, b.Count)

@@ -137,7 +137,7 @@ func (p *Page) downtimeSection() pageSection {
 			live++
 		}
 		t.Rows = append(t.Rows, []pageField{
-			pageText(g.Guest), pageText(pageFrozen(g)), pageText(pageTimes(g.Restarted, g.Restarts)), pageText(pageTimes(g.Stopped, g.Stops)), now,
+			pageText(g.Guest), pageText(pageFrozen(g)), pageText(pageRestarts(g)), pageText(pageTimes(g.Stopped, g.Stops)), now,
 		})
 	}
 	s.Tables = []pageTable{t}
@@ -157,6 +157,14 @@ func pageFrozen(g PageGuest) string {
 	text := fmt.Sprintf("%d ms", g.Frozen.Milliseconds())
 	if g.Moves > 1 {
 		text += fmt.Sprintf(" in %d moves", g.Moves)
+	}
+	return text
+}
+
+func pageRestarts(g PageGuest) string {
+	text := pageTimes(g.Restarted, g.Restarts-g.Unmeasured)
+	if g.Unmeasured > 0 {
+		text = strings.TrimPrefix(text+"; "+pageTimesWord(g.Unmeasured)+" for an unknown time", "; ")
 	}
 	return text
 }

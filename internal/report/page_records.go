@@ -16,7 +16,7 @@ import (
 func (m *pageMaker) record(e event.Event) {
 	switch b := e.Body.(type) {
 	case module.Moved:
-		m.p.Moves = append(m.p.Moves, PageMove{e.Time, b})
+		m.move(e.Time, b)
 	case module.Downtime:
 		m.downtime(e.Time, b)
 	case module.Votes:
@@ -55,20 +55,34 @@ func pageGuestKey(guest string) string {
 	return guest
 }
 
-// downtime adds to a guest's account. A guest that is down is told with "at least"; the next account of it says how long it was.
-func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
-	key := pageGuestKey(d.Guest)
+// guest is the account of a guest.
+func (m *pageMaker) guest(name string) *PageGuest {
+	key := pageGuestKey(name)
 	i, known := m.guests[key]
 	if !known {
 		i = len(m.p.Guests)
 		m.guests[key] = i
-		m.p.Guests = append(m.p.Guests, PageGuest{Guest: d.Guest})
+		m.p.Guests = append(m.p.Guests, PageGuest{Guest: name})
 	}
 	g := &m.p.Guests[i]
-	if len(d.Guest) > len(g.Guest) {
-		g.Guest = d.Guest
+	if len(name) > len(g.Guest) {
+		g.Guest = name
 	}
+	return g
+}
+
+// downtime adds to a guest's account. A guest that is down is told with "at least"; the next account of it says how long it was.
+func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
+	g := m.guest(d.Guest)
 	took := max(d.Took, 0)
+	if g.Down && d.Ago > 0 {
+		// The node's clock says which share of the time since the stop it was down; the journal's how long that time was.
+		took = min(took, time.Duration(float64(at.Sub(g.Since))*float64(took)/float64(took+d.Ago)))
+	}
+	if d.Least {
+		m.endIfSeen(g)
+	}
+	delete(m.where.seen, guestID(d.Guest))
 	switch {
 	case d.Least:
 		if !g.Down {
@@ -92,7 +106,10 @@ func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
 func (m *pageMaker) guestBack(at time.Time, back module.Moved) {
 	key := pageGuestKey(back.Guest)
 	if i, known := m.guests[key]; known && m.p.Guests[i].Down {
-		m.downtime(at, module.Downtime{Guest: back.Guest, How: "stopped", Took: at.Sub(m.p.Guests[i].Since)})
+		g := &m.p.Guests[i]
+		if m.endIfSeen(g); g.Down {
+			m.downtime(at, module.Downtime{Guest: back.Guest, How: "stopped", Took: at.Sub(g.Since)})
+		}
 		return
 	}
 	where := ""
@@ -104,7 +121,7 @@ func (m *pageMaker) guestBack(at time.Time, back module.Moved) {
 	if where != back.From {
 		return
 	}
-	m.p.Moves = append(m.p.Moves, PageMove{at, back})
+	m.move(at, back)
 	if back.Way == "restart" {
 		m.downtime(at, module.Downtime{Guest: back.Guest, How: "restarted", Took: back.Took})
 	}
@@ -180,6 +197,7 @@ func (m *pageMaker) page() *Page {
 		m.settle(m.last, !p.Running)
 	}
 	m.foldVersions()
+	m.foldGuests()
 	m.left()
 	m.notDone()
 	m.planned()

@@ -32,6 +32,12 @@ func (w *world) recordCensus(t module.Target) {
 			return g.Node != s.Host || g.Template || g.Lock == "backup" && g.Status != "running"
 		})
 		c, last := module.Census{Node: s.Host, BootID: s.BootID, At: s.Time.Unix(), Running: running}, latest[s.Host]
+		for _, id := range running {
+			if last.BootID != "" && (c.BootID != last.BootID || !slices.Contains(last.Running, id)) {
+				g, _ := w.Guest(id)
+				c.Arrived = append(c.Arrived, g.String())
+			}
+		}
 		if c.BootID != last.BootID || !slices.Equal(c.Running, last.Running) || c.At-last.At >= censusRefresh {
 			t.Record(s.Host, c)
 		}

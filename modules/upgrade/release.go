@@ -103,8 +103,16 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 			still = append(still, g)
 		}
 	}
-	under := moves.UnderWay(ctx, t, still)
-	i := slices.IndexFunc(still, func(g guest.Guest) bool { return under[g.ID] })
+	var unknown error
+	i := slices.IndexFunc(still, func(g guest.Guest) (active bool) {
+		if g.Lock == "migrate" {
+			active, unknown = moves.JobActive(ctx, t, g)
+		}
+		return active || unknown != nil
+	})
+	if unknown != nil {
+		return unknown
+	}
 	if i < 0 {
 		return nil
 	}
@@ -329,6 +337,7 @@ func (f filling) forget(stay []string) module.Change {
 			if err := f.prove(ctx, t); err != nil {
 				return err
 			}
+			f.recordAutostarts(ctx, t, f.l.Guests...)
 			for _, text := range stay {
 				t.Warn(f.node, text)
 			}

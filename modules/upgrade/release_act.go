@@ -123,6 +123,9 @@ func failsBack(s *ha.State, sid string) bool {
 // start starts a guest that was stopped for the node, and proves that it runs.
 func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
 	stopped := f.stoppedAt(ctx, t, d.SID)
+	if f.going[d.SID] && f.recordAutostarts(ctx, t, d) {
+		stopped = 0
+	}
 	if !g.ByHA() {
 		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
 	}
@@ -145,7 +148,7 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 // upAgain waits until a guest that was started runs. What a program says of a start counts less than that: err is what it said.
 func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, err error) error {
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: f.args.Start, Every: 2 * time.Second, Check: func(ctx context.Context) error {
-		site, failed := moves.ReadFrom(ctx, t, f.w.actor)
+		site, failed := moves.Read(ctx, t, f.w.actor)
 		if failed != nil {
 			return failed
 		}

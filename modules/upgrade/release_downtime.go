@@ -1,0 +1,79 @@
+package upgrade
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// startsScript prints the node's time, and for each guest (vm:100) that still has a note of its shutdown a line with
+// the time in that note and the tasks that have started the guest.
+const startsScript = `date +%s
+for sid in "$@"; do
+	stopped=$(cat "` + stoppedNotes + `$sid" 2>/dev/null) || continue
+	echo "$sid $stopped" $(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null |
+		grep -E ":(qm|vz)start:${sid#*:}:" | cut -d' ' -f1)
+done`
+
+// recordAutostarts reports the downtime of guests that drain has shut down and that something else has started: the
+// node's boot, or the HA manager. What cannot be read is left out, and the report uses the time when they were next seen.
+// It reports whether it found any.
+func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) bool {
+	c := transport.Command{Script: startsScript, Timeout: 20 * time.Second}
+	for _, d := range guests {
+		if d.Fate == fateStopped {
+			c.Argv = append(c.Argv, d.SID)
+		}
+	}
+	if len(c.Argv) == 0 {
+		return false
+	}
+	conn, err := t.Conn(ctx, f.node)
+	if err != nil {
+		return false
+	}
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return false
+	}
+	found := parseAutostarts(r.Out())
+	for _, g := range guests {
+		if d, ok := found[g.SID]; ok {
+			d.Guest = g.Guest
+			t.Record(f.node, d)
+		}
+	}
+	return len(found) > 0
+}
+
+// taskStart finds the start time in the ID of a task.
+var taskStart = regexp.MustCompile(`UPID:[^:]+:[^:]+:[^:]+:([0-9A-F]+):`)
+
+// parseAutostarts reads the output of startsScript. The last start counts: an earlier one may have failed.
+func parseAutostarts(text string) map[string]module.Downtime {
+	head, rest, _ := strings.Cut(text, "\n")
+	now, _ := strconv.ParseInt(head, 10, 64)
+	out := map[string]module.Downtime{}
+	for line := range strings.Lines(rest) {
+		words := strings.Fields(line)
+		if len(words) < 3 {
+			continue
+		}
+		var started int64
+		for _, task := range taskStart.FindAllStringSubmatch(line, -1) {
+			at, _ := strconv.ParseInt(task[1], 16, 64)
+			started = max(started, at)
+		}
+		if stopped, err := strconv.ParseInt(words[1], 10, 64); err == nil && stopped < started && started <= now {
+			out[words[0]] = module.Downtime{
+				How: "stopped", Took: time.Duration(started-stopped) * time.Second, Ago: time.Duration(now-started) * time.Second,
+			}
+		}
+	}
+	return out
+}
