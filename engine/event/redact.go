@@ -84,6 +84,9 @@ func redactBody(body Body, redact func(string) string) Body {
 	case module.KeptFile:
 		b.Path, b.New = redact(b.Path), redact(b.New)
 		return b
+	case module.Census:
+		b.Arrived = redactAll(b.Arrived, redact)
+		return b
 	case module.RebootCheck:
 		b.Reasons = redactAll(b.Reasons, redact)
 		return b
