@@ -75,6 +75,9 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 		return err
 	}
 	h.machine.MarkListsFetched()
+	if o.Node != nil {
+		h.updates.RefreshDaily(h.lab.Clock(), h.spec.Name)
+	}
 	h.machine.OnPower(func(up bool) {
 		if up && !h.penalises(h.codename) && h.penalises(h.machine.Debian()) {
 			h.setPenalties(true)
