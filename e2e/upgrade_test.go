@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -69,4 +70,26 @@ func TestUpgradeOfAHost(t *testing.T) {
 	h.sh("mkdir -p /tmp/old/DEBIAN; printf 'Package: e2e-old\\nVersion: 1\\nArchitecture: all\\nMaintainer: Nobody <nobody@example.org>\\nDescription: made for a test\\n' >/tmp/old/DEBIAN/control; dpkg-deb -Znone -b /tmp/old /tmp/old.deb >/dev/null; dpkg -i /tmp/old.deb >/dev/null; touch -d '1 day ago' /var/lib/apt/lists")
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(5).says("apt would remove e2e-old", `allow_removals = ["e2e-old"]`)
 	require.Equal(t, "ii  3.0\n", version())
+}
+
+// The repository drops the version of the run, and the host does its nightly housekeeping, between download and installation.
+func TestUpgradeInstallsTheVersionsThatItShowed(t *testing.T) {
+	t.Parallel()
+	h, a := debian(t)
+	h.sh("sed -i s/file:/copy:/ $(grep -rl file: /etc/apt/sources.list*)") // archives then pass through the cache
+	h.publishTool("1.0", "true")
+	h.sh("apt-get -qq update; apt-get -qq -y install e2e-tool >/dev/null; apt-mark auto e2e-tool")
+	h.publishTool("1:3.0", "true")
+	h.sh("mv /srv/apt /srv/later")
+	h.publishTool("1:2.0", "true")
+	h.sh("touch -d '1 day ago' /var/lib/apt/lists")
+	a.site([]*host{h}, strings.Replace(upgradeRunbook, `task "upgrade"`, `task "command" "night" {
+    run = "rm -r /srv/apt /var/lib/apt/lists/*_* && mv /srv/later /srv/apt && apt-get -qq update && apt-get clean"
+  }
+  task "upgrade"`, 1))
+	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
+	require.Equal(t, "1:2.0", h.sh(`dpkg-query -W -f '${Version}' e2e-tool`))
+	require.Contains(t, h.sh("apt-cache policy e2e-tool"), "Candidate: 1:3.0")
+	require.Contains(t, h.sh("apt-mark showauto"), "e2e-tool")
+	h.sh("test ! -e /var/cache/pxrun-packages")
 }

@@ -70,6 +70,8 @@ type Spec struct {
 	// Replans says that new work can turn up while the module's changes are made, such as a guest that starts on a node being drained.
 	// If the plan that should prove them holds other changes, those are made too, a limited number of times.
 	Replans bool
+	// PinsPackages says that the module upgrades to the exact versions of its run: see PackageKeeper.
+	PinsPackages bool
 }
 
 // Module is one built-in. Make it with Define.

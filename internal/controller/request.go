@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/journal"
 )
 
@@ -45,6 +46,8 @@ type Request struct {
 	FailedBefore bool
 	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
+	// Tested binds a new run to the package versions of another cluster. The journal keeps them. May be nil.
+	Tested *module.TestedPackages `json:"-"`
 	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
 	Starting func(ctx context.Context, id string) error `json:"-"`
 	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.

@@ -137,6 +137,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.Secrets = s.c.Secrets
 	cfg.BeginBy = s.req.BeginBy
+	cfg.Tested = s.req.Tested
 	cfg.FinishBegun = s.req.Schedule != ""
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}

@@ -9,7 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -21,7 +23,7 @@ import (
 // unmet says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
 // out the days is normal. Everything else would keep the cluster from its updates unnoticed.
 func (w *worker) unmet(ctx context.Context) (reason, moment string) {
-	if w.sch.After == nil {
+	if w.tested = nil; w.sch.After == nil {
 		return "", ""
 	}
 	first, err := w.find(w.sch.After.Schedule)
@@ -41,8 +43,11 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 		return "schedule " + first.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	case now.Before(w.sch.Ready(*e.Green)):
 		return fmt.Sprintf("schedule %s is green only since %s", first.Name, w.sch.Stamp(e.Green.Since)), event.MomentSkipped
-	case w.sch.After.SameVersions:
-		if err := w.sameVersions(ctx, first, *e.Green); err != nil {
+	case !w.sch.After.SameVersions:
+	case e.Green.Versions == "":
+		return "the last run of schedule " + first.Name + " recorded no package versions; its next run will", event.MomentAttention
+	default:
+		if w.tested, err = w.testedVersions(ctx, first, *e.Green); err != nil {
 			return err.Error(), event.MomentAttention
 		}
 	}
@@ -55,15 +60,57 @@ var refreshLists = transport.Command{
 	Mutates: true, Timeout: 10 * time.Minute,
 }
 
-// sameVersions fails unless this schedule would install the versions that the first one has been running.
-func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, green schedule.Green) error {
-	tested, err := w.installed(ctx, first.Cluster)
+// testedVersions reads what the first schedule's cluster has been running since its last good run. The board has only the
+// fingerprint of that.
+func (w *worker) testedVersions(ctx context.Context, first schedule.Schedule, green schedule.Green) (*module.TestedPackages, error) {
+	states, err := w.readPackages(ctx, first.Cluster)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if tested.Fingerprint() != green.Versions {
-		return fmt.Errorf("the packages of cluster %s are not those that schedule %s last recorded", first.Cluster, first.Name)
+	if versionsOf(states).Fingerprint() != green.Versions {
+		return nil, fmt.Errorf("the packages or running kernels of cluster %s are not those that schedule %s last recorded", first.Cluster, first.Name)
 	}
+	if !w.installsExactly(ctx) {
+		return nil, w.sameVersions(ctx, first, versionsOf(states))
+	}
+	tested := &module.TestedPackages{By: "cluster " + first.Cluster, Versions: map[string]string{}}
+	for _, s := range states {
+		tested.Kernels = append(tested.Kernels, s.Boot.Running)
+		for name, version := range s.Versions {
+			if !packages.AtLeast(tested.Versions[name], version) {
+				tested.Versions[name] = version
+			}
+		}
+	}
+	slices.Sort(tested.Kernels)
+	tested.Kernels = slices.Compact(tested.Kernels)
+	return tested, nil
+}
+
+// installsExactly reports whether the schedule's runbook upgrades with a module that keeps to the tested versions.
+func (w *worker) installsExactly(ctx context.Context) bool {
+	doc, problems, err := w.c.Read(ctx, w.Request(w.sch), false)
+	if err != nil || problems.HasErrors() {
+		return false
+	}
+	rb, problems := doc.Runbook(w.sch.Runbook)
+	return !problems.HasErrors() && slices.ContainsFunc(rb.Steps, installs)
+}
+
+func installs(step engine.Step) bool {
+	switch s := step.(type) {
+	case *engine.Task:
+		return s.Module.Spec().PinsPackages
+	case *engine.Parallel:
+		return slices.ContainsFunc(s.Steps, installs)
+	case *engine.Rolling:
+		return slices.ContainsFunc(s.Steps, installs)
+	}
+	return false
+}
+
+// sameVersions is for a runbook that upgrades in its own way, as with a command. It fails unless apt offers the tested versions.
+func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, tested schedule.Versions) error {
 	states, err := w.readPackages(ctx, w.sch.Cluster, refreshLists)
 	if err != nil {
 		return err
@@ -90,21 +137,24 @@ func (w *worker) fingerprint(ctx context.Context) string {
 	}) {
 		return ""
 	}
-	versions, err := w.installed(ctx, w.sch.Cluster)
+	states, err := w.readPackages(ctx, w.sch.Cluster)
 	if err != nil {
 		w.c.View.Warn("the schedules after " + w.sch.Name + " will wait for its next run: " + err.Error())
 		return ""
 	}
-	return versions.Fingerprint()
+	return versionsOf(states).Fingerprint()
 }
 
-func (w *worker) installed(ctx context.Context, cluster string) (schedule.Versions, error) {
-	states, err := w.readPackages(ctx, cluster)
+// versionsOf counts a running kernel that is not the newest like a package: the days of a kernel begin with its boot.
+func versionsOf(states map[string]packages.State) schedule.Versions {
 	versions := schedule.Versions{}
-	for host, state := range states {
-		versions[host] = state.Versions
+	for host, s := range states {
+		versions[host] = maps.Clone(s.Versions)
+		if all := s.Boot.Kernels; len(all) > 0 && s.Boot.Running != all[len(all)-1] {
+			versions[host]["running kernel"] = s.Boot.Running
+		}
 	}
-	return versions, err
+	return versions
 }
 
 // readPackages reads all nodes of a cluster at once, after running some commands on each.

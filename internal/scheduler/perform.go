@@ -100,6 +100,7 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			return o, moment, nil
 		}
 	}
+	r.Tested = w.tested
 	o.Run, err = w.c.Apply(ctx, r, w.signals)
 	switch o.Status = w.status(o.Run); {
 	case errors.Is(err, errWindowOver):

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
@@ -20,6 +21,8 @@ type worker struct {
 	board   *store
 	outbox  *notify.Outbox
 	signals *controller.Interrupts
+	// tested is what unmet has found on the cluster of the after block, for the next run.
+	tested *module.TestedPackages
 }
 
 // worker connects to nothing yet. Its board must be closed.

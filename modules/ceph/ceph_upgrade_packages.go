@@ -38,6 +38,7 @@ const (
 func cephUpgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(cephRelease), Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
+		PinsPackages: true,
 	}, module.Funcs[upgradePackagesArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradePackagesArgs) []module.Probe {
 			list := probes(t)

@@ -34,6 +34,7 @@ func (a *majorInstallArgs) Validate() error {
 func majorInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: string(majorUpgrade), Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
+		PinsPackages: true,
 	}, module.Funcs[majorInstallArgs, struct{}]{
 		Probes: func(t module.Target, _ majorInstallArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorInstall,

@@ -77,8 +77,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
-	case s.Estimated():
-		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has run", testedFirst(s)
+	case s.Estimated(): // described below
 	case len(anotherRelease(s)) > 0:
 		return nil, refused(host, gate, anotherRelease(s))
 	case len(s.Missing) > 0 && !s.Interrupted:
@@ -93,6 +92,9 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 			return nil, asError(refused(host, gate, s.Objections(args.limits()).Only("dpkg")))
 		}
 		return nil, nil
+	}
+	if s.Terms.Tested != nil && !s.Terms.Pinned {
+		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has run", testedFirst(s)
 	}
 	c.Before, c.After = versions(s.Upgrade)
 	c.Varies = true

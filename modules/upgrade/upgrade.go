@@ -68,6 +68,7 @@ type upgradeOut struct {
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
+		PinsPackages: true,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planUpgrade,
@@ -187,13 +188,17 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)
 	}
+	if tested := s.Terms.Tested; tested != nil && !s.Terms.Pinned && (s.Estimated() || s.ListAge > args.MaxAge || refreshPlanned(t, host)) {
+		if c.Predicted = testedFirst(s); s.Upgrade.Nothing() {
+			c.Summary = "upgrade packages to the versions of " + tested.By
+		}
+		return c
+	}
 	switch {
 	case plannedBy(t, "repository") != "" || refreshPlanned(t, host):
 		c.Predicted = "the package lists will be newer by then"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
-	case s.Estimated():
-		c.Predicted = testedFirst(s)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: what is left to do is known when that is mended"
 	case plannedBy(t, "packages_download") != "":
