@@ -37,10 +37,16 @@ have the same files and timer: they agree through the cluster, and each firing r
 type scheduling func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error
 
 func (a *app) withScheduler(o *runOptions, body scheduling) func(*cobra.Command, []string) error {
+	return a.withOpened(scheduler.Open, o, body)
+}
+
+type opener func(context.Context, *controller.Controller, controller.Request) (*scheduler.Scheduler, error)
+
+func (a *app) withOpened(open opener, o *runOptions, body scheduling) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, signals, stop := twoStage(cmd.Context(), a.Streams)
 		defer stop()
-		s, err := scheduler.Open(ctx, a.controller(o.network), o.request(a))
+		s, err := open(ctx, a.controller(o.network), o.request(a))
 		if err != nil {
 			return err
 		}

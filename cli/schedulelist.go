@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/scheduler"
@@ -19,7 +20,7 @@ func newScheduleListCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list [NAME...]", Short: "Show the state of the schedules",
 		Long: long(`Shows each schedule with its state, its last firing and its next run, as its cluster knows them. For a schedule that is named it shows
-the recent firings too.`, exitOK, exitFailed, exitUnreachable),
+the recent firings too. Messages that have not been delivered are shown with the first schedule of their cluster.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, names []string, _ *controller.Interrupts) error {
 			all, err := s.List(ctx, names...)
 			if err != nil {
@@ -28,8 +29,12 @@ the recent firings too.`, exitOK, exitFailed, exitUnreachable),
 			if len(all) == 0 {
 				a.note("the site has no schedule block")
 			}
-			code := exitOK
+			code, shown := exitOK, map[string]bool{}
 			for _, status := range all {
+				if shown[status.Cluster] && !a.global.json { // they are those of the cluster
+					status.Undelivered = nil
+				}
+				shown[status.Cluster] = true
 				if err := a.showSchedule(status, len(names) > 0); err != nil {
 					return err
 				}
@@ -51,6 +56,9 @@ type scheduleObject struct {
 	Next    time.Time          `json:"next,omitzero"`
 	Pause   *schedule.Pause    `json:"pause,omitempty"`
 	History []schedule.Outcome `json:"history,omitempty"`
+	// Conflict says how the controllers differ in the schedule.
+	Conflict    *schedule.Conflict `json:"conflict,omitempty"`
+	Undelivered []outbox.Item      `json:"undelivered,omitempty"`
 }
 
 func (a *app) showEdited(s scheduler.Status, err error) error {
@@ -68,7 +76,7 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		s.Pause = nil
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History})
+		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History, s.Conflict, s.Undelivered})
 	}
 	lines := []string{strings.TrimSuffix(s.Name+": "+s.Runbook+" on "+s.Cluster, " on "), "  now   " + strings.ReplaceAll(cmp.Or(detail, word), "\n", "\n        ")}
 	if s.Pause != nil && word != "paused" {
@@ -83,6 +91,12 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		if !history {
 			break
 		}
+	}
+	if s.Conflict != nil {
+		lines = append(lines, "  note  the controllers differ in this schedule:\n        "+strings.ReplaceAll(s.Conflict.Text, "\n", "\n        "))
+	}
+	for _, item := range s.Undelivered {
+		lines = append(lines, "  note  not delivered "+item.Describe())
 	}
 	_, err := fmt.Fprintln(a.Out, a.look().Hang(report.Clean(strings.Join(lines, "\n"))))
 	return err

@@ -14,8 +14,8 @@ func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
 	var t scheduler.Ticker
 	cmd := &cobra.Command{
 		Use: "tick", Short: "Start what is due; a timer calls this every minute", Args: checked(cobra.NoArgs),
-		Long: long(`Starts a process for each schedule that is due, or whose run may need a takeover, and returns. When nothing is due it connects to
-nothing. The processes write to files under "schedules" in the state folder.
+		Long: long(`Starts a process for each schedule that is due, or whose run may need a takeover, and one for messages that wait in the outbox,
+and returns. When nothing is due it connects to nothing. The processes write to files under "schedules" in the state folder.
 
 With --wait they write to tick's own output, and tick stays until they have ended, looking again every minute. A systemd service needs
 that: its processes and credentials end with it.`, exitOK, exitFailed),
@@ -69,7 +69,7 @@ func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "work NAME", Short: "Work on the pending firing of a schedule", Hidden: true, Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Works on the pending firing of a schedule. "pxrun schedule tick" starts it.`, exitOK, exitFailed),
-		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
+		RunE: a.withOpened(scheduler.OpenOrOffline, o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			a.still = true // several share one output
 			return s.Work(ctx, args[0], signals)
 		}),

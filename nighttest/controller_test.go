@@ -82,7 +82,7 @@ func (c *controller) must(args ...string) string {
 func (c *controller) main(args []string, out io.Writer) int {
 	return cli.Main(args, cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
-		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat"},
+		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
 		Now:     time.Now, Dial: c.dial, Send: c.send, Spawn: c.spawn, Signals: c.listen,
 	})
 }

@@ -29,6 +29,7 @@ func TestAFailureIsDeliveredWhenTheServiceIsBackAndThenTicksConnectToNothing(t *
 		ann.setMute(true)
 		n.ends("nightly", "failed")
 		n.pass(6 * time.Minute)
+		require.Regexp(t, `not delivered to pager: .*failing failed`, n.laptop("bob").must("schedule", "list"))
 		ann.setMute(false)
 		n.pass(4 * time.Minute)
 		n.received("pager", "(?s)failing failed at web1.*Delayed")

@@ -177,7 +177,7 @@ func TestAControllerThatCannotResumeLetsAnotherTry(t *testing.T) {
 		n.until(func() bool { return n.entry("nightly").Claim.Failure != "" })
 		ann.timer = true
 		require.Equal(t, 2, n.ends("nightly", "changed").Takeovers)
-		n.received("pager")
+		n.received("pager", "differs between controllers")
 	})
 }
 
@@ -190,6 +190,6 @@ func TestWhenNoControllerCanResumeTheMessageSaysWhy(t *testing.T) {
 		n.outdated("bob")
 		ann.kill()
 		n.ends("nightly", "interrupted")
-		n.received("pager", `could not be resumed: .*"visit".*pxrun resume`)
+		n.received("pager", "differs between controllers", `could not be resumed: .*"visit".*pxrun resume`)
 	})
 }

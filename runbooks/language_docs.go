@@ -121,6 +121,7 @@ var languageDocs = map[string]string{
 	"schedule.window":              "Length of the maintenance window. A node that would not finish within it is not started.",
 	"schedule.arguments":           "The arguments of the runbook: { name = value }.",
 	"schedule.missed":              "What happens to a firing whose window has passed: skip it and say so (the default), or run it as soon as possible.",
+	"schedule.ping":                "The URL of a monitor, Healthchecks or Uptime Kuma, that is pinged at start, success and failure: secret.NAME.",
 	"schedule.enabled":             "false turns the schedule off.",
 	"blackout":                     "Days on which the schedule starts nothing.",
 	"blackout.dates":               "Dates and ranges, such as 2026-12-24 or 2026-12-20..2027-01-06.",

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -19,14 +20,16 @@ import (
 type Schedule struct {
 	schedule.Schedule
 	Timezone string // "" for that of the machine
-	Range    diag.Range
+	// Ping is the URL of a monitor; nil without one, and empty if its secret was not read.
+	Ping  *secret.String
+	Range diag.Range
 }
 
 var (
 	scheduleSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{
 			{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
-			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"},
+			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"}, {Name: "ping"},
 		},
 		Blocks: []hcl.BlockHeaderSchema{{Type: "blackout"}, {Type: "approval"}, {Type: "after"}},
 	}
@@ -62,6 +65,11 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 	s.Cluster = l.cluster(s, content.Attributes["cluster"])
 	s.Arguments = l.arguments(s, a)
 	l.timing(&s, a)
+	if _, ok := content.Attributes["ping"]; ok {
+		s.Ping, l.optional = &secret.String{}, true // the monitor reports a ping that stays away, so no run waits for its secret
+		a.secretText("ping", s.Ping)
+		l.optional = false
+	}
 	for _, inner := range content.Blocks {
 		switch {
 		case inner.Type == "blackout":

@@ -96,6 +96,7 @@ func every() []event.Event {
 			{Hosts: []string{"pve1"}, Packages: []module.Version{{Package: "libc6", Before: "2.41-12", After: "2.41-13"}}},
 		}},
 		module.TestedPackages{By: "cluster stage", Versions: map[string]string{"libc6": "2.41-13"}, Kernels: []string{"6.17.4-1-pve"}},
+		module.NodeDown{Saw: "no route to host"},
 	}
 	var all []event.Event
 	for i, b := range bodies {

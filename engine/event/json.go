@@ -18,7 +18,7 @@ var kinds = []Body{
 	Output{}, Dropped{}, CommandRan{}, Waiting{}, Waited{}, Note{}, Warning{}, UndoRegistered{}, UndoDone{},
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{},
 	StageStarted{}, StageDone{},
-	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{},
+	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{},
 	Interrupted{}, RunDone{},
 }

@@ -87,6 +87,9 @@ func redactBody(body Body, redact func(string) string) Body {
 	case module.Census:
 		b.Arrived = redactAll(b.Arrived, redact)
 		return b
+	case module.NodeDown:
+		b.Saw = redact(b.Saw)
+		return b
 	case module.RebootCheck:
 		b.Reasons = redactAll(b.Reasons, redact)
 		return b

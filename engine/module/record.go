@@ -66,6 +66,10 @@ type (
 		Path string `json:"path"`
 		New  string `json:"new"`
 	}
+	// NodeDown is a host that the run has given up waiting for: it does not answer.
+	NodeDown struct {
+		Saw string `json:"saw"`
+	}
 	// RebootCheck is a reading of whether a host needs a reboot: it does if there are reasons. The latest one counts.
 	RebootCheck struct {
 		Reasons []string `json:"reasons,omitempty"`
@@ -83,3 +87,6 @@ func (KeptFile) Kind() string { return "kept_file" }
 
 // Kind names the record.
 func (RebootCheck) Kind() string { return "reboot_check" }
+
+// Kind names the record.
+func (NodeDown) Kind() string { return "node_down" }

@@ -109,8 +109,10 @@ func New(cfg Config) *Store {
 	return st
 }
 
-// Hosts names those that can give access to the board. Call it while the store is idle.
+// Hosts names those that can give access to the board, beginning with the one that answered last.
 func (st *Store) Hosts() (names []string) {
+	st.turn <- struct{}{}
+	defer func() { <-st.turn }()
 	for _, h := range st.hosts {
 		names = append(names, h.Name)
 	}

@@ -41,7 +41,7 @@ type Controller struct {
 	// LabRuns reports whether the lab of a site is still there.
 	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
 
-	// Send delivers notifications; nil means notify.Send.
+	// Send delivers notifications and pings; nil means notify.Send and notify.Ping.
 	Send notify.Sender
 
 	View View

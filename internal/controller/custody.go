@@ -42,6 +42,10 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 		return nil, err
 	}
 	held, err := k.outwait(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
+	if tell := k.s.req.Locked; tell != nil && !k.held.Load() {
+		other, _ := errors.AsType[*engine.LockedError](err)
+		tell(other)
+	}
 	if err != nil {
 		return nil, err
 	}

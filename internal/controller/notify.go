@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/outbox"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -31,6 +32,18 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notif
 	}
 	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
 	return errors.Join(unknown, notify.Deliver(ctx, c.sender(), to, m))
+}
+
+// Ping sends a signal to a monitor.
+func (c *Controller) Ping(ctx context.Context, url secret.String, signal, text string) error {
+	if c.Sandboxed {
+		return nil
+	}
+	send := c.Send
+	if send == nil {
+		send = notify.Ping
+	}
+	return notify.Target{URL: url}.Deliver(ctx, send, notify.Message{Subject: signal, Body: c.Secrets.Redact(text)})
 }
 
 // Hint is the flags that make a suggested command find the site and the runs of a request, from any folder. It starts with a space.

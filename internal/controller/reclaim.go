@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/journal"
@@ -18,6 +19,13 @@ func (c *Controller) Gone(o engine.Owner) bool {
 	}
 	local, err := store.Info(o.Run)
 	return err == nil && machineOf(o.Controller) == machineOf(c.Owner) && o.Holder == local.Holder && store.Dead(o.Run, o.Controller)
+}
+
+// Lease is the lease that a run has on a host; nil if there is none, or the host does not say so in time.
+func (c *Controller) Lease(ctx context.Context, net Network, host string) *engine.LockedError {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	return lease.New(lease.Config{}).Holder(ctx, host, net.Conn)
 }
 
 // machineOf is the host of user@host. Under sudo several users share a state folder.

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/records"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // Record is the newest state of a run, from the state folder and the nodes of r's site, or of r.Cluster. It is Running only while its process
@@ -30,6 +31,22 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 	}
 	r.Lab = r.Lab || local.Lab
 	if err := c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), only(id)) }); err != nil {
+		return nil, err
+	}
+	return store.Load(id)
+}
+
+// RecordOver is Record for a caller that has loaded the site and connected to it.
+func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.Document, r Request, id string) (*journal.Record, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	if !journal.ValidID(id) {
+		return nil, &journal.NotFoundError{Prefix: id}
+	}
+	s := &session{c: c, doc: doc, req: r, net: net}
+	if err := s.pull(ctx, s.nodes(), only(id)); err != nil {
 		return nil, err
 	}
 	return store.Load(id)

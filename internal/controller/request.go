@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/journal"
 )
@@ -50,6 +51,8 @@ type Request struct {
 	Tested *module.TestedPackages `json:"-"`
 	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
 	Starting func(ctx context.Context, id string) error `json:"-"`
+	// Locked is called after each attempt to take the run's first lease, with that of the run in the way, or nil. May be nil.
+	Locked func(other *engine.LockedError) `json:"-"`
 	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.
 	Superseded func(ctx context.Context) bool `json:"-"`
 

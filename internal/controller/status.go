@@ -17,13 +17,14 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
 type ClusterStatus struct {
 	Site   string
 	Report health.Report
-	// Left are the temporary changes that runs of this controller have in place.
+	// Left are the temporary changes that runs of any controller have in place.
 	Left []event.Pending
 	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
 	Err error
@@ -61,7 +62,7 @@ func StatusCode(all []ClusterStatus) int {
 type Monitor struct {
 	// Timeout limits the wait for the nodes of a cluster; 0 leaves that to the limits of SSH and of the commands.
 	Timeout time.Duration
-	// Pending replaces the store's Pending, which reads every run. May be nil.
+	// Pending replaces the store's Pending, which reads every run. Its giver keeps the store up to date. May be nil.
 	Pending func() ([]event.Pending, error)
 
 	c     *Controller
@@ -70,7 +71,7 @@ type Monitor struct {
 
 type monitoredSite struct {
 	Site
-	hosts    *inventory.Site // nil until it is open
+	doc      *runbooks.Document // nil until it is open
 	clusters []*inventory.Cluster
 	net      Network
 }
@@ -96,7 +97,7 @@ func (m *Monitor) Open(ctx context.Context) (clusters int, err error) {
 }
 
 func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.List) error) error {
-	if s.hosts != nil {
+	if s.doc != nil {
 		return nil
 	}
 	r, name := s.Request, s.Request.Cluster
@@ -115,7 +116,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 		_, err = ChooseCluster(doc, name)
 	}
 	if err == nil {
-		s.hosts = doc.Site
+		s.doc = doc
 	}
 	return err
 }
@@ -156,6 +157,13 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 }
 
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+	status := m.readHealth(ctx, s, cluster)
+	status.Report.Findings = append(status.Report.Findings, m.readRecords(ctx, s, cluster.Name, status.Report.Nodes)...)
+	status.Left, status.Err = m.leftInCluster(s.Site, cluster)
+	return status
+}
+
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if m.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
@@ -165,9 +173,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, s.net.Conn, cache)
 	save()
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
-	status := ClusterStatus{Site: s.Name, Report: health.Judge(snapshot, pve.WantedCluster(cluster, s.hosts)).Folded()}
+	status := ClusterStatus{Site: s.Name, Report: health.Judge(snapshot, pve.WantedCluster(cluster, s.doc.Site)).Folded()}
 	status.Report.Upkeep = upkeep
-	status.Left, status.Err = m.leftInCluster(s.Site, cluster)
 	return status
 }
 

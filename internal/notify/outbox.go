@@ -272,10 +272,10 @@ func (o *Outbox) Due() bool {
 	return look || !next.IsZero() && !next.After(now)
 }
 
-// Waiting lists the messages that have not been delivered, of this machine and of a copy of the shared box.
+// Waiting lists the messages that have failed or were left behind, of this machine and of a copy of the shared box.
 func (o *Outbox) Waiting(shared outbox.Box) []outbox.Item {
 	all := shared.Clone()
 	all.Merge(o.read().Box)
 	all.Trim(o.Now())
-	return all.Waiting
+	return slices.DeleteFunc(all.Waiting, func(i outbox.Item) bool { return i.Error == "" && o.Now().Sub(i.Created) < time.Minute })
 }

@@ -39,6 +39,7 @@ type tracker struct {
 	failed    bool // an earlier attempt ended badly
 	reverted  int
 	nodesDone []string
+	down      []string                     // hosts, in this attempt
 	kept      map[module.KeptFile][]string // hosts
 	rebootDue map[string]string            // reason by host
 
@@ -119,7 +120,7 @@ func (t *tracker) observe(e event.Event) {
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		t.opening, t.Runbook, t.Cluster, t.reverted = b, b.Runbook, b.Cluster, 0
-		t.attempts++
+		t.attempts, t.down = t.attempts+1, nil
 	case event.Paused:
 		if b.Answer != "" {
 			t.ask(b.Block+"/"+e.Host, b)
@@ -142,6 +143,8 @@ func (t *tracker) observe(e event.Event) {
 		if succeeded(b.Status) {
 			t.nodesDone = including(t.nodesDone, e.Host)
 		}
+	case module.NodeDown:
+		t.down = including(t.down, e.Host)
 	case module.KeptFile:
 		t.kept[b] = including(t.kept[b], e.Host)
 	case module.RebootCheck:

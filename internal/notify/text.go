@@ -93,11 +93,13 @@ func (t *tracker) ended(b event.RunDone) Message {
 
 // stopped explains a run that did not do everything.
 func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
-	var hosts, causes []string
+	var hosts, causes, silent []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
 			if h.Error != "" {
-				hosts = including(hosts, h.Host)
+				if hosts = including(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
+					silent = including(silent, h.Host)
+				}
 				causes = append(causes, fmt.Sprintf("%s on %s: %s", step.Step, h.Host, gist(strings.TrimPrefix(h.Error, h.Host+": "))))
 			}
 		}
@@ -114,6 +116,11 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		what, first = what+" at "+list(hosts, 3), first+" at "+list(hosts, 3)
 	}
 	situation := state(b.Summary.Left)
+	if len(t.down) > 0 { // more urgent than any temporary change, and those are listed below
+		situation = "node down: " + list(t.down, 3)
+	} else if len(silent) > 0 {
+		situation = strings.TrimSuffix("no answer from "+list(silent, 3)+", "+situation, ", ")
+	}
 	if situation == "" && t.Command == "apply" && !t.changed && len(t.Past) == 0 {
 		situation = "nothing was changed"
 	}

@@ -37,6 +37,20 @@ type Entry struct {
 	Forgotten time.Time `json:"forgotten,omitzero"`
 	// ResumedBy lifted the last pause.
 	ResumedBy string `json:"resumed_by,omitempty"`
+	// Obstacle is why the pending firing has not started.
+	Obstacle *Obstacle `json:"obstacle,omitempty"`
+	// Definitions are by controller. Timing is that of the one that came last.
+	Definitions map[string]Definition `json:"definitions,omitempty"`
+	Timing      string                `json:"timing,omitempty"`
+	Conflict    *Conflict             `json:"conflict,omitempty"`
+}
+
+// Obstacle keeps a firing from starting for now.
+type Obstacle struct {
+	Due    time.Time `json:"due"`
+	Reason string    `json:"reason"`
+	// Locked is the host on which another run has the lease; "" for other obstacles.
+	Locked string `json:"locked,omitempty"`
 }
 
 // Pause keeps firings from starting.
@@ -67,11 +81,17 @@ type Question struct {
 	Until time.Time `json:"until"`
 	By    string    `json:"by,omitempty"` // "" while nobody has answered
 	Yes   bool      `json:"yes,omitempty"`
+	// Terms are what is asked about, and AskedBy is the controller that asked. Both are "" in questions of older versions.
+	Terms   string `json:"terms,omitempty"`
+	AskedBy string `json:"asked_by,omitempty"`
 	// Message is the ID of the request in the outbox; "" if no notify block gets it.
 	Message string `json:"message,omitempty"`
 	// Resend is set by versions without an outbox while the request has not been delivered.
 	Resend time.Time `json:"resend,omitzero"`
 }
+
+// Covers reports whether the question is about what a schedule would do.
+func (q *Question) Covers(s Schedule) bool { return q.Terms == "" || q.Terms == s.Terms() }
 
 // QuestionPrefix begins the ID of every request for the approval of a firing.
 const QuestionPrefix = "approval/"
@@ -184,6 +204,9 @@ func (e *Entry) Settle(o Outcome) {
 	if e.Question != nil && !e.Question.Due.After(e.Settled) {
 		e.Question = nil
 	}
+	if e.Obstacle != nil && !e.Obstacle.Due.After(e.Settled) {
+		e.Obstacle = nil
+	}
 	switch {
 	case o.Status == event.Skipped, o.Status == Missed, o.Status == LeftOut: // nothing ran
 	case !o.Succeeded():
@@ -196,12 +219,49 @@ func (e *Entry) Settle(o Outcome) {
 	e.keepLast(historyLength)
 }
 
-// failedLast reports whether the last firing that was tried did not end well.
-func (e *Entry) failedLast() bool {
-	for _, o := range slices.Backward(e.History) {
+// lastTried is the index in History of the last firing that had a run, or failed to start one; -1 if there is none.
+func (e *Entry) lastTried() int {
+	for i, o := range slices.Backward(e.History) {
 		if o.Run != "" || o.Status == event.Failed {
-			return !o.Succeeded() && o.Status != event.Deferred
+			return i
 		}
 	}
-	return false
+	return -1
+}
+
+// failedLast reports whether the last firing that was tried did not end well.
+func (e *Entry) failedLast() bool {
+	i := e.lastTried()
+	return i >= 0 && !e.History[i].Succeeded() && e.History[i].Status != event.Deferred
+}
+
+// OpenRun is the last run of the schedule if it has neither succeeded nor a controller; else "".
+func (e *Entry) OpenRun(now time.Time) string {
+	if e.Claim != nil && e.Claim.Run != "" {
+		if e.Claim.Live(now) {
+			return ""
+		}
+		return e.Claim.Run
+	}
+	if i := e.lastTried(); i >= 0 && !e.History[i].Succeeded() {
+		return e.History[i].Run
+	}
+	return ""
+}
+
+// Amend gives the firing of OpenRun the outcome with which that run has ended since. Of o's Firing only Run counts.
+func (e *Entry) Amend(o Outcome) {
+	i := e.lastTried()
+	switch {
+	case e.Claim != nil && e.Claim.Run == o.Run:
+		o.Firing = e.Claim.Firing
+		e.Settle(o)
+	case i >= 0 && e.History[i].Run == o.Run:
+		later, claim := slices.Clone(e.History[i+1:]), e.Claim
+		o.Firing, e.History = e.History[i].Firing, slices.Clone(e.History[:i])
+		e.Settle(o)
+		if e.History, e.Claim = append(e.History, later...), claim; claim != nil {
+			claim.AfterFailure = e.failedLast()
+		}
+	}
 }

@@ -75,8 +75,13 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return drop(event.Skipped, reason)
 	}
 	q := e.Question
-	if s.Approval == nil || q != nil && !q.Due.Equal(due) {
+	if q != nil && !q.Due.Equal(due) {
 		q = nil
+	}
+	// A question binds every controller, whatever its files say. Only the one that asked may take it back, when its own
+	// files have changed, and not after a rejection.
+	if q != nil && q.AskedBy == h.Controller && (q.By == "" || q.Yes) && (s.Approval == nil || !q.Covers(s)) {
+		q, e.Question, e.Obstacle = nil, nil, nil
 	}
 	switch {
 	case q != nil && q.By != "" && !q.Yes:
@@ -90,11 +95,22 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		if other := b.occupant(due, s.LatestStart(due)); other != "" {
 			return drop(LeftOut, "a run of schedule "+other+" had the cluster")
 		}
+		if o := e.Obstacle; o != nil && o.Due.Equal(due) && o.Locked != "" {
+			return drop(LeftOut, o.Reason)
+		} else if o != nil && o.Due.Equal(due) {
+			return drop(Missed, o.Reason)
+		}
 		return drop(Missed, "no controller started it in time")
+	case q != nil && !q.Covers(s):
+		reason := fmt.Sprintf("the approval was asked for %s, but %s has %s", q.Terms, h.Controller, s.Terms())
+		if e.Obstacle == nil || !e.Obstacle.Due.Equal(due) {
+			e.Obstacle = &Obstacle{Due: due, Reason: reason}
+		}
+		return Decision{Action: Wait, Until: due}
 	case s.Approval != nil && q == nil:
-		e.Question = &Question{Due: due, Until: s.answerBy(due, now)}
+		e.Question = &Question{Due: due, Until: s.answerBy(due, now), Terms: s.Terms(), AskedBy: h.Controller}
 		return e.Question.ask()
-	case q != nil && q.By == "" && !q.Resend.IsZero():
+	case q != nil && q.By == "" && !q.Resend.IsZero() && s.Approval != nil:
 		return q.ask()
 	case q != nil && q.By == "":
 		return Decision{Action: Wait, Until: due}

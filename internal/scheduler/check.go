@@ -112,6 +112,16 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		}
 		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
 	}
+	for _, d := range s.doc.Schedules {
+		if d.Ping == nil || !d.Enabled {
+			continue
+		}
+		f := passed("ping of "+d.Name, "the URL is valid")
+		if err := notify.ValidatePing(*d.Ping); err != nil {
+			f = Finding{CheckFailed, f.Subject, err.Error(), "let this user read the secret, and copy the URL from the monitor"}
+		}
+		all = append(all, f)
+	}
 	if !heard {
 		all = append(all, Finding{CheckWarning, "notify", "nobody hears of a failed run", `add a notify block, or "failed" to its on`})
 	}

@@ -23,6 +23,10 @@ type cursor struct {
 	Settled time.Time `json:"settled"`
 	// NotBefore is when the pending firing needs the next look.
 	NotBefore time.Time `json:"not_before,omitzero"`
+	// Terms are those of the schedule at that look. Others need a new approval, and so a look at once.
+	Terms string `json:"terms,omitempty"`
+	// Failing is since when the board cannot be reached.
+	Failing time.Time `json:"failing,omitzero"`
 }
 
 // firstLookBack lets the first tick of a schedule see a firing of the same minute.
@@ -55,9 +59,12 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 		ahead += sch.Approval.Before
 	}
 	if json.Unmarshal(text, &c) == nil && c.Timing == timing && max(c.Settled.Sub(now), c.NotBefore.Sub(now)) < ahead {
+		if c.Terms != sch.Terms() {
+			c.Terms, c.NotBefore = sch.Terms(), time.Time{}
+		}
 		return c, nil
 	}
-	c = cursor{Timing: timing, Settled: now.Add(-firstLookBack)}
+	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack)}
 	return c, c.save(dir, sch.Name)
 }
 

@@ -43,6 +43,11 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 	if w.sch.TooLate(due, w.c.Now()) {
 		return schedule.Decision{Action: schedule.Done}, nil
 	}
+	for _, d := range w.doc.Schedules {
+		if d.Cluster == w.sch.Cluster {
+			w.amendOther(ctx, d.Name)
+		}
+	}
 	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
 		if !due.After(b.Digest) {
 			return nil

@@ -84,6 +84,8 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			return controller.Invalid("schedule %s is not waiting for an approval", name)
 		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
 			return refused("the run has started already, approved by %s", q.By)
+		case yes && !q.Covers(sch):
+			return refused("the request is for %s, but these files say %s\nUse the files that %s has, or reject it", q.Terms, sch.Terms(), q.AskedBy)
 		case yes && !now.Before(q.Until):
 			return refused("the time for an approval ended %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
 		case q.By != "" && !q.Yes && q.By != s.c.Owner:
@@ -112,6 +114,9 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
 	}
 	if !force {
+		if sch.After != nil {
+			s.amendOther(ctx, sch.After.Schedule)
+		}
 		if reason, _ := w.unmet(ctx); reason != "" {
 			return heldBack(reason)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // command is a command line that works on the site.
@@ -50,13 +51,19 @@ func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
 type post func(m notify.Message, only ...string) bool
 
 // decide changes the board. The messages that change posts are stored in the same write, so no decision is without its
-// message. They are logged here, and sent by the next flush.
+// message. They are logged here, and sent by the next flush. The monitor hears of a firing that change settles.
 func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now time.Time, post post) error) error {
 	var posted []notify.Message
+	var settled *schedule.Outcome
 	waiting := false
 	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		posted = nil
-		defer func() { waiting = len(b.Outbox.Waiting) > 0 }()
+		posted, settled = nil, nil
+		e := b.Entry(w.sch.Name)
+		defer func(before time.Time) {
+			if waiting = len(b.Outbox.Waiting) > 0; e.Settled.After(before) {
+				settled = &e.History[len(e.History)-1]
+			}
+		}(e.Settled)
 		return change(b, now, func(m notify.Message, only ...string) bool {
 			items := w.items(m, only...)
 			b.Outbox.Add(items...)
@@ -67,12 +74,36 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if waiting {
 		w.outbox.Watch()
 	}
-	if err == nil {
-		for _, m := range posted {
-			w.c.View.Info(m.Subject + "\n" + m.Body)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	for _, m := range posted {
+		w.c.View.Info(m.Subject + "\n" + m.Body)
+	}
+	if settled != nil {
+		signal := notify.PingFailure
+		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
+		if settled.Succeeded() || settled.Status == event.Skipped && !trouble {
+			signal = notify.PingSuccess
+		}
+		w.ping(ctx, signal, Status{Schedule: w.sch}.Describe(*settled))
+	}
+	return nil
+}
+
+// ping signals the schedule's monitor, if it has one. A ping is not kept: a late one would be wrong, and the monitor
+// alarms when it stays away.
+func (w *worker) ping(ctx context.Context, signal, text string) {
+	i := slices.IndexFunc(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
+	if i < 0 || w.doc.Schedules[i].Ping == nil {
+		return
+	}
+	if w.site.Lab {
+		text = "[lab] " + text
+	}
+	if err := w.c.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
+		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitor was not told of the %s: %v", w.sch.Name, signal, err))
+	}
 }
 
 // postHere logs a message and puts it into this machine's outbox, for when the board cannot be written.
@@ -85,9 +116,10 @@ func (w *worker) postHere(m notify.Message) {
 func (w *worker) ask(q *schedule.Question, post post) {
 	approve := w.command("schedule approve", w.sch.Name)
 	body := fmt.Sprintf("%s is due %s. To approve it: %s\nWithout an answer by %s it is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
-		w.sch.Runbook, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", w.sch.Name), approve)
+		w.sch.Terms(), w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", w.sch.Name), approve)
 	m := notify.Message{
-		ID: schedule.QuestionPrefix + w.firingID(q.Due), Expires: q.Until, Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body,
+		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
+		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
 	}
 	if post(m, w.sch.Approval.Ask...) {
 		q.Message = m.ID
@@ -134,6 +166,20 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	w.postHere(notify.Message{
 		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
 	})
+}
+
+// late is the message for a firing whose window has passed, and that may still be started or taken over.
+func (w *worker) late(due time.Time, reason string) notify.Message {
+	body := fmt.Sprintf("%s of %s was not done within its window: %s. See: %s",
+		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
+	return notify.Message{ID: w.firingID(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
+}
+
+func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
+	return notify.Message{
+		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give them the same files"),
+		Body: "The controller that comes first runs a firing as its own files say.\n" + c.Text,
+	}
 }
 
 func (w *worker) takenOver(dead schedule.Claim) notify.Message {

@@ -1,10 +1,12 @@
 package scheduler
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/schedule"
 )
 
@@ -28,4 +30,26 @@ func (s *Scheduler) dueOutboxes() []schedule.Schedule {
 	return slices.DeleteFunc(s.outboxes(), func(sch schedule.Schedule) bool {
 		return !s.c.Outbox(s.doc, s.site, sch.Cluster, nil).Due()
 	})
+}
+
+// Flush sends the messages of a site that are due, for a caller that does not tick. With none due it reads no secret and
+// connects to nothing.
+func Flush(ctx context.Context, c *controller.Controller, site controller.Request) error {
+	s, err := Load(ctx, c, site)
+	if err != nil {
+		return err
+	}
+	due := s.dueOutboxes()
+	if len(due) == 0 {
+		return nil
+	}
+	if s, err = OpenOrOffline(ctx, c, site); err != nil {
+		return err
+	}
+	for _, sch := range due {
+		w := s.worker(sch, nil)
+		w.outbox.Flush(ctx)
+		w.board.close()
+	}
+	return s.Close()
 }

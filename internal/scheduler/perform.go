@@ -6,9 +6,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc"
@@ -33,6 +35,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	o, moment, failure := w.run(ctx, claim)
 	ctx, cancel := context.WithTimeout(holding, settleWithin)
 	defer cancel()
+	if locked, ok := errors.AsType[*lockedOut](failure); ok {
+		return w.standBack(ctx, claim, locked.LockedError)
+	}
 	if o.Status == "" { // the claim expires, and the run gets another try
 		if failure == nil {
 			return nil
@@ -85,8 +90,9 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		started = true
 		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
 	}
+	var locked *engine.LockedError // another run took the lease while this one was planned
 	r.Superseded = func(ctx context.Context) bool {
-		return errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
+		return locked != nil || errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
 	}
 	if claim.Run != "" {
 		r.Arguments, r.SpareArguments = nil, r.Arguments // the run keeps those that it began with
@@ -95,13 +101,27 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		return o, "", err
 	}
 	if claim.StartedBy == "" {
+		if other := w.lease(ctx, claim); other != nil {
+			return o, "", &lockedOut{other}
+		}
+		r.Locked = func(other *engine.LockedError) { locked = other }
+		if claim.AfterFailure && w.amend(ctx) == nil {
+			_ = w.holding(ctx, func(e *schedule.Entry, _ time.Time) { r.FailedBefore = e.Claim.AfterFailure }) // Starting reports a lost claim
+		}
+		if w.sch.After != nil {
+			w.amendOther(ctx, w.sch.After.Schedule)
+		}
 		if o.Reason, moment = w.unmet(ctx); o.Reason != "" {
 			o.Status = event.Skipped
 			return o, moment, nil
 		}
+		w.ping(ctx, notify.PingStart, w.sch.Terms())
 	}
 	r.Tested = w.tested
 	o.Run, err = w.c.Apply(ctx, r, w.signals)
+	if locked != nil {
+		return o, "", &lockedOut{locked}
+	}
 	switch o.Status = w.status(o.Run); {
 	case errors.Is(err, errWindowOver):
 		o.Status, o.Reason = schedule.Missed, err.Error()

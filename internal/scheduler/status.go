@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -18,11 +20,16 @@ type Status struct {
 	schedule.Schedule
 	schedule.Entry
 	Now time.Time
+	// Undelivered are the messages about the schedule's cluster that wait in the outbox.
+	Undelivered []outbox.Item
+	// Resuming names the person who works on its last run now.
+	Resuming string
 	// Err is why the state is not known.
 	Err error
 }
 
-// List reads the state of the named schedules, or of all. Each cluster is asked once.
+// List reads the state of the named schedules, or of all. Each cluster is asked once, and again for the record of a
+// run that had not succeeded.
 func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error) {
 	schedules, err := s.Schedules(names...)
 	all, byCluster := make([]Status, len(schedules)), map[string][]*Status{}
@@ -36,10 +43,22 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 			st := s.store(cluster)
 			defer st.close()
 			b, now, err := st.read(ctx)
+			if err != nil {
+				b = &schedule.Board{}
+			}
+			undelivered := s.c.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
 			for _, status := range statuses {
-				if status.Err = err; err == nil {
-					status.Entry, status.Now = *b.Entry(status.Name), now
+				if status.Err, status.Undelivered = err, undelivered; err != nil {
+					continue
 				}
+				e := b.Entry(status.Name)
+				record := s.openRun(ctx, status.Schedule, e, now)
+				if o, ok := resumedEnd(record); ok {
+					e.Amend(o)
+				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
+					status.Resuming = record.LastBy()
+				}
+				status.Entry, status.Now = *e, now
 			}
 		})
 	}
@@ -49,23 +68,32 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 
 // State is one word for the state of the schedule, and a phrase with the details.
 func (s Status) State() (word, detail string) {
+	due, overdue := s.Overdue(&s.Entry, s.Now)
 	switch q := s.Question; {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)
 	case s.Claim.Live(s.Now):
 		return "running", strings.TrimSuffix("running on "+s.Claim.Controller+" as run "+s.Claim.Run, " as run ")
+	case s.Resuming != "":
+		return "running", s.Resuming + " has resumed run " + s.OpenRun(s.Now)
 	case s.Claim != nil:
 		return "interrupted", strings.TrimSuffix(s.Claim.Controller+" stopped during run "+s.Claim.Run, " during run ")
 	case !s.Enabled:
 		return "disabled", ""
 	case s.Pause.Covers(s.Now):
 		return "paused", s.Pause.Describe(s.Schedule)
+	case overdue && s.TooLate(due, s.Now):
+		return "overdue", s.Stamp(due) + " has no outcome: no controller has come for it"
+	case s.Obstacle != nil:
+		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
 	case q != nil && q.By == "" && s.Now.Before(q.Until):
 		return "waiting", "waiting for an approval until " + s.Stamp(q.Until)
 	case q != nil && q.Yes:
 		return "approved", s.Stamp(q.Due) + " is approved by " + q.By
 	case q != nil && q.By != "":
 		return "rejected", s.Stamp(q.Due) + " is rejected by " + q.By
+	case overdue:
+		return "overdue", s.Stamp(due) + " has not started yet"
 	}
 	return "idle", ""
 }

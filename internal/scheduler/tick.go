@@ -45,7 +45,8 @@ type job struct {
 	cursor cursor
 }
 
-// Tick looks once, and does not wait for what it starts. It connects to nothing.
+// Tick looks once, and does not wait for what it starts. It connects to nothing, unless it cannot start
+// processes and has to report that.
 func (t Ticker) Tick(ctx context.Context) error {
 	return t.tick(ctx, map[string]bool{}, func(string, func() error) {})
 }
@@ -99,6 +100,13 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 	if err != nil {
 		return err
 	}
+	if err = t.start(s, running, started); err != nil && ctx.Err() == nil {
+		err = errors.Join(err, s.reportStuck(ctx, err))
+	}
+	return err
+}
+
+func (t Ticker) start(s *Scheduler, running map[string]bool, started func(name string, wait func() error)) error {
 	if err := s.refuseSensitiveVars(); err != nil {
 		return err
 	}

@@ -22,7 +22,8 @@ type worker struct {
 	outbox  *notify.Outbox
 	signals *controller.Interrupts
 	// tested is what unmet has found on the cluster of the after block, for the next run.
-	tested *module.TestedPackages
+	tested  *module.TestedPackages
+	failing time.Time // since when this machine cannot reach the board
 }
 
 // worker connects to nothing yet. Its board must be closed.
@@ -71,12 +72,14 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 			break
 		}
 		var d schedule.Decision
+		w.failing = c.Failing
 		d, err = follow(ctx, due)
+		c.Failing = w.failing
 		if w.outbox.Due() {
 			w.outbox.Flush(ctx)
 		}
 		if settled = d.Action == schedule.Done; settled {
-			c.Settled, c.NotBefore = due, time.Time{}
+			c.Settled, c.NotBefore, c.Failing = due, time.Time{}, time.Time{}
 		} else if d.Until.After(c.NotBefore) {
 			c.NotBefore = d.Until
 		}
@@ -92,6 +95,9 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
 		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+			if e := b.Entry(w.sch.Name); w.sch.Observe(e, due, now, w.me.Controller) {
+				post(w.differs(due, *e.Conflict))
+			}
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
 				w.ask(b.Entry(w.sch.Name).Question, post)
 			} else if d.Action == schedule.Drop {
@@ -100,18 +106,25 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			return nil
 		})
 		if err != nil {
-			if ctx.Err() != nil || !w.sch.TooLate(due, w.c.Now()) {
+			now := w.c.Now()
+			if w.failing.IsZero() || w.failing.After(now) {
+				w.failing = now
+			}
+			if ctx.Err() != nil || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
 				return wait, err
 			}
-			if watched = false; w.c.Now().Sub(began) < watchFor { // this machine may have just started
+			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started
 				if err := sleep(ctx, schedule.RenewEvery); err != nil {
 					return wait, err
 				}
 				continue
 			}
-			w.reportUnknown(due, err)
+			if w.reportUnknown(due, err); !w.sch.TooLate(due, now) { // it is caught up when the cluster is back
+				return wait, err
+			}
 			return done, err
 		}
+		w.failing = time.Time{}
 		pause := watchEvery
 		switch d.Action {
 		case schedule.Done, schedule.Wait, schedule.Ask:

@@ -219,6 +219,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
 		return errors.New(b.String())
 	}
+	t.Record(host, module.NodeDown{Saw: w.last})
 	fmt.Fprintf(&b, "%s has not come back within %s (return_within)", host, limit)
 	fmt.Fprintf(&b, "\n  saw: SSH from here: %s", w.last)
 	for _, line := range seenByOthers(ctx, t, host) {

@@ -50,6 +50,15 @@ func (l *Locker) Reclaim(ctx context.Context, hosts []string, connect engine.Con
 	return dead, nil
 }
 
+// Holder is the lease that a run has on a host; nil if there is none, or the host cannot say. Nothing is written.
+func (l *Locker) Holder(ctx context.Context, host string, connect engine.Connect) *engine.LockedError {
+	_, err := l.holding(anybody, []byte("{}"), connect).step(ctx, "look", host)
+	if other, ok := errors.AsType[*conflict](err); ok {
+		return other.locked
+	}
+	return nil
+}
+
 // reached are the hosts that answered.
 func reached(hosts []string, errs []error) []string {
 	var all []string

@@ -59,8 +59,12 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 	v := Schedule{
 		Site: s.info.Name, Name: state.Name, Runbook: state.Runbook, Cluster: state.Cluster, Cron: state.Cron, Timezone: state.Location.String(),
 		Read: state.read, ResumedBy: state.ResumedBy, Question: state.Question, History: slices.Clone(state.History),
+		Conflict: state.Conflict,
 	}
 	slices.Reverse(v.History)
+	for _, item := range state.Undelivered {
+		v.Undelivered = append(v.Undelivered, f.redact(item.Describe()))
+	}
 	v.State, v.Detail = state.State() // as of the reading: a claim is renewed unseen
 	v.Detail = f.redact(v.Detail)
 	if state.Claim != nil {
@@ -91,6 +95,7 @@ func (s *site) setSchedule(reading scheduleState) {
 		}
 		if state.Err = reading.Err; state.Err == nil {
 			state.Entry, state.Now, state.read = reading.Entry, reading.Now, reading.read
+			state.Undelivered, state.Resuming = reading.Undelivered, reading.Resuming
 		}
 	}
 }

@@ -76,6 +76,7 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 		s.info.Error = f.explain(err)
 		return s
 	}
+	s.notifies = len(doc.Notifies) > 0
 	for _, c := range doc.Site.Clusters {
 		s.info.Clusters = append(s.info.Clusters, c.Name)
 		s.clusters = append(s.clusters, Cluster{Site: found.Name, Name: c.Name, Health: HealthUnknown, Summary: errNotRead.Error()})

@@ -25,10 +25,11 @@ type siteList struct {
 
 // site is one reading of a site's files, with the goroutines that watch its clusters.
 type site struct {
-	info    Site
-	request controller.Request
-	stamp   string
-	stop    context.CancelFunc
+	info     Site
+	request  controller.Request
+	stamp    string
+	notifies bool // it has notify blocks
+	stop     context.CancelFunc
 	// activity says that a run has begun or ended, so the clusters are worth reading early.
 	activity broadcast
 
@@ -167,5 +168,7 @@ func (f *Fleet) watch(s *site) {
 	}
 	if f.cfg.Spawn != nil && (scheduled || broken) { // a tick reports files that stay broken
 		f.spawn(func() { f.tick(ctx, s) })
+	} else if s.notifies {
+		f.spawn(func() { f.flush(ctx, s) })
 	}
 }

@@ -32,3 +32,13 @@ func (f *Fleet) tick(ctx context.Context, s *site) {
 		pause(ctx, now.Truncate(time.Minute).Add(time.Minute).Sub(now), nil)
 	}
 }
+
+// flush sends the messages that wait in the outbox, for a site that this server does not tick for.
+func (f *Fleet) flush(ctx context.Context, s *site) {
+	for ; ctx.Err() == nil; pause(ctx, time.Minute, nil) {
+		err := within(ctx, 2*time.Minute, func(ctx context.Context) error { return scheduler.Flush(ctx, f.controller(), s.request) })
+		if err != nil && ctx.Err() == nil {
+			f.cfg.Log.Error("messages cannot be sent", "site", s.info.Name, "error", f.explain(err))
+		}
+	}
+}

@@ -238,7 +238,7 @@ type Schedule struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Cron     string `json:"cron"`
 	Timezone string `json:"timezone"`
-	// State is unknown, running, interrupted, disabled, paused, waiting, approved, rejected or idle.
+	// State is unknown, running, interrupted, disabled, paused, overdue, blocked, waiting, approved, rejected or idle.
 	State  string    `json:"state"`
 	Detail string    `json:"detail,omitempty"`
 	Read   time.Time `json:"read,omitzero"`
@@ -254,6 +254,10 @@ type Schedule struct {
 	Question *schedule.Question `json:"question,omitempty"`
 	// History has the newest first.
 	History []schedule.Outcome `json:"history,omitempty"`
+	// Conflict says how the controllers differ in the schedule.
+	Conflict *schedule.Conflict `json:"conflict,omitempty"`
+	// Undelivered describes the messages about its cluster that wait in the outbox.
+	Undelivered []string `json:"undelivered,omitempty"`
 }
 
 // Night is a future firing, in the schedule's time zone.

@@ -43,7 +43,7 @@ func tone(state any) string {
 		return "ok"
 	case "running", "planning", "starting", "queued", "ready":
 		return "active"
-	case "waiting", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "started":
+	case "waiting", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "overdue", "started":
 		return "warn"
 	case "failed", "error", "critical", "unreachable", "interrupted", "blocked":
 		return "bad"

@@ -76,6 +76,9 @@ func while(ctx context.Context, t module.Target, do func(context.Context) error,
 	}
 	err := do(within)
 	if why := context.Cause(within); err != nil && ctx.Err() == nil && why != nil {
+		if lost, ok := errors.AsType[*LostError](why); ok {
+			t.Record(lost.Node, module.NodeDown{Saw: "the cluster has not seen it for " + lostAfter.String()})
+		}
 		return why
 	}
 	return err

@@ -1,0 +1,77 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/board"
+	"github.com/pxrun/pxrun/internal/outbox"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/records"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc"
+)
+
+// recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
+const recordsWithin = 15 * time.Second
+
+// readRecords reads what other controllers have left on the nodes that answer: it copies the records of runs that may
+// have temporary changes in place, and finds messages that wait.
+func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster string, nodes []pve.NodeReport) (findings []pve.Finding) {
+	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
+	defer cancel()
+	var up []string
+	for _, n := range nodes {
+		if _, known := s.doc.Site.Host(n.Name); known && n.Error == "" {
+			up = append(up, n.Name)
+		}
+	}
+	var waiting []outbox.Item
+	var reading conc.WaitGroup
+	reading.Go(func() { waiting = m.undelivered(ctx, s, cluster, up) })
+	if len(up) > 0 && m.Pending == nil {
+		visit := &session{c: m.c, doc: s.doc, req: s.Request}
+		if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only()); err != nil {
+			findings = append(findings, pve.Finding{
+				Severity: pve.Warning, Check: "records", Saw: "runs of other machines may be missing here: " + err.Error(), Look: "pxrun runs",
+			})
+		}
+	}
+	reading.Wait()
+	if len(waiting) > 0 {
+		findings = append(findings, pve.Finding{
+			Severity: pve.Warning, Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
+			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
+			Remedy: "fix the service or its URL; the next tick, the server or the next run sends them",
+		})
+	}
+	return findings
+}
+
+// undelivered are the messages that could not be sent. Without the board, those of this machine are all that is known.
+func (m *Monitor) undelivered(ctx context.Context, s *monitoredSite, cluster string, up []string) []outbox.Item {
+	if len(s.doc.Notifies) == 0 {
+		return nil
+	}
+	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+		if !slices.Contains(up, h.Name) {
+			return nil, errors.New(h.Name + " does not answer")
+		}
+		conn, err := s.net.Conn(ctx, h.Name)
+		return borrowed{conn}, err
+	}
+	var shared outbox.Box
+	if b, _, err := board.New(board.Config{Site: s.doc.Site, Cluster: cluster, Open: open, Owner: m.c.Owner, Now: m.c.Now}).Read(ctx); err == nil {
+		shared = b.Outbox
+	}
+	return m.c.Outbox(s.doc, s.Request, cluster, nil).Waiting(shared)
+}
+
+// borrowed is a connection that its network closes.
+type borrowed struct{ transport.Conn }
+
+func (borrowed) Close() error { return nil }

@@ -1,0 +1,140 @@
+package schedule
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Terms say what a firing does: runbook, cluster and arguments. An approval is for these.
+func (s Schedule) Terms() string {
+	text := s.Runbook
+	if s.Cluster != "" {
+		text += " on " + s.Cluster
+	}
+	if len(s.Arguments) > 0 {
+		text += " with " + strings.Join(slices.Sorted(slices.Values(s.Arguments)), ", ")
+	}
+	if len(text) > maxTerms {
+		return fmt.Sprintf("%.*s… (%.8x)", maxTerms, text, sha256.Sum256([]byte(text)))
+	}
+	return text
+}
+
+const maxTerms = 200
+
+func (s Schedule) timing() string { return fmt.Sprintf("at %q %s", s.Cron, s.Location) }
+
+// definition has all in which controllers must agree.
+func (s Schedule) definition() string {
+	parts := []string{s.Terms(), s.timing()}
+	if s.Window > 0 {
+		parts = append(parts, "window "+s.Window.String())
+	}
+	if s.CatchUp {
+		parts = append(parts, "caught up if missed")
+	}
+	if s.Approval != nil {
+		parts = append(parts, "needs an approval")
+	}
+	if s.After != nil {
+		parts = append(parts, fmt.Sprintf("%d days after %s", s.After.Days, s.After.Schedule))
+	}
+	if len(s.Blackout) > 0 {
+		sum := sha256.New()
+		for _, p := range s.Blackout {
+			fmt.Fprintln(sum, p.From.Unix(), p.To.Unix())
+		}
+		parts = append(parts, fmt.Sprintf("blackouts %.4x", sum.Sum(nil)))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Definition is a schedule as one controller has it.
+type Definition struct {
+	Text string `json:"text"`
+	// Since and At are the first and the latest time that the controller came with it; it does so once for each firing.
+	Since time.Time `json:"since"`
+	At    time.Time `json:"at"`
+	Due   time.Time `json:"due"`
+}
+
+const (
+	// sameTick is how far apart the timers of two controllers may be.
+	sameTick = 45 * time.Second
+	// forgetAfter is how long a controller that stays away is remembered.
+	forgetAfter = 35 * 24 * time.Hour
+)
+
+// Observe notes a controller's definition of the schedule when it comes for a firing. It reports whether that has shown
+// a new Conflict: another controller has come with another definition since this one has had its own. An edit that
+// reaches all controllers between two firings is no conflict.
+func (s Schedule) Observe(e *Entry, due, now time.Time, controller string) bool {
+	mine, text := e.Definitions[controller], s.definition()
+	if mine.Text == text && mine.Due.Equal(due) || !due.After(e.Settled.Add(-time.Second)) {
+		return false
+	}
+	from := mine.Since
+	if mine.Text != text {
+		if mine.Since, from = now, now; !mine.Due.Equal(due) {
+			from = now.Add(-sameTick)
+		}
+	}
+	if e.Definitions == nil {
+		e.Definitions = map[string]Definition{}
+	}
+	maps.DeleteFunc(e.Definitions, func(_ string, d Definition) bool { return now.Sub(d.At) > forgetAfter })
+	e.Definitions[controller], e.Timing = Definition{Text: text, Since: mine.Since, At: now, Due: due}, s.timing()
+	differ := false
+	for _, name := range slices.Sorted(maps.Keys(e.Definitions)) {
+		other := e.Definitions[name]
+		if other.Text == text {
+			continue
+		}
+		differ = true
+		if !other.At.Before(from) && (e.Conflict == nil || other.At.After(e.Conflict.At)) {
+			e.Conflict = &Conflict{At: now, Text: fmt.Sprintf("%s has %s\n%s has %s", name, other.Text, controller, text)}
+			return true
+		}
+	}
+	if !differ {
+		e.Conflict = nil
+	}
+	return false
+}
+
+// Conflict says how two controllers differ in a schedule.
+type Conflict struct {
+	At   time.Time `json:"at"`
+	Text string    `json:"text"`
+}
+
+// claimWithin is how long after its time a firing is claimed if any timer works.
+const claimWithin = 3 * time.Minute
+
+// Overdue is the latest firing that should have a claim or an outcome by now, and has neither. A schedule that no
+// controller has come for yet, or not since it was retimed, has no past firings.
+func (s Schedule) Overdue(e *Entry, now time.Time) (last time.Time, ok bool) {
+	from := e.Settled
+	if from.IsZero() {
+		for _, d := range e.Definitions {
+			from = d.Due.Add(-time.Second)
+		}
+	}
+	if !s.Enabled || e.Claim != nil || from.IsZero() || e.Timing != "" && e.Timing != s.timing() {
+		return last, false
+	}
+	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the firings of years
+		if t := now.Add(-span); t.After(from) && s.Next(t).Before(now.Add(-claimWithin)) {
+			from = t
+			break
+		}
+	}
+	for due := s.Next(from); !due.IsZero() && (s.TooLate(due, now) || now.Sub(due) > claimWithin); due = s.Next(due) {
+		last, ok = due, true
+	}
+	return last, ok
+}
