@@ -131,13 +131,13 @@ func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, test
 }
 
 // fingerprint identifies the packages after a run; "" if no other schedule depends on them.
-func (w *worker) fingerprint(ctx context.Context) string {
+func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) string {
 	if !slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
 		return other.After != nil && other.After.Schedule == w.sch.Name && other.After.SameVersions
 	}) {
 		return ""
 	}
-	states, err := w.readPackages(ctx, w.sch.Cluster)
+	states, err := w.readPackages(ctx, w.sch.Cluster, checks...)
 	if err != nil {
 		w.c.View.Warn("the schedules after " + w.sch.Name + " will wait for its next run: " + err.Error())
 		return ""

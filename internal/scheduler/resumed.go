@@ -2,10 +2,12 @@ package scheduler
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/schedule"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // openRun is the record of the run that a schedule's entry leaves unfinished. A person may have resumed it since, on any
@@ -32,6 +34,14 @@ func resumedEnd(record *journal.Record) (o schedule.Outcome, ok bool) {
 	return o, last.Schedule == ""
 }
 
+// unchangedSince fails on a node whose packages were changed after a time: they are not what a run has left then.
+func unchangedSince(t time.Time) transport.Command {
+	return transport.Command{
+		Script: `[ "$(stat -c %Y /var/lib/dpkg/status)" -le "$1" ] || { echo 'they have changed since the run ended' >&2; exit 1; }`,
+		Argv:   []string{strconv.FormatInt(t.Add(time.Minute).Unix(), 10)}, // the node's clock may be ahead
+	}
+}
+
 // amend brings the board up to date with the record of the schedule's last run.
 func (w *worker) amend(ctx context.Context) error {
 	b, now, err := w.board.read(ctx)
@@ -43,7 +53,7 @@ func (w *worker) amend(ctx context.Context) error {
 		return nil
 	}
 	if o.Succeeded() {
-		o.Versions = w.fingerprint(ctx)
+		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
 	}
 	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
 		b.Entry(w.sch.Name).Amend(o)
