@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -90,17 +91,19 @@ func TestLabDrill(t *testing.T) {
 	for name, fence := range map[string]string{"corosync": "", "power": "fence {\n" + device + "}\n"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			target := guarded(t)
-			target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
-			drill := labkit.Only(t, ha.All(), "failover_drill")
-			changes, err := target.Plan(drill, drillArgs+fence)
-			require.NoError(t, err)
-			require.Len(t, changes, 1)
-			require.Equal(t, module.RiskDisruptive, changes[0].Risk)
-			require.NoError(t, target.Apply(changes))
-			require.Contains(t, target.Must("pve1", "cat /etc/pve/.vmlist"), `"100"`)
-			require.NotContains(t, target.Must("pve1", "ha-manager status"), "vm:100 (pve3")
-			target.Must("pve3", "[ $(stat -c %a /etc/pve/local) = 755 ]")
+			synctest.Test(t, func(t *testing.T) { // in real time, a busy machine makes the daemons of the lab look dead
+				target := guarded(t)
+				target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
+				drill := labkit.Only(t, ha.All(), "failover_drill")
+				changes, err := target.Plan(drill, drillArgs+fence)
+				require.NoError(t, err)
+				require.Len(t, changes, 1)
+				require.Equal(t, module.RiskDisruptive, changes[0].Risk)
+				require.NoError(t, target.Apply(changes))
+				require.Contains(t, target.Must("pve1", "cat /etc/pve/.vmlist"), `"100"`)
+				require.NotContains(t, target.Must("pve1", "ha-manager status"), "vm:100 (pve3")
+				target.Must("pve3", "[ $(stat -c %a /etc/pve/local) = 755 ]")
+			})
 		})
 	}
 }
