@@ -44,10 +44,10 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	for _, step := range s.Steps {
 		status = worse(status, step.Status)
 	}
-	if blocked, ok := errors.AsType[*BlockedError](err); ok {
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && !r.e.handingOver() {
 		return blocked.Status, err
 	}
-	if r.interrupts() > 0 || ctx.Err() != nil {
+	if r.interrupts() > 0 || ctx.Err() != nil || r.e.handingOver() && err != nil {
 		return event.Cancelled, &RunError{Status: event.Cancelled, Reason: "the run was interrupted"}
 	}
 	if ended, ok := errors.AsType[*RunError](err); ok && ended.postponed && !isFailure(status) {
@@ -118,7 +118,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer cancel(nil)
 	var beside conc.WaitGroup
 	watching, endWatch := context.WithCancel(ctx)
-	if r.e.cfg.Interrupts != nil {
+	if r.e.cfg.Interrupts != nil || r.e.cfg.Shutdown != nil {
 		beside.Go(func() { r.e.watch(watching, r.stopper, cancel) })
 	}
 	defer beside.Wait()

@@ -42,17 +42,21 @@ type Config struct {
 	Tags, SkipTags []string
 	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.
 	BeginBy time.Time
-	// FinishBegun takes the hosts that an earlier process of the run was cut off at first, whatever the time.
+	// FinishBegun says that no person has started this process. It finishes the hosts that an earlier process of the run was cut
+	// off at, whatever the time, and keeps to that process's failures, rejections and time limits.
 	FinishBegun bool
 	// Source is a digest of the files and variables, which saved plans carry.
 	Source string
 	// Approve asks the person at the terminal; nil means that nobody is there.
 	Approve func(ctx context.Context, question string) error
-	// Consent waits until somebody lets a rolling block go on, and tells who. nil means that nobody can.
+	// Consent waits until somebody lets a rolling block go on, and tells who. A no is a *RejectedError. nil means that nobody can.
 	Consent func(ctx context.Context, p PausePoint) (by string, err error)
 	// Interrupts receives once for each interrupt of the user. The first one stops the run after the changes under way,
 	// the second one at once.
 	Interrupts <-chan struct{}
+	// Shutdown is closed when the controller goes away. The run then stops within Grace, reverts nothing and gives its lease
+	// back. It does not end: its last event is HandedOver, and the error ErrHandedOver.
+	Shutdown <-chan struct{}
 	// Grace bounds how long waits, which change nothing, go on after the first interrupt. Default 10 s.
 	Grace time.Duration
 	// Secrets learns the outputs of sensitive tasks, and what modules make of secrets. It may be nil.
@@ -82,6 +86,10 @@ type PausePoint struct {
 	Number int
 	// Handover asks whether manual work on the host is done, not whether the host may start.
 	Handover bool
+	// Releases are the hosts that a yes lets start.
+	Releases []string
+	// Again says that an earlier process has asked the same question under this number, and may have been answered.
+	Again bool
 }
 
 // Facts gathers the facts of a host.

@@ -10,128 +10,150 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// allowed decides whether a host may be begun now: by the hours, by what is left of the time, and by whoever must approve. It
-// waits for what comes; waited says that it did, so that everything must be read anew.
-func (g *rolling) allowed(ctx context.Context, host string, takes time.Duration) (waited, ok bool) {
-	if g.r.e.cfg.mustFinish(g.b, host) >= 0 {
-		return false, true
-	}
-	now := g.r.e.cfg.Clock.Now()
-	if end := g.r.e.cfg.BeginBy; !end.IsZero() && !g.b.earliest(now).Add(takes).Before(end) {
-		g.w.postpone(fmt.Sprintf("%s was not started: it would not be done when the schedule's window ends, %s", host, stamp(end)))
-		return false, false
-	}
-	if h := g.b.Hours; h != nil {
-		open, change := h.At(now)
-		switch {
-		case !open && g.count == 0:
-			waited, ok := g.wait(ctx, "the window", change)
-			g.began = g.r.e.cfg.Clock.Now() // stop_after is the time for work
-			return waited, ok
-		case !open:
-			g.w.postpone(fmt.Sprintf("%s was not started: the window is closed; resume the run when it opens again, %s", host, stamp(change)))
-			return false, false
-		case now.Add(takes).After(change):
-			g.w.postpone(fmt.Sprintf("%s was not started: it takes about %s, and the window closes %s; resume the run in the next window", host, minutes(takes), stamp(change)))
-			return false, false
+// RejectedError is the answer no to a question of Config.Consent.
+type RejectedError struct{ By string }
+
+func (e *RejectedError) Error() string { return "rejected by " + e.By }
+
+// Owe binds the run to what an earlier run has left owed: see event.Terms.Owed. Call it between Plan and Apply.
+func (e *Engine) Owe(ctx context.Context, owed event.Inherited) error {
+	e.terms.Add(event.Event{Body: owed})
+	return e.cfg.Bus.Emit(ctx, "", "", owed)
+}
+
+// record emits an event that bears on the terms of the block.
+func (g *rolling) record(ctx context.Context, host string, body event.Body) {
+	g.r.e.tell(ctx, "", host, body)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.terms.Add(event.Event{Time: g.r.e.cfg.Clock.Now(), Host: host, Body: body})
+}
+
+func (g *rolling) currentTerms() event.Terms {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.terms.Clone()
+}
+
+// decide says what is due before a host may begin; with "", what is due before one is chosen.
+func (g *rolling) decide(host string, takes time.Duration) verdict {
+	cfg := g.r.e.cfg
+	return position{
+		block: g.b, terms: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, beginBy: cfg.BeginBy, unattended: cfg.FinishBegun,
+		left: g.w.left, idle: g.unclosed, away: g.w.away, host: host, takes: takes,
+	}.decide()
+}
+
+// obey carries out a verdict other than proceed. Afterwards the cluster may have changed, and the block may have ended.
+func (g *rolling) obey(ctx context.Context, v verdict) {
+	switch v.action {
+	case closeTurn:
+		g.unclosed = without(g.unclosed, v.host)
+		g.publish()
+		if end := g.turn(ctx, v.host, nil); !end.ok {
+			g.w.done = without(g.w.done, v.host)
+			g.ended(end)
 		}
-	}
-	if end := g.began.Add(g.b.StopAfter); g.b.StopAfter > 0 && now.Add(takes).After(end) {
-		g.w.postpone(fmt.Sprintf("%s was not started: it takes about %s, and stop_after ends %s; resume the run when there is time", host, minutes(takes), stamp(end)))
-		return false, false
-	}
-	if !g.mustAsk(host) {
-		return false, true
-	}
-	return g.ask(ctx, host)
-}
-
-// mustFinish is the index of the first of hosts whose turn in a block was cut off; -1 if there is none. No window holds it back.
-func (c Config) mustFinish(b *Rolling, hosts ...string) int {
-	if !c.FinishBegun || c.Past == nil {
-		return -1
-	}
-	return slices.IndexFunc(hosts, func(host string) bool { return slices.Contains(c.Past.InTurn, event.Turn{Block: b.Name, Host: host}) })
-}
-
-// first is the candidate to begin next.
-func (g *rolling) first(candidates []string) string {
-	return candidates[max(0, g.r.e.cfg.mustFinish(g.b, candidates...))]
-}
-
-// earliest is the first moment from now on at which the block's own hours let a host begin.
-func (b *Rolling) earliest(now time.Time) time.Time {
-	if b.Hours != nil {
-		if open, change := b.Hours.At(now); !open {
-			return change
+	case countFailure:
+		g.unclosed, g.w.done = without(g.unclosed, v.host), without(g.w.done, v.host)
+		g.w.down(v.host, v.host+" failed before the takeover")
+	case awaitSoak:
+		g.soak(ctx, v.host)
+	case awaitWindow:
+		g.awaitWindow(ctx, v.until)
+	case askApproval:
+		if err := g.ask(ctx, v.host, v.ask); err != nil {
+			g.w.refuse(fmt.Sprintf("%s was not started: %v", v.host, err))
 		}
+	case postponeRest:
+		g.w.postpone(v.reason)
+	case refuseRest:
+		g.w.refuse(v.reason)
+	case proceed:
 	}
-	return now
+	g.collect()
 }
 
-func stamp(t time.Time) string { return t.Format("Mon 15:04 MST") }
+// mustFinish reports whether a takeover has to finish one of the hosts. No window holds that back.
+func (c Config) mustFinish(b *Rolling, hosts ...string) bool {
+	return c.FinishBegun && c.Past != nil && slices.ContainsFunc(hosts, func(host string) bool { return c.Past.Terms.Of(b.Name, host).Open })
+}
 
-// wait waits for a moment.
-func (g *rolling) wait(ctx context.Context, what string, until time.Time) (waited, ok bool) {
+// soak serves the soak of a host, or what an earlier process has left of it.
+func (g *rolling) soak(ctx context.Context, host string) {
+	clock, served := g.r.e.cfg.Clock, time.Duration(0)
+	began := clock.Now()
+	switch own := g.currentTerms().Of(g.b.Name, host); {
+	case own.Soaked:
+		return
+	case !own.SoakSince.IsZero():
+		served = min(max(began.Sub(own.SoakSince), 0), g.b.Soak)
+	}
+	g.record(ctx, host, event.Waiting{For: event.SoakOver, Saw: "soaking", Duration: served, Limit: g.b.Soak})
+	waiting, stop := g.r.untilStopped(ctx)
+	defer stop()
+	waited := event.Waited{For: event.SoakOver}
+	if err := clock.Sleep(waiting, g.b.Soak-served); err != nil {
+		waited.Error = cause(waiting, err).Error()
+	}
+	waited.Duration = served + clock.Now().Sub(began)
+	g.record(ctx, host, waited)
+}
+
+// awaitWindow waits for the block's hours, without the lease if that is safe.
+func (g *rolling) awaitWindow(ctx context.Context, until time.Time) {
 	r := g.r
-	r.e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Reason: "waiting for " + what, Until: until})
+	r.e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Reason: "waiting for the window", Until: until})
 	retake := g.unlock()
-	waiting, stop := r.stopper.untilStopped(ctx)
+	waiting, stop := r.untilStopped(ctx)
 	defer stop()
 	if err := r.e.cfg.Clock.Sleep(waiting, until.Sub(r.e.cfg.Clock.Now())); err != nil {
 		g.w.halt(context.Cause(waiting).Error())
-		return true, false
+		return
 	}
 	if retake != nil {
 		if err := g.relock(waiting, retake); err != nil {
 			g.w.refuse("no host was started: " + err.Error())
-			return true, false
+			return
 		}
 		r.e.links.forget(everyHost)
 		g.look(ctx, g.w.left) // another run may have done the work, or added some
 	}
+	g.began = r.e.cfg.Clock.Now() // stop_after is the time for work
 	r.e.tell(ctx, "", "", event.Continued{Block: g.b.Name})
-	return true, true
 }
 
-// mustAsk reports whether somebody must approve the host.
-func (g *rolling) mustAsk(host string) bool {
-	switch g.b.Pause {
-	case BeforeHost:
-		return g.passed != host
-	case AfterFirst:
-		return len(g.w.done)+len(g.w.failed) > 0 && g.count > 0 && g.passed == ""
+// ask waits until somebody lets the block go on.
+func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
+	e := g.r.e
+	if e.cfg.Consent == nil {
+		return errors.New("it needs approval, and there is no way to ask for it")
 	}
-	return false
-}
-
-// ask waits until somebody lets the block go on with a host.
-func (g *rolling) ask(ctx context.Context, host string) (waited, ok bool) {
-	r := g.r
-	if r.e.cfg.Consent == nil {
-		g.w.refuse(fmt.Sprintf("%s was not started: it needs approval, and there is no way to ask for it", host))
-		return false, false
-	}
-	limit := g.b.PauseLimit
-	if limit <= 0 {
-		limit = pauseWithin
-	}
-	r.e.tell(ctx, "", host, event.Paused{
-		Block: g.b.Name, Reason: fmt.Sprintf("an approval is needed before %s", host), Answer: "pxrun approve " + r.e.cfg.RunID, Until: r.e.cfg.Clock.Now().Add(limit),
-	})
-	waiting, stop := r.stopper.untilStopped(ctx)
+	waiting, stop := g.r.untilStopped(ctx)
 	defer stop()
-	waiting, cancel := context.WithTimeoutCause(waiting, limit, errors.New("no approval within "+limit.String()))
+	expired := errors.New("no approval within " + g.b.pauseLimit().String())
+	waiting, cancel := context.WithTimeoutCause(waiting, q.Until.Sub(e.cfg.Clock.Now()), expired)
 	defer cancel()
-	by, err := r.e.cfg.Consent(waiting, PausePoint{Block: g.b.Name, Host: host, Number: r.e.nextQuestion()})
-	if err != nil {
-		if cause := context.Cause(waiting); cause != nil {
-			err = cause
-		}
-		g.w.refuse(fmt.Sprintf("%s was not started: %v", host, err))
-		return true, false
+	return e.ask(waiting, host, q, func(body event.Body) { g.record(ctx, host, body) })
+}
+
+// ask puts a question to Config.Consent, and records it and its answer. A question that is asked again keeps its number, so an
+// answer that was given to an earlier process counts.
+func (e *Engine) ask(ctx context.Context, host string, q event.Paused, record func(event.Body)) error {
+	if q.Answer = "pxrun approve " + e.cfg.RunID; !q.Again {
+		q.Number = int(e.questions.Add(1))
 	}
-	g.passed = host
-	r.e.tell(ctx, "", host, event.Continued{Block: g.b.Name, By: by})
-	return true, true
+	record(q)
+	by, err := e.cfg.Consent(ctx, PausePoint{
+		Block: q.Block, Host: host, Number: q.Number, Handover: q.Handover, Releases: q.Releases, Again: q.Again,
+	})
+	if rejected, ok := errors.AsType[*RejectedError](err); ok {
+		record(event.Rejected{Block: q.Block, By: rejected.By})
+		return err
+	}
+	if err != nil {
+		return cause(ctx, err)
+	}
+	record(event.Continued{Block: q.Block, By: by})
+	return nil
 }

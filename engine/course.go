@@ -148,7 +148,7 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })
 		return
 	}
-	if p.e.cfg.mustFinish(block, hosts...) < 0 {
+	if !p.e.cfg.mustFinish(block, hosts...) {
 		block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, block.atOnce(len(hosts))).tell(block.Name, course)
 	}
 	n, _ := p.b.roller(block)

@@ -28,12 +28,18 @@ type Engine struct {
 	opened    bool         // RunStarted was told
 	ended     bool         // RunDone was told
 	early     atomic.Bool  // an interrupt came while planning
+	cancelled atomic.Bool  // a person has interrupted the run
+	terms     event.Terms  // what earlier processes and runs have left
 }
 
 // New makes an engine. It connects to nothing yet.
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, forks: make(chan struct{}, cfg.Parallelism)}
+	if cfg.Past != nil {
+		e.terms = cfg.Past.Terms.Clone()
+		e.questions.Store(int32(e.terms.Questions)) //nolint:gosec // one for each host at most
+	}
 	e.links = &links{e: e, byHost: map[string]*link{}, dials: make(chan struct{}, cfg.Dials)}
 	return e
 }
@@ -64,6 +70,9 @@ func (e *Engine) end(ctx context.Context, done event.RunDone) error {
 		return nil
 	}
 	e.ended = true
+	if e.handingOver() && done.Status == event.Cancelled {
+		return e.handOver(ctx)
+	}
 	if err := e.cfg.Bus.Emit(ctx, "", "", done); err != nil {
 		return &UnrecordedError{err}
 	}

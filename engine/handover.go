@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -17,35 +18,39 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	if !t.acts || t.e.cfg.Consent == nil {
 		return module.ErrUnattended
 	}
-	t.e.asking.Lock()
-	defer t.e.asking.Unlock()
-	defer t.e.links.anew() // hours may have passed
-	paused := event.Paused{Reason: h.State, Answer: "pxrun approve " + t.Run(), Handover: true}
+	paused, since := event.Paused{Reason: h.State, Handover: true}, t.e.cfg.Clock.Now()
 	if t.block != nil {
 		paused.Block = t.block.Name
 	}
-	t.e.tell(ctx, "", h.Host, paused)
+	t.e.asking.Lock()
+	defer t.e.asking.Unlock()
+	switch earlier := t.e.terms.Of(paused.Block, h.Host).Attempt; {
+	case earlier.WorkDone:
+		return nil
+	case earlier.Question != nil && earlier.Question.Number > 0:
+		paused.Number, paused.Again, since = earlier.Question.Number, true, earlier.AskedAt
+	}
+	defer t.e.links.anew() // hours may have passed
 
 	waiting, stop := t.run.stopper.untilStopped(ctx)
 	var reminders conc.WaitGroup
-	reminders.Go(func() { t.e.remind(waiting, h, paused) })
-	by, err := t.e.cfg.Consent(waiting, PausePoint{Block: paused.Block, Host: h.Host, Number: t.e.nextQuestion(), Handover: true})
-	err = cause(waiting, err)
-	stop()
-	reminders.Wait()
-	if err == nil {
-		t.e.tell(ctx, "", h.Host, event.Continued{Block: paused.Block, By: by})
-	}
-	return err
+	defer reminders.Wait()
+	defer stop()
+	reminders.Go(func() { t.e.remind(waiting, h, paused.Block, since) })
+	return t.e.ask(waiting, h.Host, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
 }
 
-// remind reports a handover as overdue until ctx ends.
-func (e *Engine) remind(ctx context.Context, h module.Handover, paused event.Paused) {
-	for waited := h.RemindEvery; waited > 0 && e.cfg.Clock.Sleep(ctx, h.RemindEvery) == nil; waited += h.RemindEvery {
-		paused.Overdue, paused.Reason = true, fmt.Sprintf("%s has been out for maintenance for %s", h.Host, humanize.Duration(waited))
-		e.tell(ctx, "", h.Host, paused)
+// remind reports a handover as overdue until ctx ends. The reminders count from when it was first asked for.
+func (e *Engine) remind(ctx context.Context, h module.Handover, block string, since time.Time) {
+	if h.RemindEvery <= 0 {
+		return
+	}
+	waited := max(e.cfg.Clock.Now().Sub(since), 0)
+	for next := waited.Truncate(h.RemindEvery) + h.RemindEvery; e.cfg.Clock.Sleep(ctx, next-waited) == nil; next += h.RemindEvery {
+		waited = next
+		e.tell(ctx, "", h.Host, event.Paused{
+			Block: block, Reason: fmt.Sprintf("%s has been out for maintenance for %s", h.Host, humanize.Duration(waited)),
+			Answer: "pxrun approve " + e.cfg.RunID, Handover: true, Overdue: true,
+		})
 	}
 }
-
-// nextQuestion numbers the approvals of this process, so that an answer counts only for its own question.
-func (e *Engine) nextQuestion() int { return int(e.questions.Add(1)) }

@@ -92,9 +92,17 @@ func (s *stopper) untilStopped(ctx context.Context) (context.Context, func()) {
 func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCauseFunc) {
 	grace := make(chan struct{})
 	var pending <-chan struct{}
-	for {
+	var deadline <-chan time.Time
+	for shutdown := e.cfg.Shutdown; ; {
 		select {
 		case <-ctx.Done():
+			return
+		case <-shutdown:
+			s.stop(ErrHandedOver)
+			s.endWaits(ErrHandedOver)
+			shutdown, deadline = nil, time.After(e.cfg.Grace)
+		case <-deadline:
+			cancel(ErrHandedOver)
 			return
 		case _, open := <-e.cfg.Interrupts:
 			if !open {
@@ -102,6 +110,7 @@ func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCau
 				return
 			}
 			n := s.count()
+			e.cancelled.Store(true)
 			e.tell(ctx, "", "", event.Interrupted{Count: n})
 			s.stop(ErrInterrupted)
 			if n > 1 {
@@ -129,9 +138,13 @@ func (e *Engine) planningContext(ctx context.Context) (context.Context, func()) 
 		case _, open := <-e.cfg.Interrupts:
 			if open {
 				e.early.Store(true)
+				e.cancelled.Store(true)
 				e.tell(ctx, "", "", event.Interrupted{Count: 1})
 				cancel(ErrInterrupted)
 			}
+		case <-e.cfg.Shutdown:
+			e.early.Store(true)
+			cancel(ErrHandedOver)
 		case <-ctx.Done():
 		}
 	}()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -24,6 +25,11 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 		r: r, b: b, hosts: order, w: newWindow(order, b), began: r.e.cfg.Clock.Now(), total: len(order),
 		works: map[string]*hostWork{}, seen: map[string]time.Time{},
 	}
+	concerned := order
+	if cl := r.b.rb.Cluster; cl != nil { // a rejection also binds a run that is limited to other nodes
+		concerned = slices.Concat(order, cl.Nodes)
+	}
+	roll.terms = termsOf(r.e.terms, b.Name, concerned, r.e.cfg.FinishBegun)
 	roll.through(ctx)
 	for _, rec := range r.recordsOf(b) {
 		if rec.begun {
@@ -58,7 +64,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	return false
 }
 
-// rolling is a block under way. Its fields are the property of the goroutine that runs through.
+// rolling is a block under way. Its fields, but for terms, are the property of the goroutine that runs through.
 type rolling struct {
 	r     *run
 	b     *Rolling
@@ -69,10 +75,13 @@ type rolling struct {
 	began time.Time
 	count int // hosts begun
 	total int // of those that are to be
-	// passed is the host for which somebody has approved, or "*" for all.
-	passed string
-	ends   chan turn     // how turns have ended
-	retry  time.Duration // Course.Retry of the last course
+	// unclosed are idle hosts whose turn an earlier process has left open.
+	unclosed []string
+	ends     chan turn     // how turns have ended
+	retry    time.Duration // Course.Retry of the last course
+
+	mu    sync.Mutex
+	terms event.Terms
 }
 
 // turn is how a host's turn ended.
@@ -112,6 +121,9 @@ func (g *rolling) through(ctx context.Context) {
 		}
 		g.publish()
 		if len(w.away) == 0 {
+			for w.reason == "" && len(w.left) == 0 && len(g.unclosed) > 0 { // nothing follows them, so only their end is due
+				g.obey(ctx, g.decide("", 0))
+			}
 			return
 		}
 		g.awaitTurn(ctx)
@@ -184,11 +196,12 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
 		ok = false
 	}
+	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		if g.b.Soak > 0 {
-			r.soak(ctx, host, g.b.Soak)
+			g.soak(ctx, host)
 		}
-		if r.blocked() == nil {
+		if unfinished = r.blocked() != nil; !unfinished {
 			ok = r.steps(ctx, g.b.Between, []string{host})
 		}
 	} else if ok {
@@ -198,7 +211,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 		}
 	}
 	asItWas := !ok && r.giveUp(ctx, g.b, host)
-	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start)}
+	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start), Unfinished: unfinished}
 	if !ok {
 		done.Status = event.Failed
 		if r.stopped() != nil {
@@ -208,7 +221,9 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 			done.Reason = "in " + step
 		}
 	}
-	r.e.tell(ctx, "", host, done)
+	if ok && !unfinished || !r.e.handingOver() { // else the turn goes on in the next process
+		g.record(ctx, host, done)
+	}
 	return turn{host, ok, asItWas}
 }
 
@@ -239,9 +254,13 @@ func (r *run) blockOf(b *Rolling, host string) *module.Block {
 
 // next is the host that is to be begun now; false if none may, be it for now or for good.
 func (g *rolling) next(ctx context.Context) (string, bool) {
-	r, w := g.r, g.w
+	w := g.w
 	for w.ready() && ctx.Err() == nil {
 		if g.skipIdle(ctx) {
+			continue
+		}
+		if v := g.decide("", 0); v.action != proceed {
+			g.obey(ctx, v)
 			continue
 		}
 		host, takes, ok := g.choose(ctx)
@@ -255,15 +274,13 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 		if !g.fresh(ctx, host) {
 			continue
 		}
-		switch waited, ok := g.allowed(ctx, host, takes); {
-		case !ok:
-			return "", false
-		case waited:
-			g.collect()
-			continue // the cluster may have changed meanwhile
+		v := g.decide(host, takes)
+		if v.action != proceed {
+			g.obey(ctx, v)
+			continue
 		}
 		g.count++
-		r.e.tell(ctx, "", host, event.NodeStarted{Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes})
+		g.record(ctx, host, event.NodeStarted{Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first})
 		return host, true
 	}
 	return "", false
@@ -281,7 +298,11 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 				_ = g.r.crossOffPast(ctx, then.n, []string{host}, then.changes) // the list stays longer than it must be
 			}
 			g.r.skipped(g.b, host, func(*node) bool { return true })
-			g.r.e.tell(ctx, "", host, event.NodeDone{Block: g.b.Name, Status: event.Skipped, Reason: work.idle})
+			if g.currentTerms().Of(g.b.Name, host).Open {
+				g.unclosed = append(g.unclosed, host)
+				continue
+			}
+			g.record(ctx, host, event.NodeDone{Block: g.b.Name, Status: event.Skipped, Reason: work.idle})
 		}
 	}
 	return any
@@ -292,7 +313,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	r, w := g.r, g.w
 	n, _ := r.b.roller(g.b)
 	if n == nil {
-		return g.first(w.left), 0, true
+		return preferred(g.currentTerms(), g.b.Name, w.left), 0, true
 	}
 	r.e.links.forget(everyHost)
 	t := &target{e: r.e, b: r.b, run: r, block: r.blockOf(g.b, "")}
@@ -312,7 +333,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {
 	case len(next) > 0:
-		host = g.first(next)
+		host = preferred(g.currentTerms(), g.b.Name, next)
 		return host, course.Takes[host], true
 	case len(w.away) == 0:
 		w.refuse(course.Why)

@@ -63,13 +63,3 @@ func (t *target) ReportWait(ctx context.Context, name string, limit time.Duratio
 		t.e.tell(context.WithoutCancel(ctx), t.n.task.Path, t.Host().Name, over)
 	}
 }
-
-// soak waits after a host's turn. It ends early if no further host will be started.
-func (r *run) soak(ctx context.Context, host string, d time.Duration) {
-	began := r.e.cfg.Clock.Now()
-	r.e.tell(ctx, "", host, event.Waiting{For: event.SoakOver, Saw: "soaking", Limit: d})
-	waiting, stop := r.untilStopped(ctx)
-	defer stop()
-	_ = r.e.cfg.Clock.Sleep(waiting, d)
-	r.e.tell(ctx, "", host, event.Waited{For: event.SoakOver, Duration: r.e.cfg.Clock.Now().Sub(began)})
-}

@@ -73,6 +73,12 @@ func (b *book) under(s Step) []*node {
 	return nil
 }
 
+// owesBetween reports whether a task stands between hosts, and is due for a host whose turn was cut off.
+func (b *book) owesBetween(terms event.Terms, n *node, host string) bool {
+	return terms.Of(n.block.Name, host).Open &&
+		slices.ContainsFunc(n.block.Between, func(s Step) bool { return slices.Contains(b.under(s), n) })
+}
+
 // roller is the task of a block that knows its course; nil if none does.
 func (b *book) roller(block *Rolling) (*node, module.Roller) {
 	for _, n := range b.nodes {

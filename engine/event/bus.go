@@ -92,7 +92,7 @@ func (b *Bus) hand(ctx context.Context, e Event) (flush bool, err error) {
 // not: lost, it makes an outcome unknown, which is read from the host again, and the next announcement flushes it too.
 func flushAfter(body Body) bool {
 	switch body.(type) {
-	case ChangeStarted, UndoRegistered, UndoDone, RunDone, Interrupted, StageDone:
+	case ChangeStarted, UndoRegistered, UndoDone, RunDone, Interrupted, StageDone, Paused, Continued, Rejected, HandedOver:
 		return true
 	default:
 		return false

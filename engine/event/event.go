@@ -162,6 +162,8 @@ type (
 		Index int           `json:"index"`
 		Of    int           `json:"of"`
 		Takes time.Duration `json:"takes_ns,omitempty"` // about, if that is known
+		// First says that the other hosts need an approval after this one.
+		First bool `json:"first,omitempty"`
 	}
 	// NodeDone is a host that is through a rolling block, or out of it.
 	NodeDone struct {
@@ -169,6 +171,8 @@ type (
 		Status   Status        `json:"status"`
 		Reason   string        `json:"reason,omitempty"`
 		Duration time.Duration `json:"duration_ns"`
+		// Unfinished says that the run stopped before the host's soak and the tasks between hosts were done.
+		Unfinished bool `json:"unfinished,omitempty"`
 	}
 	// Paused is a rolling block that waits: for an approval, or for its window.
 	Paused struct {
@@ -179,11 +183,31 @@ type (
 		// Handover marks a wait for the end of manual work on the host. Overdue marks a reminder of the same wait.
 		Handover bool `json:"handover,omitempty"`
 		Overdue  bool `json:"overdue,omitempty"`
+		// Number counts the questions of the run, from 1. Again marks one that an earlier process has asked already.
+		Number int  `json:"number,omitempty"`
+		Again  bool `json:"again,omitempty"`
+		// Releases are the hosts that a yes lets start.
+		Releases []string `json:"releases,omitempty"`
 	}
 	// Continued is a rolling block that goes on. By is who let it.
 	Continued struct {
 		Block string `json:"block"`
 		By    string `json:"by,omitempty"`
+	}
+	// Rejected is the answer no to a Paused.
+	Rejected struct {
+		Block string `json:"block"`
+		By    string `json:"by"`
+	}
+	// Inherited is what an earlier run of the same runbook and cluster left owed, and what binds this one.
+	Inherited struct {
+		From  string       `json:"from"`
+		Terms []Obligation `json:"terms"`
+	}
+	// HandedOver closes a process whose controller shuts down. The run is not over: another process goes on with it.
+	HandedOver struct {
+		// BeginBy is the end of the schedule's window, if the run has one.
+		BeginBy time.Time `json:"begin_by,omitzero"`
 	}
 	// StageStarted is a named part of a script that begins. Its name is unique in the run.
 	StageStarted struct {
@@ -234,6 +258,9 @@ func (NodeStarted) Kind() string    { return "node_started" }
 func (NodeDone) Kind() string       { return "node_done" }
 func (Paused) Kind() string         { return "paused" }
 func (Continued) Kind() string      { return "continued" }
+func (Rejected) Kind() string       { return "rejected" }
+func (Inherited) Kind() string      { return "inherited" }
+func (HandedOver) Kind() string     { return "handed_over" }
 func (StageStarted) Kind() string   { return "stage_started" }
 func (StageDone) Kind() string      { return "stage_done" }
 func (Interrupted) Kind() string    { return "interrupted" }

@@ -85,6 +85,9 @@ type History struct {
 	Duration time.Duration
 	Censuses []module.Census // which guests ran where, oldest first
 	Packages Packages        // the versions that bind the run
+	Terms    Terms
+	// HandedOver is set if the latest process left the run to another.
+	HandedOver *HandedOver
 }
 
 // Turn is that of a host in a rolling block.
@@ -129,13 +132,14 @@ func (f *Folding) Add(e Event) {
 	h := &f.h
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
 	h.Step = cmp.Or(e.Step, h.Step)
+	h.Terms.Add(e)
 	switch b := e.Body.(type) {
 	case RunStarted:
 		if h.Started.IsZero() {
 			h.Started = e.Time
 		}
 		h.Runbook, h.Hosts, h.Tasks = b.Runbook, b.Hosts, b.Tasks
-		h.Ended, h.Status = false, ""
+		h.Ended, h.Status, h.HandedOver = false, "", nil
 		clear(f.open) // what the attempt before left unknown was told when this one began
 		h.GoesOn = nil
 	case StepStarted:
@@ -194,6 +198,8 @@ func (f *Folding) Add(e Event) {
 		f.pending[undoKey{e.Host, b.ID}] = Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: b.Undo}
 	case UndoDone:
 		f.undone(e, b)
+	case HandedOver:
+		h.HandedOver = &b
 	case RunDone:
 		h.Ended, h.Status, h.Summary, h.Duration = true, b.Status, b.Summary, b.Duration
 	}
@@ -218,7 +224,7 @@ func (f *Folding) undone(e Event, b UndoDone) {
 // History is what the events so far say.
 func (f *Folding) History() History {
 	h := f.h
-	h.Hooks = f.hookStates()
+	h.Hooks, h.Terms = f.hookStates(), h.Terms.Clone()
 	h.Undone, h.GoesOn, h.Stages = slices.Clone(h.Undone), slices.Clone(h.GoesOn), maps.Clone(f.stages)
 	for _, u := range f.open {
 		h.Unknown = append(h.Unknown, u)

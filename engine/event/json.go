@@ -16,11 +16,11 @@ import (
 var kinds = []Body{
 	RunStarted{}, HostConnected{}, StepStarted{}, StepPlanned{}, ChangeStarted{}, ChangeDone{}, HostDone{}, StepDone{},
 	Output{}, Dropped{}, CommandRan{}, Waiting{}, Waited{}, Note{}, Warning{}, UndoRegistered{}, UndoDone{},
-	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{},
+	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{},
-	Interrupted{}, RunDone{},
+	Interrupted{}, HandedOver{}, RunDone{},
 }
 
 // head is what every event has. The field "type" tells which body follows.

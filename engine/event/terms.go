@@ -1,0 +1,207 @@
+package event
+
+import (
+	"slices"
+	"time"
+)
+
+// Terms are what a run was granted and what it still owes in its rolling blocks. They are folded from its events, so every
+// process of the run has the same. The zero value is a run that has not begun.
+type Terms struct {
+	Hosts []HostTerms
+	// Questions counts the questions that the run has asked.
+	Questions int
+}
+
+// Obligation is the part of a host's terms that passes to the next run: see Terms.Owed.
+type Obligation struct {
+	Block string `json:"block"`
+	Host  string `json:"host"`
+	// First says that the host went first, and that all others need an approval.
+	First bool `json:"first,omitempty"`
+	// RejectedBy is who refused to let the host start. The start of a new host, which needs a yes then, clears it.
+	RejectedBy string `json:"rejected_by,omitempty"`
+	// SoakSince is the start of a soak that was not served to its end.
+	SoakSince time.Time `json:"soak_since,omitzero"`
+}
+
+// HostTerms are the terms of one host in one rolling block.
+type HostTerms struct {
+	Obligation
+	Approved, Started, Soaked bool
+	// Open says that the host has started, and that its tasks, its soak or the tasks between hosts are not done.
+	Open bool
+	// Attempt is what only binds processes that take over. The end of the run clears it.
+	Attempt Attempt
+}
+
+// Attempt is what happened to a host since the run began, or was last resumed after an end.
+type Attempt struct {
+	StartedAt time.Time
+	// Failed and Rejected end the block.
+	Failed, Rejected bool
+	// Question is the open question about the host, asked at AskedAt; nil if there is none.
+	Question *Paused
+	AskedAt  time.Time
+	// WorkDone says that a person has confirmed the end of manual work in the host's present turn.
+	WorkDone bool
+}
+
+// Of gives the terms of a host.
+func (t Terms) Of(block, host string) HostTerms {
+	if i := t.index(block, host); i >= 0 {
+		return t.Hosts[i]
+	}
+	return HostTerms{Obligation: Obligation{Block: block, Host: host}}
+}
+
+// Find gives the first host that matches.
+func (t Terms) Find(match func(HostTerms) bool) (HostTerms, bool) {
+	if i := slices.IndexFunc(t.Hosts, match); i >= 0 {
+		return t.Hosts[i], true
+	}
+	return HostTerms{}, false
+}
+
+// Clone makes a copy that later events do not change.
+func (t Terms) Clone() Terms {
+	t.Hosts = slices.Clone(t.Hosts)
+	return t
+}
+
+// Owed is what binds the next run of the same runbook and cluster: an approval that was not given, a rejection, the rest of a
+// soak. An approval that was given does not pass on: the next run has a plan of its own.
+func (t Terms) Owed() []Obligation {
+	var owed []Obligation
+	for _, h := range t.Hosts {
+		if h.First || h.RejectedBy != "" || !h.SoakSince.IsZero() {
+			owed = append(owed, h.Obligation)
+		}
+	}
+	return owed
+}
+
+func (t Terms) index(block, host string) int {
+	return slices.IndexFunc(t.Hosts, func(h HostTerms) bool { return h.Block == block && h.Host == host })
+}
+
+func (t *Terms) at(block, host string) *HostTerms {
+	i := t.index(block, host)
+	if i < 0 {
+		i, t.Hosts = len(t.Hosts), append(t.Hosts, HostTerms{Obligation: Obligation{Block: block, Host: host}})
+	}
+	return &t.Hosts[i]
+}
+
+func (t *Terms) each(change func(*HostTerms)) {
+	for i := range t.Hosts {
+		change(&t.Hosts[i])
+	}
+}
+
+// Add takes the next event in.
+func (t *Terms) Add(e Event) {
+	switch b := e.Body.(type) {
+	case Inherited:
+		for _, owed := range b.Terms {
+			t.at(owed.Block, owed.Host).Obligation = owed
+		}
+	case NodeStarted:
+		t.started(e, b)
+	case NodeDone:
+		if t.index(b.Block, e.Host) >= 0 {
+			t.at(b.Block, e.Host).done(b)
+		}
+	case Waiting:
+		t.soak(e.Host, b.For, e.Time.Add(-b.Duration))
+	case Waited:
+		if b.Error == "" {
+			t.soak(e.Host, b.For, time.Time{})
+		}
+	case Paused:
+		if b.Answer != "" && e.Host != "" && !b.Overdue && !b.Again {
+			t.Questions++
+			a := &t.at(b.Block, e.Host).Attempt
+			a.Question, a.AskedAt = &b, e.Time
+		}
+	case Continued:
+		t.approved(b.Block, e.Host)
+	case Rejected:
+		t.rejected(e.Host, b)
+	case RunDone:
+		t.each(func(h *HostTerms) {
+			h.Attempt = Attempt{}
+			if b.Status == OK || b.Status == Changed || b.Status == Skipped {
+				h.First, h.SoakSince = false, time.Time{}
+			}
+		})
+	}
+}
+
+func (t *Terms) started(e Event, b NodeStarted) {
+	if !t.Of(b.Block, e.Host).Started {
+		t.each(func(h *HostTerms) {
+			if h.Block == b.Block {
+				h.RejectedBy = ""
+			}
+		})
+	}
+	h := t.at(b.Block, e.Host)
+	h.Started, h.Open, h.First = true, true, h.First || b.First
+	h.SoakSince, h.Soaked = time.Time{}, false
+	if h.Attempt.StartedAt.IsZero() {
+		h.Attempt.StartedAt = e.Time
+	}
+}
+
+func (h *HostTerms) done(b NodeDone) {
+	h.Attempt.WorkDone = false
+	switch b.Status {
+	case OK, Changed, Skipped:
+		h.Open = b.Unfinished
+	case Cancelled:
+	default:
+		h.Attempt.Failed = true
+	}
+}
+
+// soak notes the start or the end of a host's soak. Its events name no block.
+func (t *Terms) soak(host, wait string, since time.Time) {
+	if wait != SoakOver {
+		return
+	}
+	t.each(func(h *HostTerms) {
+		if h.Host == host && (h.Open || !h.SoakSince.IsZero()) {
+			h.SoakSince, h.Soaked = since, since.IsZero()
+		}
+	})
+}
+
+func (t *Terms) approved(block, host string) {
+	q := t.Of(block, host).Attempt.Question
+	if q == nil {
+		return
+	}
+	a := &t.at(block, host).Attempt
+	if a.Question, a.WorkDone = nil, q.Handover; q.Handover {
+		return
+	}
+	for _, released := range append([]string{host}, q.Releases...) {
+		t.at(block, released).Approved = true
+	}
+	t.each(func(h *HostTerms) {
+		if h.Block == block {
+			h.First, h.RejectedBy = false, ""
+		}
+	})
+}
+
+func (t *Terms) rejected(host string, b Rejected) {
+	h := t.at(b.Block, host)
+	q := h.Attempt.Question
+	if h.Attempt.Question = nil; q != nil && q.Handover {
+		return // the work is not done; that forbids nothing
+	}
+	h.RejectedBy, h.Attempt.Rejected = b.By, true
+	t.each(func(h *HostTerms) { h.Approved = h.Approved && h.Block != b.Block })
+}
