@@ -65,6 +65,11 @@ runbook "major_upgrade" {
     default     = "after_first"
     description = "When to ask for approval: never, before_node or after_first"
   }
+  argument "pause_timeout" {
+    type        = string
+    default     = "7d"
+    description = "How long to wait for an approval"
+  }
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
   # Overrides, by exact name. The report lists those that were needed.
@@ -108,11 +113,12 @@ runbook "major_upgrade" {
 
   # Always one node at a time: in Proxmox VE 8, overlapping changes of membership can hang /etc/pve on all nodes.
   rolling "nodes" {
-    over       = cluster.nodes
-    soak       = arg.soak
-    pause      = arg.pause
-    window     = arg.window
-    stop_after = arg.stop_after
+    over          = cluster.nodes
+    soak          = arg.soak
+    pause         = arg.pause
+    pause_timeout = arg.pause_timeout
+    window        = arg.window
+    stop_after    = arg.stop_after
 
     task "drain" "evacuate" {
       ignore_options = arg.ignore_options

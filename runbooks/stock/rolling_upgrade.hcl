@@ -146,6 +146,11 @@ runbook "rolling_upgrade" {
     default     = "never"
     description = "When to ask for approval: never, before_node or after_first"
   }
+  argument "pause_timeout" {
+    type        = string
+    default     = "24h"
+    description = "How long to wait for an approval, such as \"3d\""
+  }
   argument "window" {
     type        = string
     default     = null
@@ -284,6 +289,7 @@ runbook "rolling_upgrade" {
     max_unavailable_per = arg.max_unavailable_per
 
     pause           = arg.pause
+    pause_timeout   = arg.pause_timeout
     window          = arg.window
     stop_after      = arg.stop_after
     on_node_failure = arg.on_node_failure
