@@ -80,6 +80,7 @@ func (a *app) runWorker(ctx context.Context, o runOptions) error {
 	if err != nil {
 		return err
 	}
+	signals.HandsOver.Store(w.HandsOver)
 	readSecret := a.ReadSecret
 	a.ReadSecret = func(prompt func() error) (string, error) {
 		if w.Detached() {

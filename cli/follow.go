@@ -3,8 +3,10 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -76,6 +78,28 @@ who cancelled. Continue the run with "pxrun resume".`, exitOK, exitRefused, exit
 	}
 	cmd.Flags().BoolVar(&now, "now", false, "stop at once, without finishing or reverting anything")
 	return cmd
+}
+
+func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
+	return &cobra.Command{
+		Use: "hand-over", Short: "Stop this machine's runs so that others can go on with them", Args: checked(cobra.NoArgs),
+		Long: long(`Stops all detached and scheduled runs of the state folder before this machine shuts down, and waits for that. Nothing
+is reverted, and the runs do not end: another controller takes a scheduled one over at its next tick, and "pxrun resume"
+continues any other at once. The packaged services do this by themselves.`, exitOK, exitFailed),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ids, err := a.controller(o.network).HandOver(cmd.Context())
+			if a.global.json {
+				return errors.Join(err, report.WriteObject(a.Out, struct {
+					Type string   `json:"type"`
+					Runs []string `json:"runs"`
+				}{"hand_over", append([]string{}, ids...)}))
+			}
+			if err == nil && !a.global.quiet {
+				_, err = fmt.Fprintf(a.Out, "Handed over: %s.\n", cmp.Or(strings.Join(ids, ", "), "no run"))
+			}
+			return err
+		},
+	}
 }
 
 // recentReport is both sides of a report: it passes all events in, which the summary needs, and only the text of recent ones out.

@@ -61,11 +61,17 @@ func twoStage(ctx context.Context, s Streams) (context.Context, *controller.Inte
 				if repeatedHangup(sig, n) {
 					continue
 				}
+				handsOver := i.HandsOver.Load()
+				if handsOver {
+					i.HandOver()
+				}
 				if n++; n > 2 || !i.Working() {
 					cancel(errInterrupted)
 					return
 				}
-				i.C <- struct{}{}
+				if !handsOver {
+					i.C <- struct{}{}
+				}
 			case <-ctx.Done():
 				return
 			}

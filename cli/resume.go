@@ -17,6 +17,9 @@ runbook for the rest of the run.
 The journal says what was to be done, and the hosts are read again, so completed work is not repeated. This works after an
 interrupt, a failure, a crash and kill -9. The plan is shown and approved as with apply.
 
+The run keeps its terms: pending approvals, rejections, the rest of a soak, package versions. If the files that shape it have
+changed, resume says which. After a crash or the end of a window, --auto-approve then also needs --accept-changes.
+
 With -i the run may be from another machine: its record is read from the nodes. It is taken over only if its controller is dead,
 which takes up to two minutes to establish. See docs/records.md.
 
@@ -41,6 +44,7 @@ Sensitive variables and arguments are not recorded. resume asks for them, or tak
 	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking")
+	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue although the site has changed since the approval")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
 	detach.flags(f)
 	return cmd

@@ -43,7 +43,7 @@ default is the last run. With --json it writes the run's events. Command output 
 	}
 	cmd.PersistentFlags().IntVar(&most, "limit", 20, "how many runs are listed; 0 for all")
 	o.recordFlags(cmd.PersistentFlags())
-	cmd.AddCommand(list, show, newFollowCommand(a, &o), newCancelCommand(a, &o))
+	cmd.AddCommand(list, show, newFollowCommand(a, &o), newCancelCommand(a, &o), newHandOverCommand(a, &o))
 	return cmd
 }
 

@@ -71,6 +71,7 @@ func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
 		Long: long(`Works on the pending firing of a schedule. "pxrun schedule tick" starts it.`, exitOK, exitFailed),
 		RunE: a.withOpened(scheduler.OpenOrOffline, o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			a.still = true // several share one output
+			signals.HandsOver.Store(true)
 			return s.Work(ctx, args[0], signals)
 		}),
 	}

@@ -115,6 +115,16 @@ func (c *controller) listen(to chan<- os.Signal) (stop func()) {
 	return func() { c.set(func() { delete(c.signals, to) }) }
 }
 
+func (c *controller) signal(sig os.Signal) {
+	c.set(func() {
+		for to := range c.signals {
+			if len(to) < cap(to) {
+				to <- sig
+			}
+		}
+	})
+}
+
 func (c *controller) set(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -120,21 +120,62 @@ func TestADeadRunIsLeftToAPersonByDay(t *testing.T) {
 	})
 }
 
-func TestARunThatIsStoppedInOrderIsNotTakenOver(t *testing.T) {
+func TestOnlyAPersonsCancelIsFinal(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.plainHosts()
 		n.nightly("visit")
 		n.servers("ann", "bob")
 		n.untilVisits("(,")
-		c := n.runner()
-		c.set(func() {
-			for to := range c.signals {
-				to <- syscall.SIGTERM
-			}
-		})
+		n.runner().must("runs", "cancel")
 		n.ends("nightly", "cancelled")
 		require.Equal(t, "(,", n.visits())
 		n.received("pager", "pxrun resume")
+	})
+}
+
+func TestAControllerThatShutsDownHandsOverByTheNextTick(t *testing.T) {
+	for name, stop := range map[string]func(*controller){
+		"SIGTERM":   func(c *controller) { c.signal(syscall.SIGTERM) },
+		"SIGINT":    func(c *controller) { c.signal(os.Interrupt) },
+		"hand-over": func(c *controller) { c.must("runs", "hand-over") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.plainHosts()
+				n.nightly("visit")
+				n.servers("ann", "bob")
+				n.untilVisits("(,")
+				first := n.runner()
+				first.timer = false
+				stop(first)
+				n.pass(15 * time.Second)
+				first.kill()
+				require.Less(t, n.until(func() bool { return n.visits() != "(," }), time.Minute)
+				require.Equal(t, 1, n.ends("nightly", "changed").Takeovers)
+				n.received("pager")
+				n.received("chat", "shut down during visit")
+			})
+		})
+	}
+}
+
+func TestATakeoverDoesOnlyWhatWasApproved(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		ann := n.server("ann")
+		n.untilVisits("(,")
+		bob := n.server("bob")
+		require.NoError(t, os.WriteFile(bob.site, []byte(strings.Replace(n.site, "echo -n ')'", "echo -n '!'", 1)), 0o600))
+		ann.kill()
+		n.ends("nightly", "interrupted")
+		n.received("pager", `could not be resumed: changed since run \w+ was approved: runbook.visit`)
+
+		code, out := bob.run("resume", "--auto-approve")
+		require.Equal(t, 6, code, out)
+		require.Equal(t, "(,", n.visits())
+		require.Contains(t, bob.must("resume", "--auto-approve", "--accept-changes"), "runbook.visit")
+		require.Equal(t, "((!,(!", n.visits())
 	})
 }
 

@@ -31,6 +31,8 @@ type Order struct {
 	Force    bool
 	// Owner is the name in leases and records; "" for the user of the process.
 	Owner string
+	// HandsOver makes a signal hand the run over instead of cancelling it: see controller.Interrupts.
+	HandsOver bool
 }
 
 // Outcome says that a run has detached, or how the worker ended before that: refused, not approved, or with nothing to do.

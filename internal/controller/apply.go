@@ -44,6 +44,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 
 // perform plans, shows, asks and applies.
 func (s *session) perform(ctx context.Context, run *journal.Run) error {
+	defer s.noteHandover()
 	plan, err := s.plan(ctx)
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
@@ -66,7 +67,9 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the plan could not be recorded")
 		return stateError(err)
 	}
-	if err := run.Update(func(m *journal.Meta) { m.Arguments, m.Withheld = s.publicArguments(), s.withheld() }); err != nil {
+	if err := run.Update(func(m *journal.Meta) {
+		m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
+	}); err != nil {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
 		return stateError(err)
 	}
@@ -77,6 +80,10 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		}
 	}
 	s.inherit(ctx, run)
+	if err := s.inheritTerms(ctx, run, plan); err != nil {
+		s.engine.Abandon(ctx, err.Error())
+		return err
+	}
 	if !plan.Empty() {
 		s.detachAtStart()
 	}

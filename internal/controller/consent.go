@@ -101,7 +101,10 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		var asking conc.WaitGroup
 		defer asking.Wait()
 		defer cancel()
-		q := journal.Question{Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover}
+		q := journal.Question{
+			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
+			Releases: p.Releases, Again: p.Again,
+		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q)
 			replies <- reply{answer, err}
@@ -119,7 +122,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 						}
 						return nil
 					}
-					yes, err := s.c.Prompter.Confirm(ctx, fmt.Sprintf("Start %s? (or elsewhere: pxrun approve)", p.Host))
+					yes, err := s.c.Prompter.Confirm(ctx, fmt.Sprintf("Start %s? (or elsewhere: pxrun approve)", q.Hosts()))
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})
@@ -133,7 +136,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		case got.err != nil:
 			return "", got.err
 		case !got.answer.Yes:
-			return "", fmt.Errorf("rejected by %s", got.answer.By)
+			return "", &engine.RejectedError{By: got.answer.By}
 		}
 		return got.answer.By, nil
 	}

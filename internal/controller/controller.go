@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -100,10 +101,30 @@ type Prompter interface {
 type Interrupts struct {
 	C       chan struct{}
 	working atomic.Bool
+	// HandsOver says that a signal means a shutdown of the machine: no person sits in front of this process.
+	HandsOver atomic.Bool
+
+	shutdown chan struct{}
+	once     sync.Once
 }
 
 // NewInterrupts has room for both requests.
-func NewInterrupts() *Interrupts { return &Interrupts{C: make(chan struct{}, 2)} }
+func NewInterrupts() *Interrupts {
+	return &Interrupts{C: make(chan struct{}, 2), shutdown: make(chan struct{})}
+}
+
+// HandOver makes the run stop without ending, so that another process goes on with it: see engine.Config.Shutdown.
+func (i *Interrupts) HandOver() { i.once.Do(func() { close(i.shutdown) }) }
+
+// HandingOver reports whether HandOver was called.
+func (i *Interrupts) HandingOver() bool {
+	select {
+	case <-i.shutdown:
+		return true
+	default:
+		return false
+	}
+}
 
 // Working reports whether the engine listens. At other times, such as during a question, cancel the context instead.
 func (i *Interrupts) Working() bool { return i.working.Load() }

@@ -81,7 +81,10 @@ func (d *detacher) Handle(ctx context.Context, e event.Event) error {
 func (d *detacher) watch(ctx context.Context) {
 	for sent := 0; sent < 2 && engine.SystemClock().Sleep(ctx, d.poll) == nil; {
 		c, cancelled := d.s.run.Cancellation()
-		if !cancelled || sent == 1 && !c.Now {
+		if cancelled && c.HandOver {
+			d.s.signals.HandOver()
+		}
+		if !cancelled || c.HandOver || sent == 1 && !c.Now {
 			continue
 		}
 		d.s.note("cancelled by " + c.By)

@@ -45,6 +45,10 @@ type Request struct {
 	// Firing identifies the schedule's firing in the IDs of messages. FailedBefore says that the firing before did not end well.
 	Firing       string
 	FailedBefore bool
+	// Takeover says that no person has asked for this resume, though no schedule drives it.
+	Takeover bool
+	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.
+	KeepSources, AcceptChanges bool
 	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
 	// Tested binds a new run to the package versions of another cluster. The journal keeps them. May be nil.
@@ -71,6 +75,9 @@ type Script struct {
 	HTTP    bool
 	Timeout time.Duration
 }
+
+// unattended reports whether no person has started this process.
+func (r Request) unattended() bool { return r.Schedule != "" || r.Takeover }
 
 // Paths are the files and folders to read, each once.
 func (r Request) Paths() []string {

@@ -85,6 +85,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if r, err = c.complete(ctx, r, info.Meta); err != nil {
 		return err
 	}
+	asked := r
 	r = r.resuming(info.Meta)
 	var script *scriptRun
 	var s *session
@@ -98,6 +99,8 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	}
 	if script != nil {
 		s = script.session
+	} else if err := s.checkSources(info, asked); err != nil {
+		return closing(s, err)
 	}
 	return closing(s, s.takeOver(ctx, store, info, script, signals))
 }
@@ -179,7 +182,7 @@ func (s *session) noteResumption(run *journal.Run) error {
 	}
 	return run.Update(func(m *journal.Meta) {
 		m.Resumed = append(slices.Clone(m.Resumed), journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule})
-		if m.Remote == nil {
+		if m.HandedOver = nil; m.Remote == nil {
 			return
 		}
 		m.Files, m.VarFiles, m.Vars, m.Unconfirmed = now.Files, slices.Compact(now.VarFiles), now.Vars, nil

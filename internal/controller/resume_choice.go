@@ -73,6 +73,9 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 		return "", err
 	}
 	open := unfinished(runs)
+	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(open) == 0 && i >= 0 {
+		return "", Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", runs[i].ID, c.Flags)
+	}
 	if len(open) == 0 {
 		return "", nothingToResume(runs)
 	}

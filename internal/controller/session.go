@@ -133,12 +133,12 @@ func shareFiles(a, b []string) bool {
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
 func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.bus, s.signals = bus, signals
-	cfg.Bus, cfg.Interrupts, cfg.Source = bus, signals.C, s.source
+	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.Secrets = s.c.Secrets
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Tested = s.req.Tested
-	cfg.FinishBegun = s.req.Schedule != ""
+	cfg.FinishBegun = s.req.unattended()
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork

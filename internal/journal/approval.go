@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -15,13 +17,25 @@ import (
 
 // Question is what a run waits for: somebody must approve before it goes on.
 type Question struct {
-	Number int       `json:"number"` // from 1, within one process of the run
+	Number int       `json:"number"` // from 1
 	PID    int       `json:"pid"`
 	Block  string    `json:"block"`
 	Host   string    `json:"host"`
 	Since  time.Time `json:"since"`
 	// Handover asks whether manual work on the host is done.
 	Handover bool `json:"handover,omitempty"`
+	// Releases are all hosts that a yes lets start.
+	Releases []string `json:"releases,omitempty"`
+	// Again says that an earlier process of the run has asked it under the same number.
+	Again bool `json:"again,omitempty"`
+}
+
+// Hosts names everything that a yes releases.
+func (q Question) Hosts() string { return cmp.Or(strings.Join(q.Releases, ", "), q.Host) }
+
+// AnsweredBy reports whether an answer is to this question, whichever process it was given to.
+func (q Question) AnsweredBy(a Answer) bool {
+	return a.Number == q.Number && (a.PID == q.PID || q.Again)
 }
 
 // ID tells the question from every other one of its run.
@@ -64,7 +78,7 @@ func (r *Run) Ask(ctx context.Context, q Question, sleep func(context.Context, t
 		var a Answer
 		err := readJSON(dir, answerFile, &a)
 		switch {
-		case err == nil && a.Number == q.Number && a.PID == q.PID:
+		case err == nil && q.AnsweredBy(a):
 			return a, nil
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return Answer{}, err
@@ -91,7 +105,7 @@ func (s *Store) AnswerOnly(id, question string, yes bool, by string) (Question, 
 		return q, err
 	}
 	var given Answer
-	if readJSON(s.folder(id), answerFile, &given) == nil && given.Number == q.Number && given.PID == q.PID {
+	if readJSON(s.folder(id), answerFile, &given) == nil && q.AnsweredBy(given) {
 		return q, &NoQuestionError{id} // it is answered, and the run has not seen that yet
 	}
 	return q, writeJSON(s.folder(id), answerFile, Answer{Number: q.Number, PID: q.PID, Yes: yes, By: by, At: s.now()})

@@ -18,11 +18,13 @@ type Cancellation struct {
 	By string `json:"by"`
 	// Now stops without finishing or reverting anything.
 	Now bool `json:"now,omitempty"`
+	// HandOver stops without ending the run, so that another process goes on with it.
+	HandOver bool `json:"hand_over,omitempty"`
 }
 
 // Cancel leaves a cancellation for the run's process. It never weakens an earlier one.
 func (s *Store) Cancel(id string, c Cancellation) error {
-	if earlier, ok := readCancellation(s.folder(id)); ok && (earlier.Now || !c.Now) {
+	if earlier, ok := readCancellation(s.folder(id)); ok && !earlier.HandOver && (earlier.Now || !c.Now) {
 		return nil
 	}
 	return writeJSON(s.folder(id), cancelFile, c)

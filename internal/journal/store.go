@@ -66,12 +66,23 @@ type Meta struct {
 	Holder string `json:"holder,omitempty"`
 	// Remote is set while the journal is a copy of another controller's.
 	Remote *Remote `json:"remote,omitempty"`
+	// Sources are fingerprints of the parts of the site that the run was approved with, by name.
+	Sources map[string]string `json:"sources,omitempty"`
+	// HandedOver is set while a run that a person started waits for a process to go on with it.
+	HandedOver *Handover `json:"handed_over,omitempty"`
 	// Extra is for whoever starts runs; the journal does not read it.
 	Extra map[string]string `json:"extra,omitempty"`
 	// Ended is set once the run is over.
 	Ended *Ended `json:"ended,omitempty"`
 	// OutputRemoved is set once the host logs were removed because of their age.
 	OutputRemoved bool `json:"output_removed,omitempty"`
+}
+
+// Handover is the stop of a run for a shutdown of its controller.
+type Handover struct {
+	At time.Time `json:"at"`
+	// BeginBy is the end of its window, if it has one.
+	BeginBy time.Time `json:"begin_by,omitzero"`
 }
 
 // Ended is how a run ended, so that a list of runs need not read journals.

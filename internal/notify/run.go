@@ -127,6 +127,8 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case event.Continued:
 		t.answer(b.Block + "/" + e.Host)
+	case event.Rejected:
+		t.answer(b.Block + "/" + e.Host)
 	case event.RunDone:
 		t.ends++
 		for about := range t.questions {
@@ -175,6 +177,12 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 			if m.ID, m.Expires = t.questionID(about), b.Until; b.Overdue {
 				m.ID += fmt.Sprint(t.questions[about].reminders)
 			}
+			return []Message{m}
+		}
+	case event.HandedOver:
+		if !t.scheduled() && t.shared() { // no other controller looks for it
+			m := t.handedOver()
+			m.ID = fmt.Sprintf("%s/handover/%d", t.id, t.attempts)
 			return []Message{m}
 		}
 	case event.RunDone:

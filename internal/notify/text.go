@@ -59,6 +59,12 @@ func (t *tracker) paused(b event.Paused) Message {
 	return t.message(event.MomentPaused, "waits: "+b.Reason, lines...)
 }
 
+func (t *tracker) handedOver() Message {
+	return t.message(string(event.Failed), "stopped for a shutdown, resume it",
+		"Its controller is shutting down, and a node may be out of service. To go on now: pxrun resume "+t.id+t.SharedFlags,
+		"If pxrun serve is back on that machine within an hour, it goes on by itself.")
+}
+
 // ended is the message for the end of a run, without a moment.
 func (t *tracker) ended(b event.RunDone) Message {
 	var topics, chores, left []string

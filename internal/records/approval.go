@@ -1,11 +1,13 @@
 package records
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -18,8 +20,9 @@ const minAnswerPause, maxAnswerPause = time.Second, 10 * time.Second
 
 // Ask puts a question into the record and waits for Nodes.Answer. It ends with ctx.
 func (m *Mirror) Ask(ctx context.Context, q journal.Question) (journal.Answer, error) {
-	file := answerPath(m.cfg.Run.ID(), m.setQuestion(&q), q.Number)
+	m.setQuestion(&q)
 	defer m.setQuestion(nil)
+	read := transport.Command{Script: answersScript, Argv: []string{Dir + "/" + m.cfg.Run.ID(), strconv.Itoa(q.Number)}}
 	m.flush(ctx, 0)
 	for began := time.Now(); m.Err() == nil; {
 		if err := engine.SystemClock().Sleep(ctx, min(max(time.Since(began)/16, minAnswerPause), maxAnswerPause)); err != nil {
@@ -30,18 +33,20 @@ func (m *Mirror) Ask(ctx context.Context, q journal.Question) (journal.Answer, e
 		m.mu.Unlock()
 		for _, host := range hosts {
 			within, cancel := context.WithTimeout(ctx, writeWithin)
-			text, err := output(within, m.Conn, host, transport.Command{Argv: []string{"cat", file}})
+			text, _ := output(within, m.Conn, host, read) // the next look may do better
 			cancel()
-			var a journal.Answer
-			if err == nil && json.Unmarshal(text, &a) == nil && a.Number == q.Number && a.PID == q.PID {
-				return a, nil
+			for line := range bytes.Lines(text) {
+				var a journal.Answer
+				if json.Unmarshal(line, &a) == nil && q.AnsweredBy(a) {
+					return a, nil
+				}
 			}
 		}
 	}
 	return journal.Answer{}, m.Err()
 }
 
-func (m *Mirror) setQuestion(q *journal.Question) version {
+func (m *Mirror) setQuestion(q *journal.Question) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.started() {
@@ -49,7 +54,6 @@ func (m *Mirror) setQuestion(q *journal.Question) version {
 		m.header.Question = q
 		m.soon()
 	}
-	return m.version
 }
 
 // Answer answers the question of a run that was just pulled. Everybody writes to the hosts in the same order, so the first answer wins; a later

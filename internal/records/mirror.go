@@ -149,6 +149,10 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		delete(m.steps, e.Step)
 	case event.NodeStarted:
 		m.atWork[e.Host] = true
+	case event.Waiting:
+		if b.For == event.SoakOver {
+			m.soon()
+		}
 	case event.NodeDone:
 		delete(m.atWork, e.Host)
 		m.soon()
@@ -169,10 +173,11 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 			m.cover(e.Host)
 			return m.start()
 		}
-	case event.Paused:
+	case event.Paused, event.Continued, event.Rejected: // a successor must know each question and its answer
 		m.soon()
+		m.barrier = m.due
 		return m.start()
-	case module.PackageSet, event.StageDone, event.Continued:
+	case module.PackageSet, event.StageDone:
 		m.soon()
 	}
 	return nil
@@ -255,7 +260,7 @@ func (m *Mirror) Close() error {
 		return nil
 	}
 	h := m.cfg.Run.History()
-	m.settled = h.Ended && len(h.Pending)+len(h.Undone) == 0
+	m.settled = h.Ended && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
 	m.header.Revision++
 	m.header.Final = m.cfg.Run.Size()
 	hosts := slices.Concat(m.reachableTargets(), m.holders())

@@ -52,6 +52,9 @@ set -C
 printf '%s\n' "$2" >"$1" && exit
 [ -s "$1" ] && exit 74`
 
+// answersScript takes the run's folder and the number of a question, and prints the answers that any process of the run has got.
+const answersScript = `for f in "$1"/*."$2".answer; do [ ! -e "$f" ] || cat "$f"; done`
+
 func answerPath(id string, v version, question int) string {
 	return fmt.Sprintf("%s/%s/%s.%d.answer", Dir, id, v, question)
 }

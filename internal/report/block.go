@@ -46,6 +46,12 @@ func (t transcript) turn(e event.Event) []string {
 			return t.remark(e, dim, "continuing")
 		}
 		return t.remark(e, dim, "approved by "+b.By)
+	case event.Rejected:
+		return t.remark(e, caution, "rejected by "+b.By)
+	case event.Inherited:
+		return t.remark(e, caution, "run "+b.From+" has left an approval or a soak owed, which binds this run")
+	case event.HandedOver:
+		return t.remark(e, caution, "Handed over: the controller is shutting down. Nothing was reverted. To go on: pxrun resume "+e.Run)
 	case module.Moved:
 		text := fmt.Sprintf("%s: %s → %s", b.Guest, b.From, b.To)
 		if b.Way != "" { // a move that was refused has none

@@ -29,7 +29,7 @@ func (t *tracker) trackProgress(e event.Event) {
 	case event.Paused:
 		t.startWork(e.Time)
 		t.rollout.pause = &b
-	case event.Continued:
+	case event.Continued, event.Rejected:
 		t.rollout.pause = nil
 	case event.StepDone:
 		if len(t.turns) == 0 {

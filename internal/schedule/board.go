@@ -115,6 +115,9 @@ type Claim struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 	// Failure is why the holder could not go on with the run.
 	Failure string `json:"failure,omitempty"`
+	// HandedOver says that the holder has given the claim up for a shutdown. Handovers counts such among the Takeovers.
+	HandedOver bool `json:"handed_over,omitempty"`
+	Handovers  int  `json:"handovers,omitempty"`
 	// AfterFailure says that the firing before did not end well.
 	AfterFailure bool `json:"after_failure,omitempty"`
 }
@@ -124,6 +127,16 @@ const (
 	ClaimTTL   = 2 * time.Minute
 	RenewEvery = 30 * time.Second
 )
+
+// Successor is the claim for the controller that goes on with an expired one.
+func (c *Claim) Successor() Claim {
+	next := *c
+	if next.Takeovers++; c.HandedOver {
+		next.Handovers++
+	}
+	next.Failure, next.HandedOver = "", false
+	return next
+}
 
 // Live reports whether the claim holds at now. A nil claim never does.
 func (c *Claim) Live(now time.Time) bool { return c != nil && now.Before(c.Expires) }

@@ -204,9 +204,9 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 	switch {
 	case c.StartedBy != "":
 		return c.StartedBy + " started it by hand"
-	case c.Takeovers >= maxTakeovers && c.Failure != "":
+	case c.Takeovers-c.Handovers >= maxTakeovers && c.Failure != "":
 		return "the run could not be resumed: " + c.Failure
-	case c.Takeovers >= maxTakeovers:
+	case c.Takeovers-c.Handovers >= maxTakeovers && !c.HandedOver:
 		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
 	case e.Pause.Covers(now):
 		return e.Pause.Describe(s)

@@ -184,6 +184,9 @@ func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
 
 func (w *worker) takenOver(dead schedule.Claim) notify.Message {
 	body := fmt.Sprintf("%s stopped during %s, and %s goes on with it. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	if dead.HandedOver {
+		body = fmt.Sprintf("%s shut down during %s, and %s goes on with it. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	}
 	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
 	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
 }

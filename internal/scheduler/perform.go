@@ -33,10 +33,18 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	defer release()
 
 	o, moment, failure := w.run(ctx, claim)
-	ctx, cancel := context.WithTimeout(holding, settleWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin)
 	defer cancel()
 	if locked, ok := errors.AsType[*lockedOut](failure); ok {
 		return w.standBack(ctx, claim, locked.LockedError)
+	}
+	handedOver := w.signals.HandingOver() && w.status(o.Run) == ""
+	if handedOver || o.Status == "" {
+		release()
+		renewer.Wait() // a renewal under way would bring the claim back
+	}
+	if handedOver {
+		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Expires, e.Claim.HandedOver = now, true })
 	}
 	if o.Status == "" { // the claim expires, and the run gets another try
 		if failure == nil {

@@ -134,7 +134,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		case schedule.Start:
 			return wait, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
 		case schedule.Recover:
-			if !watched { // it may have expired only because its host was restarted, or quorum was lost
+			if !watched && !d.Claim.HandedOver { // it may have expired only because its host was restarted, or quorum was lost
 				pause = schedule.RenewEvery
 				break
 			}
@@ -179,9 +179,8 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		case unreadable != nil:
 			return unreadable
 		default:
-			next := dead
-			next.Failure = ""
-			if next.Takeovers++; record == nil {
+			next := dead.Successor()
+			if record == nil {
 				next.Run = ""
 			}
 			taken = new(e.Take(next, now, w.me))

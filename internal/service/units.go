@@ -24,7 +24,7 @@ RefuseManualStart=yes
 Type=oneshot
 %[3]s
 TimeoutStartSec=infinity
-# A stop lets the change under way finish. SIGTERM would end a ProxyCommand, and with it the connection.
+# A stop hands the runs over to other controllers. SIGTERM would end a ProxyCommand, and with it the connection.
 KillSignal=SIGINT
 TimeoutStopSec=2h
 OOMPolicy=continue

@@ -39,7 +39,7 @@ func debTree(r release, files tree, maintainer string) (tree, error) {
 		}
 		t["usr/"+name] = data
 	}
-	for _, u := range append(service.PackagedUnits(), service.PackagedServer()) {
+	for _, u := range append(service.PackagedUnits(), service.PackagedServer(), service.PackagedRuns()) {
 		t[path.Join(service.PackageUnitDir[1:], u.Name)] = []byte(u.Text)
 	}
 	// The first boot of an image enables every unit that no preset disables.

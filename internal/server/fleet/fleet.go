@@ -67,6 +67,7 @@ func Open(ctx context.Context, cfg Config) (*Fleet, error) {
 		f.Close()
 		return nil, err
 	}
+	f.continueHandedOver()
 	f.every(scanEvery, f.scan)
 	f.every(filesEvery, func() { f.loadSites(f.ctx, false) })
 	f.every(keepUnwatched, func() {

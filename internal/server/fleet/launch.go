@@ -32,7 +32,7 @@ func (f *Fleet) launch(person, subject string, order background.Order, done func
 	if err != nil {
 		return err
 	}
-	order.Owner, order.Request.AutoApprove = c.Owner, true
+	order.Owner, order.Request.AutoApprove, order.HandsOver = c.Owner, true, true
 	f.starts.mu.Lock()
 	defer f.starts.mu.Unlock()
 	switch {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/background"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 )
@@ -68,21 +67,13 @@ func (f *Fleet) Cancel(ctx context.Context, person, id string, now bool) error {
 	return f.public(err)
 }
 
-// Resume continues an unfinished run, also of another controller, with the site's files as they are now.
+// Resume continues an unfinished run, also of another controller. It is refused if the files that shape the run have changed.
 func (f *Fleet) Resume(ctx context.Context, person, id string) (Started, error) {
-	run, err := f.Run(id)
+	order, err := f.resumeOrder(id)
 	if err != nil {
 		return Started{}, err
 	}
-	s, err := f.sites.find(run.Site)
-	if err != nil || !run.CanResume {
-		return Started{}, fail(ErrConflict, "run %s (%s) cannot be resumed here: only an approved, unfinished runbook of this server's sites can", id, run.Status)
-	}
-	info, err := f.store.Info(id)
-	if err != nil {
-		return Started{}, f.public(err)
-	}
-	return f.launchAndWait(ctx, person, "run "+id, background.Order{Request: resumeRequest(s.request, info.Meta), Resume: true, Run: id})
+	return f.launchAndWait(ctx, person, "run "+id, order)
 }
 
 // resumeRequest gives a run only what its record lacks: the server's values must not replace those that were approved.

@@ -57,7 +57,7 @@ func (f *Fleet) runOf(info journal.Info) Run {
 		return r
 	}
 	if q, waits := f.store.Waiting(info.ID); waits {
-		r.Status, r.Question = StatusWaiting, &Question{ID: q.ID(), Block: q.Block, Host: q.Host, Since: q.Since}
+		r.Status, r.Question = StatusWaiting, &Question{ID: q.ID(), Block: q.Block, Host: q.Host, Since: q.Since, Releases: q.Releases}
 	}
 	return r
 }

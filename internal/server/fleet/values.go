@@ -110,7 +110,12 @@ type Question struct {
 	Block string    `json:"block,omitempty"`
 	Host  string    `json:"host"`
 	Since time.Time `json:"since"`
+	// Releases are all hosts that a yes lets start.
+	Releases []string `json:"releases,omitempty"`
 }
+
+// Hosts names everything that a yes releases.
+func (q Question) Hosts() string { return journal.Question{Host: q.Host, Releases: q.Releases}.Hosts() }
 
 // RunQuery selects runs. Empty fields select all.
 type RunQuery struct {

@@ -1,0 +1,223 @@
+package runbooks
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Sources fingerprints each part of the site that shapes a runbook, by names such as "runbook.site", "var.size" and
+// "gates/pg.lua". Other machines get the same result for the same site. So it leaves out what may differ between them, or
+// cannot change what the run does: comments and layout, SSH settings, secrets, schedules, notifications, and all that the
+// runbook does not refer to. salt keeps fingerprints of different runs apart.
+func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
+	w := &sourceWalk{d: d, parts: d.parts(), found: map[string][]byte{}}
+	w.reach("runbook." + rb.Name)
+	w.reach("gate")
+	if rb.Cluster != nil {
+		w.reach("cluster." + rb.Cluster.Name)
+	}
+	hosts := slices.Compact(slices.Sorted(slices.Values(hostsOfSteps(rb.Steps))))
+	w.found["the selection of hosts"] = []byte(strings.Join(hosts, " "))
+	for _, name := range hosts {
+		w.reach("host." + name)
+		if h, ok := d.Site.Host(name); ok && h.Cluster != "" {
+			w.reach("cluster." + h.Cluster)
+		}
+	}
+	for _, g := range d.Site.Groups { // they give their hosts variables
+		if slices.ContainsFunc(g.Hosts, func(host string) bool { _, in := slices.BinarySearch(hosts, host); return in }) {
+			w.reach("group." + g.Name)
+		}
+	}
+	w.reachFiles()
+	prints := make(map[string]string, len(w.found))
+	for name, content := range w.found {
+		h := hmac.New(sha256.New, []byte(salt))
+		_, _ = h.Write(content) // a hash does not fail
+		prints[name] = hex.EncodeToString(h.Sum(nil)[:8])
+	}
+	return prints
+}
+
+// hostsOfSteps are the hosts that steps name, as far as that is known before they run.
+func hostsOfSteps(steps []engine.Step) (hosts []string) {
+	for _, step := range steps {
+		var named []string
+		switch s := step.(type) {
+		case *engine.Task:
+			if s.Hosts != nil {
+				named, _, _ = s.Hosts(engine.Scope{})
+			}
+			if s.DelegateTo != "" {
+				hosts = append(hosts, s.DelegateTo)
+			}
+		case *engine.Parallel:
+			named = hostsOfSteps(s.Steps)
+		case *engine.Rolling:
+			named, _, _ = s.Over(engine.Scope{})
+			hosts = append(hosts, hostsOfSteps(slices.Concat(s.Steps, s.Between))...)
+		}
+		hosts = append(hosts, named...)
+	}
+	return hosts
+}
+
+// parts are the top-level blocks and the local values of the files, by the names that refer to them. The hooks of a runbook
+// count as the runbook.
+func (d *Document) parts() map[string][]hclsyntax.Node {
+	parts := map[string][]hclsyntax.Node{}
+	for _, file := range d.Names {
+		body, ok := d.Files[file].Body.(*hclsyntax.Body)
+		if !ok {
+			continue
+		}
+		for _, b := range body.Blocks {
+			switch {
+			case b.Type == "locals":
+				for name, a := range b.Body.Attributes {
+					parts["local."+name] = []hclsyntax.Node{a}
+				}
+			case len(b.Labels) == 0:
+			case b.Type == "hook":
+				parts["runbook."+b.Labels[0]] = append(parts["runbook."+b.Labels[0]], b)
+			default:
+				parts[b.Type+"."+b.Labels[0]] = append(parts[b.Type+"."+b.Labels[0]], b)
+			}
+		}
+	}
+	return parts
+}
+
+// sourceWalk follows references from a runbook.
+type sourceWalk struct {
+	d     *Document
+	parts map[string][]hclsyntax.Node
+	found map[string][]byte
+}
+
+// reach takes a part in, with all that it refers to. A name without a dot stands for all of its kind.
+func (w *sourceWalk) reach(name string) {
+	kind, label, named := strings.Cut(name, ".")
+	if _, seen := w.found[name]; seen || kind == "secret" {
+		return
+	}
+	switch {
+	case kind == "var":
+		for _, v := range w.d.Variables {
+			if (!named || v.Name == label) && !secret.Is(v.Value) {
+				w.found["var."+v.Name] = canonical(v.Value)
+			}
+		}
+	case !named:
+		for _, part := range slices.Sorted(maps.Keys(w.parts)) {
+			if strings.HasPrefix(part, kind+".") {
+				w.reach(part)
+			}
+		}
+	case len(w.parts[name]) > 0:
+		w.found[name] = nil // references may be circular
+		var content []byte
+		for _, node := range w.parts[name] {
+			content = w.read(content, node)
+		}
+		w.found[name] = content
+	case kind == "host": // a node is declared in its cluster
+		if h, ok := w.d.Site.Host(label); ok && h.Cluster != "" {
+			w.reach("cluster." + h.Cluster)
+		}
+	}
+}
+
+// read appends what a block or an attribute says, and reaches what it refers to.
+func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
+	switch n := node.(type) {
+	case *hclsyntax.Block:
+		if n.Type == "ssh" {
+			return content
+		}
+		if n.Type == "task" && len(n.Labels) > 0 {
+			w.reach("runbook." + n.Labels[0])
+			w.reach("module." + n.Labels[0])
+		}
+		content = append(content, n.Type+" "+strings.Join(n.Labels, "\x00")+"{"...)
+		for _, name := range slices.Sorted(maps.Keys(n.Body.Attributes)) {
+			content = w.read(content, n.Body.Attributes[name])
+		}
+		for _, inner := range n.Body.Blocks {
+			content = w.read(content, inner)
+		}
+		return append(content, '}')
+	case *hclsyntax.Attribute:
+		if n.Name == "host_key" {
+			return content
+		}
+		w.follow(n.Expr)
+		tokens, _ := hclsyntax.LexConfig(append(slices.Clone(w.d.text(n.Range())), '\n'), "", hcl.InitialPos)
+		for _, t := range tokens {
+			if t.Type != hclsyntax.TokenComment && t.Type != hclsyntax.TokenNewline {
+				content = append(append(content, t.Bytes...), 0)
+			}
+		}
+	}
+	return content
+}
+
+func (w *sourceWalk) follow(expr hclsyntax.Expression) {
+	for _, t := range expr.Variables() {
+		if label, ok := step(t, 1); ok {
+			w.reach(t.RootName() + "." + label)
+		} else {
+			w.reach(t.RootName())
+		}
+	}
+	var hidden []hcl.Range
+	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
+		switch call, ok := n.(*hclsyntax.FunctionCallExpr); {
+		case !ok || len(call.Args) == 0:
+		case call.Name == "sensitive":
+			hidden = append(hidden, call.Range())
+		case call.Name == "env" && !slices.ContainsFunc(hidden, call.Range().Overlaps):
+			if name, _ := call.Args[0].Value(nil); name.IsKnown() && !name.IsNull() && name.Type() == cty.String {
+				sum := w.d.inputs["$"+name.AsString()]
+				w.found["$"+name.AsString()] = sum[:]
+			}
+		}
+		return nil
+	})
+}
+
+// reachFiles takes in the files that the site has read, but for those that only other parts name, such as a schedule's calendar.
+func (w *sourceWalk) reachFiles() {
+	var own, others [][]byte
+	for _, content := range w.found {
+		own = append(own, content)
+	}
+	for _, file := range w.d.Names {
+		others = append(others, w.d.Files[file].Bytes)
+	}
+	for path, sum := range w.d.reads {
+		names := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
+		if slices.ContainsFunc(own, names) || !slices.ContainsFunc(others, names) {
+			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
+		}
+	}
+}
+
+func (d *Document) text(r hcl.Range) []byte {
+	if file := d.Files[r.Filename]; file != nil {
+		return r.SliceBytes(file.Bytes)
+	}
+	return nil
+}
