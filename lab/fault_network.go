@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,6 +60,29 @@ func muteCorosync(_ context.Context, l *Lab, h *host, _ Fault) (func() error, er
 		return nil
 	}
 	return func() error { return set(false) }, set(true)
+}
+
+func firewall(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error) {
+	if f.Target != "" && l.net.host(f.Target) == nil {
+		return nil, fmt.Errorf("no host %q in the lab", f.Target)
+	}
+	rules := &machine.Firewall{}
+	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' || r == ' ' }) {
+		network, err := netip.ParsePrefix(text)
+		if err != nil {
+			return nil, fmt.Errorf("invalid network %q: write it as 10.0.1.0/24", text)
+		}
+		rules.Management = append(rules.Management, network)
+	}
+	set := func(rules *machine.Firewall) error {
+		for _, n := range l.world.Nodes() {
+			if h := l.net.host(n.Name()); f.Target == "" || h == l.net.host(f.Target) {
+				h.machine.SetFirewall(rules)
+			}
+		}
+		return nil
+	}
+	return func() error { return set(nil) }, set(rules)
 }
 
 func partition(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error) {

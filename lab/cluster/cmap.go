@@ -29,17 +29,20 @@ func (n *Node) cmap(stats bool) ([]cmapKey, bool) {
 		for _, peer := range peers {
 			for _, l := range peer.links {
 				at := fmt.Sprintf("stats.knet.node%d.link%d.", peer.id, l.number)
-				micros := int64(0)
+				micros, average, pings, pongs := int64(0), int64(0), int64(n.w.clock.Elapsed()/heartbeatEvery), int64(0)
 				if l.connected && !peer.local {
-					micros = max(1, l.rtt.Microseconds())
+					micros, average, pongs = max(1, l.rtt.Microseconds()), l.average, pings
 				}
 				add("u8", fmt.Sprint(flag(l.connected)), "%sconnected", at)
 				add("u32", fmt.Sprint(l.downs), "%sdown_count", at)
 				add("u8", "1", "%senabled", at)
-				add("u32", fmt.Sprint(micros), "%slatency_ave", at)
-				add("u32", fmt.Sprint(micros*3/2), "%slatency_max", at)
+				add("u32", fmt.Sprint(average), "%slatency_ave", at)
+				add("u32", fmt.Sprint(max(average, micros*3/2)), "%slatency_max", at)
 				add("u32", fmt.Sprint(micros*2/3), "%slatency_min", at)
+				add("u32", fmt.Sprint(latencySamples), "%slatency_samples", at)
 				add("u32", fmt.Sprint(l.mtu), "%smtu", at)
+				add("u64", fmt.Sprint(pongs), "%srx_pong_packets", at)
+				add("u64", fmt.Sprint(pings), "%stx_ping_packets", at)
 				add("u32", "1", "%sup_count", at)
 			}
 		}

@@ -20,9 +20,10 @@ type corosync struct {
 	ring     ring
 	seq      int // the last ring sequence number seen; survives restarts
 	expected int
-	joins    map[int]int        // how often a node was seen to join
-	left     map[int]bool       // nodes that have been members and are gone
-	downs    map[int]int        // per peer: how often its link went down
+	joins    map[int]int  // how often a node was seen to join
+	left     map[int]bool // nodes that have been members and are gone
+	downs    map[int]int  // per peer: how often its link went down
+	outages  map[linkKey]outage
 	flags    map[int]voterFlags // of the members, as they told each other
 
 	target []int         // the membership that is to come, and when
@@ -64,6 +65,7 @@ func (n *Node) startCorosync(session int, conf *Conf, key string) error {
 	*c = corosync{
 		running: true, conf: conf, key: key, id: id, seq: c.seq, expected: conf.Expected(),
 		joins: map[int]int{id: 1}, left: map[int]bool{}, flags: map[int]voterFlags{}, downs: map[int]int{},
+		outages: map[linkKey]outage{},
 	}
 	// At its start corosync adds one, lest a restart within the token timeout went unnoticed, and then forms its own ring.
 	c.seq += 1 + 4

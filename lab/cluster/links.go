@@ -18,6 +18,7 @@ type linkState struct {
 	connected bool
 	mtu       int
 	rtt       time.Duration
+	average   int64 // of the heartbeats, in microseconds
 	downs     int
 }
 
@@ -71,7 +72,7 @@ func (n *Node) probe(l *linkState, own, peer ConfNode) {
 	}
 	path := n.w.knet(from, to)
 	other := n.w.nodes[peer.Name]
-	l.rtt = path.RTT
+	l.rtt, l.average = path.RTT, n.averageRTT(linkKey{peer.ID, l.number}, path.RTT)
 	if other == nil || !other.coro.running || other.coro.key != n.coro.key {
 		return
 	}

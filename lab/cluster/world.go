@@ -154,6 +154,7 @@ func (w *World) add(n *Node) {
 func (w *World) NetworkChanged() {
 	w.mu.Lock()
 	w.settle(false)
+	w.noteOutages()
 	w.lookForArbiters()
 	watchers := w.watchers
 	w.mu.Unlock()

@@ -300,15 +300,24 @@ func (w *prefixed) flush() {
 
 // connect proves that the target can be reached.
 func (m *migration) connect(ctx context.Context) error {
-	if code := pvetool.Run(ctx, m.proc, nil, nil, "/usr/bin/ssh", "-e", "none", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "HostKeyAlias="+m.target,
-		"-o", "UserKnownHostsFile=/etc/pve/nodes/"+m.target+"/ssh_known_hosts", "-o", "GlobalKnownHostsFile=none", "root@"+m.ip, "/bin/true"); code == 0 {
+	argv := []string{
+		"/usr/bin/ssh", "-e", "none", "-o", "BatchMode=yes", "-o", "HostKeyAlias=" + m.target,
+		"-o", "UserKnownHostsFile=/etc/pve/nodes/" + m.target + "/ssh_known_hosts", "-o", "GlobalKnownHostsFile=none", "root@" + m.ip, "/bin/true",
+	}
+	said := []string{"# " + strings.Join(argv, " ")}
+	if !m.reachable(m.dest.m.BootID()) { // ARP gives up soon; only dropped packets take TCP's two minutes
+		argv = slices.Insert(argv, 1, "-o", "ConnectTimeout=10")
+	}
+	out := &prefixed{say: func(text string) { said = append(said, text) }}
+	if pvetool.Run(ctx, m.proc, out, out, argv...) == 0 {
 		return nil
+	}
+	out.flush()
+	for _, line := range said {
+		m.log("%s", line)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
-	}
-	if m.network != "" {
-		return fmt.Errorf("Can't connect to destination address (%s) using public key authentication", m.ip) //nolint:staticcheck // Proxmox's words
 	}
 	return errors.New("Can't connect to destination address using public key") //nolint:staticcheck // Proxmox's words
 }

@@ -93,7 +93,7 @@ func TestRefusals(t *testing.T) {
 		{"mapped device, live", guest.Spec{Running: true, Options: map[string]string{"hostpci0": "mapping=gpu1"}}, `printf 'gpu1\n\tmap id=10de:2204,node=pve2,path=0000:01:00\n' >/etc/pve/mapping/pci.cfg`, "--online", "can't live migrate running VM which uses following mapped devices: hostpci0", true},
 		{"marked for removal", guest.Spec{}, `printf 'local: 100-0\n\ttarget pve2\n\tremove_job full\n' >/etc/pve/replication.cfg`, "", "refusing to migrate replicated VM whose replication job is marked for removal", true},
 		{"no trust", guest.Spec{}, "mv /root/.ssh/id_rsa /root/id_rsa", "", "Can't connect to destination address using public key", true},
-		{"no trust on the migration network", guest.Spec{}, "mv /root/.ssh/id_rsa /root/id_rsa", "--migration_network 10.0.9.0/24", "Can't connect to destination address (10.0.9.2) using public key authentication", true},
+		{"no trust on the migration network", guest.Spec{}, "mv /root/.ssh/id_rsa /root/id_rsa", "--migration_network 10.0.9.0/24", "root@10.0.9.2: Permission denied", true},
 		{"local disks, live", guest.Spec{Running: true, Disks: disk("local-lvm")}, "", "--online", "can't migrate local disk 'local-lvm:vm-100-disk-0': can't live migrate attached local disks without with-local-disks option", true},
 		{"local cdrom image", guest.Spec{Options: map[string]string{"ide2": "local:iso/debian.iso,media=cdrom"}}, "", "", "can't migrate local disk 'local:iso/debian.iso': local cdrom image", true},
 		{"local cdrom drive", guest.Spec{Options: map[string]string{"ide2": "cdrom,media=cdrom"}}, "", "", "can't migrate local cdrom drive", true},

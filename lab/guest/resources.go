@@ -24,7 +24,9 @@ func (h *Host) apiResources(_ context.Context, r pvetool.Request) (any, error) {
 				kind = strings.TrimPrefix(kind, old)
 			}
 			kind, _, _ = strings.Cut(kind, "-")
-			rrd[kind+"/"+name] = fields[1:]
+			if rrd[kind+"/"+name] == nil || strings.HasPrefix(line, "pve-") { // the newer format counts
+				rrd[kind+"/"+name] = fields[1:]
+			}
 		}
 	}
 	want := r.Options.Values["type"]

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -101,10 +102,28 @@ func (h *Host) rrdLines() string {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	var b strings.Builder
-	for _, r := range h.w.rows {
+	for id, r := range h.w.rows {
 		if r.writer == h.name && now-r.at < statusKept {
 			b.WriteString(r.line)
+			if h.w.oldRows[id] {
+				b.WriteString(oldRow(id, r.line))
+			}
 		}
 	}
 	return b.String()
+}
+
+// SetOldRow leaves a second row for a guest in .rrd, as the first VM of a new cluster has for minutes: pvestatd writes the
+// format of Proxmox VE 8 until the database for the new one exists.
+func (w *World) SetOldRow(id int, on bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.oldRows[id] = on
+}
+
+// oldRow is a guest's row in the old format, from two minutes before its present one, when it was still stopped.
+func oldRow(id int, line string) string {
+	f := strings.Split(line, ":")
+	date, _ := strconv.ParseInt(f[5], 10, 64)
+	return fmt.Sprintf("pve2.3-vm/%d:0:%s:stopped:%s:%d:%s:U:%s:U:%s:0:U:U:U:U\n", id, f[2], f[4], date-120, f[6], f[8], f[10])
 }

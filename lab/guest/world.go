@@ -42,6 +42,7 @@ type World struct {
 	systems   map[int]string        // the names of the machines that are inside of guests
 	systemd   map[int]int           // the versions of systemd in containers
 	find      func(name string) *machine.Machine
+	oldRows   map[int]bool // guests that .rrd has twice
 	rows      map[int]*row // what pvestatd last told of each guest
 	usable    func(ctx context.Context, node *cluster.Node, storage string) error
 	moved     func(id int, from, to string)
@@ -58,6 +59,7 @@ func New(w *cluster.World, o Options) *World {
 	}
 	return &World{
 		cluster: w, opt: o, hosts: map[string]*Host{}, locks: map[int]chan struct{}{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]*row{},
+		oldRows: map[int]bool{},
 		systemd: map[int]int{},
 	}
 }

@@ -57,6 +57,7 @@ type Machine struct {
 	beforeExec []func(ctx context.Context, p *Proc) (code int, handled bool)
 	closed     bool
 	ports      []int // open, besides sshd's
+	firewall   *Firewall
 
 	upgradedFrom string // the codename at boot, if another is installed now; guarded by mu
 }

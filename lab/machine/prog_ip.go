@@ -155,7 +155,10 @@ func runIP(_ context.Context, p *Proc) int {
 		return p.ipRoute(args, asJSON)
 	}
 	if !(strings.HasPrefix("address", object) || strings.HasPrefix("link", object)) {
-		if strings.HasPrefix("neighbour", object) || strings.HasPrefix("rule", object) {
+		if strings.HasPrefix("neighbour", object) {
+			return p.ipNeighbour(args)
+		}
+		if strings.HasPrefix("rule", object) {
 			if len(args) > 0 && !isListVerb(args[0]) {
 				return p.Fail(1, "%s %s is not simulated", object, args[0])
 			}

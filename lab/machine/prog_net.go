@@ -65,7 +65,7 @@ func runNc(ctx context.Context, p *Proc) int {
 	if wait == 0 {
 		wait = 130 * time.Second
 	}
-	m, _, at, path := p.Machine.reach(rest[0])
+	m, at, path := p.Machine.reachPort(rest[0], port)
 	say := func(text string) int {
 		if opts.has("v") {
 			fmt.Fprintf(p.Stderr, "nc: connect to %s (%s) port %d (tcp) failed: %s\n", rest[0], at, port, text)

@@ -200,7 +200,7 @@ func (c *sshClient) login(ctx context.Context) (*Machine, User, int) {
 	if len(c.p.Machine.Resolve(host)) == 0 {
 		return nil, User{}, c.complain("ssh: Could not resolve hostname %s: Name or service not known", host)
 	}
-	m, _, _, path := c.p.Machine.reach(host)
+	m, _, path := c.p.Machine.reachPort(host, c.port)
 	if m == nil || !path.Reachable || !m.Up() && m != c.p.Machine {
 		wait := 130 * time.Second
 		if s, ok := duration(c.option("connecttimeout", "")); ok && s > 0 {

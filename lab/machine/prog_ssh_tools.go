@@ -106,7 +106,7 @@ func runSSHKeyscan(ctx context.Context, p *Proc) int {
 	}
 	status := 1
 	for _, host := range hosts {
-		m, _, _, path := p.Machine.reach(host)
+		m, _, path := p.Machine.reachPort(host, 22)
 		if m == nil || !path.Reachable || !m.Accepting() {
 			if len(p.Machine.Resolve(host)) == 0 {
 				fmt.Fprintf(p.Stderr, "getaddrinfo %s: Name or service not known\n", host)

@@ -128,7 +128,7 @@ func (s *shell) connect(n int, path, rest string) error {
 	if len(s.m.Resolve(host)) == 0 {
 		return fmt.Errorf("%s: Name or service not known", host)
 	}
-	to, _, _, way := s.m.reach(host)
+	to, _, way := s.m.reachPort(host, port)
 	if to == nil || !way.Reachable || !to.Up() {
 		if err := s.m.Sleep(s.ctx, connectTimeout); err != nil {
 			return err
