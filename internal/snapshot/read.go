@@ -132,11 +132,9 @@ func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error
 		}
 	}
 	r.rows = storage.ParseRows(answers["rrd"].Text)
-	for line := range strings.Lines(string(answers["rrd"].Text)) {
-		f := strings.Split(line, ":")
-		kind, id, _ := strings.Cut(f[0], "/")
-		if n, err := strconv.Atoi(id); err == nil && strings.Contains(kind, "-vm") && len(f) > 3 {
-			r.statuses[n] = f[3]
+	for id, f := range pve.RRDGuests.Rows(string(answers["rrd"].Text)) {
+		if n, err := strconv.Atoi(id); err == nil && len(f) > 2 {
+			r.statuses[n] = f[2]
 		}
 	}
 	if a := answers["configs"]; a.RC != 0 {

@@ -141,14 +141,8 @@ func (s *Site) join(jobs map[int][]Job, uptimes map[string]time.Duration) {
 // parseUptimes reads how long guests have been running out of .rrd.
 func parseUptimes(text string) map[string]time.Duration {
 	out := map[string]time.Duration{}
-	for line := range strings.Lines(strings.Trim(text, "\x00")) {
-		key, rest, ok := strings.Cut(line, ":")
-		kind, id, _ := strings.Cut(key, "/")
-		if !ok || !strings.HasPrefix(kind, "pve-vm-") && kind != "pve2.3-vm" {
-			continue
-		}
-		first, _, _ := strings.Cut(rest, ":")
-		if n, err := strconv.ParseInt(first, 10, 32); err == nil {
+	for id, f := range pve.RRDGuests.Rows(text) {
+		if n, err := strconv.ParseInt(f[0], 10, 32); err == nil {
 			out[id] = time.Duration(n) * time.Second
 		}
 	}
@@ -158,21 +152,20 @@ func parseUptimes(text string) map[string]time.Duration {
 // parseSpace reads what is free on the storages of nodes out of .rrd: pve-storage-9.0/NODE/STORAGE:TIME:TOTAL:USED.
 func parseSpace(text string) map[string]map[string]int64 {
 	out := map[string]map[string]int64{}
-	for line := range strings.Lines(strings.Trim(text, "\x00")) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		key := strings.Split(f[0], "/")
-		if len(f) < 4 || len(key) != 3 || !strings.HasPrefix(key[0], "pve-storage-") && key[0] != "pve2-storage" {
+	for place, f := range pve.RRDStorages.Rows(text) {
+		node, id, ok := strings.Cut(place, "/")
+		if !ok || len(f) < 3 {
 			continue
 		}
-		total, err := strconv.ParseInt(f[2], 10, 64)
-		used, err2 := strconv.ParseInt(f[3], 10, 64)
+		total, err := strconv.ParseInt(f[1], 10, 64)
+		used, err2 := strconv.ParseInt(f[2], 10, 64)
 		if err != nil || err2 != nil || total <= 0 {
 			continue // not known
 		}
-		if out[key[1]] == nil {
-			out[key[1]] = map[string]int64{}
+		if out[node] == nil {
+			out[node] = map[string]int64{}
 		}
-		out[key[1]][key[2]] = max(total-used, 0)
+		out[node][id] = max(total-used, 0)
 	}
 	return out
 }

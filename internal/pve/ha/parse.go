@@ -184,13 +184,8 @@ func parseGuests(vmlist, rrd []byte) ([]Guest, error) {
 		template     bool
 	}
 	loads := map[string]load{}
-	for line := range strings.Lines(string(rrd)) {
-		key, rest, ok := strings.Cut(strings.TrimSpace(line), ":")
-		kind, id, _ := strings.Cut(key, "/")
-		if !ok || !strings.HasPrefix(kind, "pve-vm-") && kind != "pve2.3-vm" {
-			continue
-		}
-		if f := strings.SplitN(rest, ":", 5); len(f) == 5 {
+	for id, f := range pve.RRDGuests.Rows(string(rrd)) {
+		if len(f) >= 5 {
 			loads[id] = load{f[1], f[2], f[3] == "1"}
 		}
 	}

@@ -3,7 +3,8 @@ package ha
 import (
 	"math"
 	"strconv"
-	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // Load is an amount of processors and of memory in bytes.
@@ -15,18 +16,14 @@ type Usage struct{ Max, Used Load }
 // parseUsage reads the columns of .rrd that the schedulers use (pve-ha-manager 5.2.0, Env/PVE2.pm, RRD_NODE_INDEX_* and RRD_VM_INDEX_*).
 func parseUsage(rrd string) (nodes map[string]Usage, guests map[int]Usage) {
 	nodes, guests = map[string]Usage{}, map[int]Usage{}
-	for line := range strings.Lines(rrd) {
-		key, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
-		kind, name, _ := strings.Cut(key, "/")
-		f := strings.SplitN(rest, ":", 10)
-		switch {
-		case len(f) < 9:
-		case kind == "pve2-node" || strings.HasPrefix(kind, "pve-node-"):
+	for name, f := range pve.RRDNodes.Rows(rrd) {
+		if len(f) >= 9 {
 			nodes[name] = usageOf(f[4], f[5], f[7], f[8])
-		case kind == "pve2.3-vm" || strings.HasPrefix(kind, "pve-vm-"):
-			if id, err := strconv.Atoi(name); err == nil {
-				guests[id] = usageOf(f[5], f[6], f[7], f[8])
-			}
+		}
+	}
+	for name, f := range pve.RRDGuests.Rows(rrd) {
+		if id, err := strconv.Atoi(name); err == nil && len(f) >= 9 {
+			guests[id] = usageOf(f[5], f[6], f[7], f[8])
 		}
 	}
 	return nodes, guests

@@ -3,6 +3,8 @@ package health
 import (
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // rrd is what pvestatd of all nodes has told in the last five minutes (/etc/pve/.rrd, reference §2.2).
@@ -30,31 +32,26 @@ func readRRD(n Node) rrd {
 		return r
 	}
 	r.known = true
-	for line := range strings.Lines(text) {
-		key, rest, ok := strings.Cut(strings.TrimRight(line, "\n\x00"), ":")
-		kind, id, slash := strings.Cut(key, "/")
-		if !ok || !slash {
-			continue
-		}
-		f := strings.Split(rest, ":")
-		switch {
-		case strings.HasPrefix(kind, "pve-node-") || kind == "pve2-node":
-			r.nodes[id] = true
-		case (strings.HasPrefix(kind, "pve-vm-") || kind == "pve2.3-vm") && len(f) > 7:
+	for name := range pve.RRDNodes.Rows(text) {
+		r.nodes[name] = true
+	}
+	for id, f := range pve.RRDGuests.Rows(text) {
+		if len(f) > 7 {
 			memory, _ := strconv.ParseInt(f[7], 10, 64)
 			r.guests[id] = rrdGuest{name: f[1], status: f[2], template: f[3] == "1", memory: memory}
-		case (strings.HasPrefix(kind, "pve-storage-") || kind == "pve2-storage") && len(f) > 2:
-			node, storage, ok := strings.Cut(id, "/")
-			if !ok {
-				continue
-			}
-			total, _ := strconv.ParseInt(f[1], 10, 64)
-			used, _ := strconv.ParseInt(f[2], 10, 64)
-			if r.storages[storage] == nil {
-				r.storages[storage] = map[string]rrdStorage{}
-			}
-			r.storages[storage][node] = rrdStorage{total, used}
 		}
+	}
+	for place, f := range pve.RRDStorages.Rows(text) {
+		node, storage, ok := strings.Cut(place, "/")
+		if !ok || len(f) < 3 {
+			continue
+		}
+		total, _ := strconv.ParseInt(f[1], 10, 64)
+		used, _ := strconv.ParseInt(f[2], 10, 64)
+		if r.storages[storage] == nil {
+			r.storages[storage] = map[string]rrdStorage{}
+		}
+		r.storages[storage][node] = rrdStorage{total, used}
 	}
 	return r
 }

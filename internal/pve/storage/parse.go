@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -109,19 +110,12 @@ type Row struct {
 	Total, Used int64 // bytes
 }
 
-// ParseRows reads the storages out of /etc/pve/.rrd, by node and name. Rows of a newer Proxmox VE take the place of those
-// of an older (reference §2.2).
+// ParseRows reads the storages out of /etc/pve/.rrd, by node and name.
 func ParseRows(text []byte) map[string]map[string]Row {
 	out := map[string]map[string]Row{}
-	for line := range strings.Lines(strings.Trim(string(text), "\x00")) {
-		key, rest, ok := strings.Cut(strings.TrimRight(line, "\n\x00"), ":")
-		prefix, place, ok2 := strings.Cut(key, "/")
-		node, id, ok3 := strings.Cut(place, "/")
-		if !ok || !ok2 || !ok3 || prefix != "pve2-storage" && !strings.HasPrefix(prefix, "pve-storage-") {
-			continue
-		}
-		fields := strings.Split(rest, ":")
-		if len(fields) < 3 {
+	for place, fields := range pve.RRDStorages.Rows(string(text)) {
+		node, id, ok := strings.Cut(place, "/")
+		if !ok || len(fields) < 3 {
 			continue
 		}
 		var row Row
@@ -131,9 +125,7 @@ func ParseRows(text []byte) map[string]map[string]Row {
 		if out[node] == nil {
 			out[node] = map[string]Row{}
 		}
-		if old, there := out[node][id]; !there || row.Time >= old.Time {
-			out[node][id] = row
-		}
+		out[node][id] = row
 	}
 	return out
 }
