@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
-	"github.com/sourcegraph/conc/pool"
 )
 
 //go:embed corosync_link.md
@@ -169,26 +168,13 @@ func (v *linkView) measure(ctx context.Context, t module.Target, work []linkWork
 			asked[q.from] = append(asked[q.from], q.question)
 		}
 	}
-	answers, errs := make([]string, len(v.members)), make([]error, len(v.members))
-	p := pool.New().WithMaxGoroutines(64)
-	for i, m := range v.members {
-		if len(asked[m.Host]) > 0 {
-			p.Go(func() { answers[i], errs[i] = askNetwork(ctx, t, m.Host, asked[m.Host]) })
+	problems, err := measure(ctx, t, asked, preflightArgs{WarnRTT: min(pve.WarnRTT, v.args.MaxRTT), FailRTT: v.args.MaxRTT})
+	for _, found := range problems {
+		if found.warn {
+			t.Warn(found.host, found.saw)
+			continue
 		}
+		v.refuse(found.host, found.saw, found.want, found.look, found.cure)
 	}
-	p.Wait()
-	limits := preflightArgs{WarnRTT: min(pve.WarnRTT, v.args.MaxRTT), FailRTT: v.args.MaxRTT}
-	for i, m := range v.members {
-		if errs[i] != nil {
-			return errs[i]
-		}
-		for _, found := range judgeNetwork(m.Host, asked[m.Host], answers[i], limits) {
-			if found.warn {
-				t.Warn(m.Host, found.saw)
-				continue
-			}
-			v.refuse(m.Host, found.saw, found.want, found.look, found.cure)
-		}
-	}
-	return nil
+	return err
 }

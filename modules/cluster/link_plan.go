@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 )
 
 // linkKind is what is done to a link.
@@ -281,10 +282,8 @@ func (v *linkView) questions(w linkWork) []linkQuestion {
 			if err != nil || to.Host == from.Host {
 				continue
 			}
-			q := question{kind: "ping", own: own, peer: peer, link: w.edit.Link, peerHost: to.Host}
-			list = append(list, linkQuestion{from.Host, q})
-			q.kind, q.size = "mtu", iface.MTU-headers(peer)
-			list = append(list, linkQuestion{from.Host, q})
+			probe := reach.Probe{From: own, To: peer, Ping: true, Size: iface.MTU}
+			list = append(list, linkQuestion{from.Host, question{Probe: probe, link: w.edit.Link, peerHost: to.Host}})
 		}
 	}
 	return list

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -24,6 +23,8 @@ type nodeRemoveArgs struct {
 	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Whether what the node left behind is removed too: its name in HA groups, rules and storages, replication jobs to it, its keys and its folder, unless that holds guests."`
 	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the others may take to agree that the node is gone."`
+	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed." example:"[\"192.0.2.14\"]"`
+	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. It is only read."`
 }
 
 // Validate checks the name, which is asked for twice.
@@ -36,7 +37,7 @@ func (a *nodeRemoveArgs) Validate() error {
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
-	return nil
+	return a.Fence.check()
 }
 
 type nodeRemoveOut struct {
@@ -56,7 +57,7 @@ func nodeRemove() module.Module {
 	})
 }
 
-// remaining reads the nodes that stay. The one that leaves is not even dialled.
+// remaining reads the nodes that stay.
 func remaining(ctx context.Context, t module.Target, node string) []pve.NodeState {
 	hosts := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(name string) bool { return name == node })
 	return pve.ReadCluster(ctx, hosts, pve.Options{}, t.Conn)
@@ -108,11 +109,9 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 	actor, ok := v.actor()
 	if v.listed {
 		if ok {
-			answered, err := pingNode(ctx, t, actor.Host, v.addrs)
-			if err != nil {
+			if err := v.lookForLife(ctx, t, actor.Host); err != nil {
 				return nil, err
 			}
-			v.answered = answered
 		}
 		if refusals := v.gate(); len(refusals) > 0 {
 			return nil, refusals
@@ -136,40 +135,6 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 	}
 	return changes, nil
 }
-
-// pingNode finds the addresses of a node that answer.
-func pingNode(ctx context.Context, t module.Target, from string, addrs []string) ([]string, error) {
-	if len(addrs) == 0 {
-		return nil, nil
-	}
-	out, err := act(ctx, t, from, transport.Command{Script: pingScript, Argv: addrs, Timeout: 30 * time.Second})
-	if err != nil {
-		return nil, fmt.Errorf("%s: see whether the node is off: %w", from, err)
-	}
-	var answered []string
-	asked := false
-	for line := range strings.Lines(out) {
-		addr, rc, _ := strings.Cut(strings.TrimSpace(line), " ")
-		switch rc {
-		case "0":
-			answered, asked = append(answered, addr), true
-		case "1":
-			asked = true
-		}
-	}
-	if !asked {
-		return nil, fmt.Errorf("%s: see whether the node is off: none of %s could be asked: %s (look: ping %s)", from, strings.Join(addrs, ", "), strings.Join(strings.Fields(out), " "), addrs[0])
-	}
-	return answered, nil
-}
-
-// pingScript prints each address with ping's exit status: 0 for an answer, 1 for none, others when it could not ask.
-const pingScript = `# see whether any address answers
-for a in "$@"; do
-	{ ping -n -q -c 2 -W 1 "$a" >/dev/null 2>&1; echo "$a $?"; } &
-done
-wait
-`
 
 // byInventory adds the address by which the inventory reaches the node: one that lost its cluster may still answer there.
 // Addresses that stand for another machine, such as one that forwards a port, say nothing about it.
@@ -220,6 +185,9 @@ func (v *removal) changes(actor string) []module.Change {
 func (v *removal) warn(inventory []string) []string {
 	var warnings []string
 	node := v.args.Node
+	if silent := v.unproved(); v.listed && silent != "" {
+		warnings = append(warnings, silent)
+	}
 	if slices.Contains(inventory, node) {
 		warnings = append(warnings, node+" is still in the inventory: remove it, or node_join adds it again")
 	}

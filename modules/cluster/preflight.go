@@ -129,7 +129,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		found = append(found, site.ready(ctx, t, args)...)
 	}
 	if args.For == "forming" {
-		network, err := site.measure(ctx, t, args)
+		network, err := measure(ctx, t, site.questions(), args)
 		if err != nil {
 			return err
 		}

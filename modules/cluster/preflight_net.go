@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,60 +10,22 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
 )
 
-// measureScript reads lines "ping OWN PEER", "mtu OWN PEER SIZE" and "port ADDRESS PORT" and answers each with one line,
-// all at once. A port is tried with nc, or with bash where there is none; without either it is "unknown".
-const measureScript = `# measure the network
-while read -r kind a b c; do
-	case $kind in
-	ping) { r=$(ping -n -q -c 5 -i 0.05 -W 1 -I "$a" "$b" 2>&1 | tr '\n' ' '); echo "ping $a $b $r"; } & ;;
-	mtu) { r=$(ping -n -q -c 1 -W 1 -M do -s "$c" -I "$a" "$b" 2>&1 | tr '\n' ' '); echo "mtu $a $b $r"; } & ;;
-	port)
-		if command -v nc >/dev/null 2>&1; then
-			{ if nc -z -w 2 "$a" "$b" >/dev/null 2>&1; then echo "port $a $b open"; else echo "port $a $b closed"; fi; } &
-		elif command -v bash >/dev/null 2>&1; then
-			{ if timeout 2 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$a" "$b" >/dev/null 2>&1; then echo "port $a $b open"; else echo "port $a $b closed"; fi; } &
-		else
-			echo "port $a $b unknown"
-		fi ;;
-	esac
-done
-wait
-`
+const apiPort = 8006
 
 // neededPorts are the TCP ports by which nodes talk to each other: SSH and the API. Corosync's UDP ports cannot be
 // probed from outside: nothing answers on them before a cluster is there.
-var neededPorts = []int{22, 8006}
+var neededPorts = []int{sshPort, apiPort}
 
-// question is one measurement of a node.
+// question is one measurement of a node: of a link, or of ports.
 type question struct {
-	kind       string // ping, mtu, port
-	own, peer  netip.Addr
-	size, port int
-	link       int
-	peerHost   string
-}
-
-func (q question) line() string {
-	switch q.kind {
-	case "ping":
-		return fmt.Sprintf("ping %s %s", q.own, q.peer)
-	case "mtu":
-		return fmt.Sprintf("mtu %s %s %d", q.own, q.peer, q.size)
-	default:
-		return fmt.Sprintf("port %s %d", q.peer, q.port)
-	}
-}
-
-// key is how the answer begins.
-func (q question) key() string {
-	if q.kind == "port" {
-		return fmt.Sprintf("port %s %d ", q.peer, q.port)
-	}
-	return fmt.Sprintf("%s %s %s ", q.kind, q.own, q.peer)
+	reach.Probe
+	link     int
+	peerHost string
 }
 
 // questions lists what each node is to measure. Members of one cluster know their links by corosync's own statistics,
@@ -82,9 +43,7 @@ func (v siteView) questions() map[string][]question {
 			}
 			asked[from.Host] = append(asked[from.Host], v.pair(i, j)...)
 			if a, ok := to.HostnameAddr(); ok && to.HasAddress(a) {
-				for _, port := range neededPorts {
-					asked[from.Host] = append(asked[from.Host], question{kind: "port", peer: a, port: port, peerHost: to.Host})
-				}
+				asked[from.Host] = append(asked[from.Host], question{Probe: reach.Probe{To: a, Ports: neededPorts}, peerHost: to.Host})
 			}
 		}
 	}
@@ -99,123 +58,75 @@ func (v siteView) pair(from, to int) []question {
 		if !there || !v.states[to].HasAddress(theirs[n]) {
 			continue // the check of links says so
 		}
-		q := question{kind: "ping", own: mine[n], peer: theirs[n], link: n, peerHost: v.states[to].Host}
-		list = append(list, q)
-		q.kind, q.size = "mtu", iface.MTU-headers(theirs[n])
-		list = append(list, q)
+		probe := reach.Probe{From: mine[n], To: theirs[n], Ping: true, Size: iface.MTU}
+		list = append(list, question{Probe: probe, link: n, peerHost: v.states[to].Host})
 	}
 	return list
 }
 
-// headers is what IP and ICMP add to the data of a ping.
-func headers(a netip.Addr) int {
-	if a.Is6() {
-		return 48
-	}
-	return 28
-}
-
 // measure asks all nodes at once, one round trip for each, and judges the answers.
-func (v siteView) measure(ctx context.Context, t module.Target, args preflightArgs) ([]problem, error) {
-	asked := v.questions()
-	answers := make([]string, len(v.states))
-	errs := make([]error, len(v.states))
-	p := pool.New().WithMaxGoroutines(64)
-	for i, s := range v.states {
-		if len(asked[s.Host]) > 0 {
-			p.Go(func() { answers[i], errs[i] = askNetwork(ctx, t, s.Host, asked[s.Host]) })
+func measure(ctx context.Context, t module.Target, asked map[string][]question, args preflightArgs) ([]problem, error) {
+	probes := map[string][]reach.Probe{}
+	for host, questions := range asked {
+		for _, q := range questions {
+			probes[host] = append(probes[host], q.Probe)
 		}
 	}
-	p.Wait()
+	results, err := reach.Run(ctx, t.Conn, probes, reach.Quick)
+	if err != nil {
+		return nil, err
+	}
 	var found []problem
-	for i, s := range v.states {
-		if errs[i] != nil {
-			return nil, errs[i]
+	for _, host := range t.Cluster().Nodes {
+		for i, r := range results[host] {
+			for _, p := range asked[host][i].judge(r, args) {
+				if p.host = host; !slices.Contains(found, p) {
+					found = append(found, p)
+				}
+			}
 		}
-		found = append(found, judgeNetwork(s.Host, asked[s.Host], answers[i], args)...)
 	}
 	return found, nil
 }
 
-func askNetwork(ctx context.Context, t module.Target, host string, qs []question) (string, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return "", err
-	}
-	var lines strings.Builder
-	for _, q := range qs {
-		lines.WriteString(q.line() + "\n")
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: measureScript, Stdin: []byte(lines.String()), Timeout: 30 * time.Second})
-	if err != nil {
-		return "", fmt.Errorf("%s: measure the network: %w", host, err)
-	}
-	return r.Out(), nil
-}
-
-// judgeNetwork reads the answers of one node.
-func judgeNetwork(host string, qs []question, answers string, args preflightArgs) []problem {
-	lines := strings.Split(answers, "\n")
+func (q question) judge(r reach.Result, args preflightArgs) []problem {
 	var found []problem
-	silent := map[string]bool{} // links that do not even answer a ping
-	for _, q := range qs {
-		i := slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, q.key()) })
-		answer := ""
-		if i >= 0 {
-			answer = strings.TrimPrefix(lines[i], q.key())
-		}
-		p, bad := q.judge(answer, args)
-		if !bad {
-			continue
-		}
-		if q.kind == "ping" && !p.warn && p.check == checkLinks {
-			silent[q.own.String()+q.peer.String()] = true
-		}
-		if q.kind == "mtu" && silent[q.own.String()+q.peer.String()] {
-			continue
-		}
-		p.host = host
+	if p, bad := q.judgeLink(r, args); q.Ping && bad {
 		found = append(found, p)
+	}
+	if r.TooBig && r.Answer != "" {
+		found = append(found, problem{
+			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s unfragmented", q.Size, q.From, q.To),
+			want: "the interface's MTU on the whole path", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.Payload(), q.From, q.To),
+			cure: "set the same MTU on the switch ports and interfaces of this network",
+		})
+	}
+	for _, port := range q.Ports {
+		switch r.TCP[port] {
+		case reach.Open:
+		case reach.Untried:
+			found = append(found, problem{check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried with bash", port, q.peerHost), warn: true})
+		case reach.Refused, reach.Dropped:
+			found = append(found, problem{
+				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s (%s) does not accept connections", port, q.peerHost, q.To), want: "SSH and the API open between the nodes",
+				look: fmt.Sprintf("nc -z -w 2 %s %d", q.To, port), cure: "open it in the firewall; on the node: systemctl status ssh pveproxy",
+			})
+		}
 	}
 	return found
 }
 
-func (q question) judge(answer string, args preflightArgs) (problem, bool) {
-	switch q.kind {
-	case "ping":
-		return q.judgePing(answer, args)
-	case "mtu":
-		if ping, ok := pve.ParsePing(answer); ok && ping.Received > 0 {
-			return problem{}, false
-		}
-		return problem{
-			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s unfragmented", q.size+headers(q.peer), q.own, q.peer),
-			want: "the interface's MTU on the whole path", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.size, q.own, q.peer), cure: "set the same MTU on the switch ports and interfaces of this network",
-		}, true
-	default:
-		switch answer {
-		case "open":
-			return problem{}, false
-		case "closed":
-			return problem{
-				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s (%s) does not accept connections", q.port, q.peerHost, q.peer), want: "SSH and the API open between the nodes",
-				look: fmt.Sprintf("nc -z -w 2 %s %d", q.peer, q.port), cure: "open it in the firewall; on the node: systemctl status ssh pveproxy",
-			}, true
-		}
-		return problem{check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried: neither nc nor bash is installed", q.port, q.peerHost), warn: true}, true
-	}
-}
-
-func (q question) judgePing(answer string, args preflightArgs) (problem, bool) {
-	look := fmt.Sprintf("ping -c 5 -I %s %s", q.own, q.peer)
-	ping, ok := pve.ParsePing(answer)
-	sent, received, rtt, timed := ping.Sent, ping.Received, ping.Average, ping.Timed
+func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) {
+	look := fmt.Sprintf("ping -c 5 -I %s %[2]s; ip neigh show to %[2]s", q.From, q.To)
+	sent, received, rtt := r.Trips.Sent, r.Trips.Received, r.Trips.Average
 	switch {
-	case !ok || received == 0 || !timed:
+	case r.Answer == "":
 		return problem{
-			check: checkLinks, saw: fmt.Sprintf("%s on link %d (%s) does not answer from %s", q.peerHost, q.link, q.peer, q.own), want: "all nodes reach each other on every link", look: look,
-			cure: "check cables, VLANs and firewalls of this network",
+			check: checkLinks, saw: fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", q.peerHost, q.link, q.To, q.From, r.Silence()),
+			want: "all nodes reach each other on every link", look: look, cure: r.Cure(),
 		}, true
+	case !r.Trips.Timed:
+		return problem{check: checkRTT, saw: reach.Unmeasured(q.link), warn: true}, true
 	case rtt >= args.FailRTT:
 		return problem{
 			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " round trip", look: look,

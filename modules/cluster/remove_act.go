@@ -33,11 +33,9 @@ func (v *removal) remove(ctx context.Context, t module.Target, device *deviceRun
 	}
 	actor, ok := now.actor()
 	if ok {
-		answered, err := pingNode(ctx, t, actor.Host, now.addrs)
-		if err != nil {
+		if err := now.lookForLife(ctx, t, actor.Host); err != nil {
 			return err
 		}
-		now.answered = answered
 	}
 	if refusals := now.gate(); len(refusals) > 0 {
 		return refusals

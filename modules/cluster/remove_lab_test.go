@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -73,10 +75,9 @@ func TestLabNodeThatIsNotOffOrNotEmptyIsNotRemoved(t *testing.T) {
 	})
 	t.Run("nobody can ask", func(t *testing.T) {
 		t.Parallel()
-		target := newArbiterLab(t, 4).grown()
-		target.gone("pve4")
-		_, err := pingNode(t.Context(), target, "pve1", []string{"192.0.2.200.x"})
-		require.ErrorContains(t, err, "none of 192.0.2.200.x could be asked")
+		unsent := reach.Parse([]reach.Probe{{Ping: true}}, "0 ping ping: connect: Network is unreachable\n")
+		v := removal{members: []pve.NodeState{{Host: "pve1"}}, life: lifeSigns{probed: map[string][]reach.Result{"pve1": unsent}}}
+		require.Contains(t, v.alive().Saw, "none of its addresses could be asked")
 	})
 	t.Run("guests", func(t *testing.T) {
 		t.Parallel()

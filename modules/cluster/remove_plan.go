@@ -18,9 +18,8 @@ type removal struct {
 	conf    *pve.CorosyncConf // the newest
 	listed  bool              // the node is in it
 	addrs   []string          // the node's addresses, where they are known
-	// answered are those of its addresses that answer.
-	answered []string
-	left     []pve.Leftover
+	life    lifeSigns
+	left    []pve.Leftover
 }
 
 // viewRemoval takes from the states of the others what concerns a node.
@@ -30,6 +29,10 @@ func viewRemoval(args nodeRemoveArgs, cluster string, states []pve.NodeState) *r
 	v.conf = pve.NewestConf(v.members)
 	entry, listed := v.conf.Node(args.Node)
 	v.listed = listed
+	resolved := entry
+	if listed {
+		resolved, _ = v.conf.Resolved(v.members...).Node(args.Node)
+	}
 	add := func(addr string) {
 		if addr != "" && !slices.Contains(v.addrs, addr) {
 			v.addrs = append(v.addrs, addr)
@@ -37,6 +40,7 @@ func viewRemoval(args nodeRemoveArgs, cluster string, states []pve.NodeState) *r
 	}
 	for _, n := range entry.LinkNumbers() {
 		add(entry.Links[n])
+		add(resolved.Links[n])
 	}
 	for _, m := range v.members {
 		if member, ok := m.Members.Member(args.Node); ok {
@@ -109,12 +113,12 @@ func (v *removal) gate() module.Refusals {
 			refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere, or another in /etc/corosync", m.Conf.Version, v.conf.Version), "one configuration on all members that are online", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
 		}
 	}
-	switch {
+	switch alive := v.alive(); {
 	case len(seen) > 0:
 		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "), "a node that is off for good: drained, its Ceph daemons and replication jobs removed, then powered off", "cat /etc/pve/.members",
 			"power it off first: removing a running node takes its corosync down and may cost the cluster its quorum")
-	case len(v.answered) > 0:
-		refuse(node, strings.Join(v.answered, ", ")+" answers a ping", "a node that is powered off: one that only lost its cluster may still run guests", "ping "+v.answered[0], "power it off")
+	case alive != nil:
+		out = append(out, alive)
 	}
 	if guests := v.guests(); len(guests) > 0 {
 		refuse(node, guestsText(guests)+" on it", "no guests: their configuration goes with the node", "grep -l . /etc/pve/nodes/"+node+"/*/*.conf",

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -153,29 +155,32 @@ func TestFinishScript(t *testing.T) {
 	require.Contains(t, string(result.Stderr), "no quorum within 1 seconds")
 }
 
-func TestMeasureScript(t *testing.T) {
+// A neighbour that the kernel has not confirmed yet is asked until it has.
+func TestProbeScriptBehindAFirewall(t *testing.T) {
 	r := newRoot(t, nil)
-	r.conn.Program(t, "ping", `for last; do :; done
-case "$*" in *"-M do -s 1472"*) echo "1 packets transmitted, 1 received, 0% packet loss, time 0ms";;
-*"-c 5"*) printf '5 packets transmitted, 5 received\nrtt min/avg/max/mdev = 0.1/0.2/0.3/0.0 ms\n';;
-*) echo "ping: local error: message too long, mtu=1500" >&2; exit 1;; esac`)
-	r.conn.Program(t, "nc", `[ "$5" = 22 ]`)
-	result := r.run(measureScript, "ping 10.0.1.1 10.0.1.2\nmtu 10.0.1.1 10.0.1.2 1472\nmtu 10.0.1.1 10.0.1.3 8972\nport 192.0.2.12 22\nport 192.0.2.12 8006\n")
-	require.Zero(t, result.Exit)
-	require.ElementsMatch(t, []string{
-		"ping 10.0.1.1 10.0.1.2 5 packets transmitted, 5 received rtt min/avg/max/mdev = 0.1/0.2/0.3/0.0 ms",
-		"mtu 10.0.1.1 10.0.1.2 1 packets transmitted, 1 received, 0% packet loss, time 0ms",
-		"mtu 10.0.1.1 10.0.1.3 ping: local error: message too long, mtu=1500",
-		"port 192.0.2.12 22 open",
-		"port 192.0.2.12 8006 closed",
-	}, trimmed(strings.Split(result.Out(), "\n")))
-}
-
-func trimmed(lines []string) []string {
-	for i := range lines {
-		lines[i] = strings.TrimSpace(lines[i])
+	for name, text := range map[string]string{
+		"ping":             `echo "5 packets transmitted, 0 received, 100% packet loss, time 0ms"; exit 1`,
+		"bash":             `[ "$4" = 8006 ] && exit 0; exit 124`,
+		"corosync-cfgtool": `exit 1`,
+		"corosync-cmapctl": `exit 1`,
+		"ip": `case $4 in
+10.0.1.2) if [ -e "$0.asked" ]; then echo "$4 dev eth1 lladdr 52:54:00:00:00:01 REACHABLE"; else echo "$4 dev eth1 DELAY"; : >"$0.asked"; fi;;
+*) echo "$4 dev eth1 FAILED";; esac`,
+	} {
+		r.conn.Program(t, name, text)
 	}
-	return lines
+	addr := netip.MustParseAddr
+	probes := []reach.Probe{
+		{From: addr("10.0.1.1"), To: addr("10.0.1.2"), Ping: true, Size: 1500}, {To: addr("10.0.1.3"), Ping: true}, {To: addr("10.0.0.2"), Ports: []int{22, 8006}},
+	}
+	c := reach.Command(probes, reach.Quick)
+	result := r.run(c.Script, string(c.Stdin), c.Argv...)
+	require.Zero(t, result.Exit)
+	found := reach.Parse(probes, result.Out())
+	require.Equal(t, "ARP", found[0].Answer)
+	require.Empty(t, found[1].Answer)
+	require.Equal(t, "no answer to ping, TCP or ARP", found[1].Silence())
+	require.Equal(t, map[int]reach.Port{22: reach.Dropped, 8006: reach.Open}, found[2].TCP)
 }
 
 func TestUndoScriptOfTheDevice(t *testing.T) {

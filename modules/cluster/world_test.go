@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -203,7 +205,7 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 		return fmt.Sprintf("%d.%09d\n", now.Unix(), now.Nanosecond()), "", 0
 	case cmd.Script == installingScript:
 		return "inactive\n", "", 3
-	case cmd.Script == measureScript:
+	case cmd.Script == reach.Script:
 		return w.measure(string(cmd.Stdin)), "", 0
 	case cmd.Script == ownKeyScript:
 		return "ssh-rsa AAAAroot" + n.name + " root@" + n.name + "\n", "", 0
@@ -261,25 +263,20 @@ func (w *world) measure(questions string) string {
 	var out strings.Builder
 	for line := range strings.Lines(questions) {
 		f := strings.Fields(line)
-		switch f[0] {
-		case "ping":
-			answer := "5 packets transmitted, 5 received, 0% packet loss, time 204ms rtt min/avg/max/mdev = 0.034/0.145/0.261/0.010 ms"
-			if w.pings != "" {
-				answer = w.pings
+		n, peer, ping, payload, ports := f[0], f[2], f[3], f[4], f[6:]
+		if ping != "-" {
+			const good = "5 packets transmitted, 5 received, 0% packet loss, time 204ms rtt min/avg/max/mdev = 0.034/0.145/0.261/0.010 ms"
+			fmt.Fprintf(&out, "%s ping %s\n", n, cmp.Or(w.pings, good))
+		}
+		if payload == "1472" {
+			fmt.Fprintf(&out, "%s size 2 packets transmitted, 2 received, 0%% packet loss, time 0ms\n", n)
+		}
+		for _, port := range ports {
+			answer := "0"
+			if w.ports[peer+":"+port] {
+				answer = "1 bash: connect: Connection refused"
 			}
-			fmt.Fprintf(&out, "ping %s %s PING x %s\n", f[1], f[2], answer)
-		case "mtu":
-			answer := "1 packets transmitted, 1 received, 0% packet loss, time 0ms"
-			if f[3] != "1472" {
-				answer = "ping: local error: message too long, mtu=1500 1 packets transmitted, 0 received, +1 errors, 100% packet loss, time 0ms"
-			}
-			fmt.Fprintf(&out, "mtu %s %s %s\n", f[1], f[2], answer)
-		case "port":
-			answer := "open"
-			if w.ports[f[1]+":"+f[2]] {
-				answer = "closed"
-			}
-			fmt.Fprintf(&out, "port %s %s %s\n", f[1], f[2], answer)
+			fmt.Fprintf(&out, "%s port %s %s\n", n, port, answer)
 		}
 	}
 	return out.String()

@@ -159,6 +159,19 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 }
 
 // What a task says of itself is not believed: where the guest is counts.
+func TestLabTheMigrationNetworkIsTriedInThePlan(t *testing.T) {
+	t.Parallel()
+	migrate, _ := modules(t)
+	target := formed(t, vm(100))
+	target.Fault(lab.Fault{Kind: "firewall", Value: "10.0.2.0/24"})
+	const src = "guests = [100]\ntarget = \"pve2\"\n"
+	_, err := target.Plan(migrate, src+`migration_network = "10.0.1.0/24"`)
+	require.ErrorContains(t, err, "pve1 cannot log in to pve2 at 10.0.1.2")
+	_, err = target.Plan(migrate, src+"migration_network = \"10.0.1.0/24\"\ncheck_network = false")
+	require.NoError(t, err)
+	require.Len(t, target.Converge(migrate, src+`migration_network = "10.0.2.0/24"`), 1)
+}
+
 func TestLabMigrationsThatMislead(t *testing.T) {
 	t.Parallel()
 	migrate, _ := modules(t)

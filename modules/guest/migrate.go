@@ -35,6 +35,7 @@ type migrateArgs struct {
 	TargetStorage    string            `hcl:"target_storage,optional" doc:"The storage on the target for disks that are copied (default: the one of the same name)."`
 	TargetStorages   map[string]string `hcl:"target_storages,optional" doc:"Target storages by source storage." example:"{ \"local-lvm\" = \"tank\" }"`
 	MigrationNetwork netip.Prefix      `hcl:"migration_network,optional" doc:"The network that the data goes over (default: that of the datacenter's options)."`
+	CheckNetwork     bool              `hcl:"check_network,optional" default:"true" doc:"Whether the plan tries the migration network, if one is set."`
 	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Overcommit       bool              `hcl:"overcommit,optional" doc:"Move guests even if that overcommits the target's memory."`
 	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
@@ -157,5 +158,27 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if refusals := refuse(steps, coming); len(refusals) > 0 {
 		return nil, refusals
 	}
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, args.routes(steps), "check_network = false")
+	if err != nil {
+		return nil, err
+	}
+	if len(refusals) > 0 {
+		return nil, refusals
+	}
 	return w.changes(steps, args, coming), nil
+}
+
+// routes are the ways that are to be tried. Containers and HA guests always use the datacenter's network.
+func (a migrateArgs) routes(steps []step) []moves.Route {
+	var routes []moves.Route
+	for _, s := range steps {
+		r := moves.Route{From: s.guest.Node, To: s.Target, Streams: s.Way == guest.Live || len(s.Copied) > 0}
+		if s.guest.Kind == guest.VM && !s.ByHA {
+			r.Network = a.MigrationNetwork
+		}
+		if a.CheckNetwork && !s.mine {
+			routes = append(routes, r)
+		}
+	}
+	return routes
 }

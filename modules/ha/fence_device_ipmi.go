@@ -45,19 +45,8 @@ func deviceOf(ctx context.Context, t module.Target, node string, args fenceDevic
 	return d, fmt.Errorf("no other node of the cluster answers, to run ipmitool for %s: %w", node, errors.Join(failed...))
 }
 
-// ipmiScript gets the password on standard input and hands it over in the environment, which only root can read.
-const ipmiScript = `IFS= read -r IPMI_PASSWORD
-export IPMI_PASSWORD
-command -v ipmitool >/dev/null 2>&1 || { echo "ipmitool is not installed" >&2; exit 127; }
-exec ipmitool -I "$1" -H "$2" -U "$3" -E -N 3 -R 2 chassis power "$4" </dev/null`
-
-const ipmiTimeout = 45 * time.Second
-
 func (d device) command(what string) transport.Command {
-	return transport.Command{
-		Script: ipmiScript, Argv: []string{d.args.Interface, d.args.Address, d.args.User, what}, Stdin: []byte(d.args.Password.Reveal() + "\n"),
-		Mutates: what != "status", Timeout: ipmiTimeout,
-	}
+	return ipmi.Controller{Interface: d.args.Interface, Address: d.args.Address, User: d.args.User, Password: d.args.Password.Reveal()}.Power(what)
 }
 
 func (d device) run(ctx context.Context, t module.Target, what string) (string, error) {
@@ -81,11 +70,8 @@ func (d device) status(ctx context.Context, t module.Target) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	switch strings.TrimPrefix(text, "Chassis Power is ") {
-	case "on":
-		return "on", nil
-	case "off":
-		return "off", nil
+	if state, ok := ipmi.ParsePower(text); ok {
+		return state, nil
 	}
 	return "", fmt.Errorf("%s: the controller of %s answers %q", d.via, d.node, text)
 }

@@ -39,22 +39,31 @@ func (d device) before(ctx context.Context, t module.Target) before {
 	return b
 }
 
-// gone waits until the cut is seen at the node itself, whatever its controller says.
+// gone waits until the cut is seen at the node itself and by its cluster, whatever its controller says: a node that does not
+// answer SSH may well be running.
 func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs) error {
-	if b.boot == "" {
-		return nil
+	restarted := false
+	var err error
+	if b.boot != "" {
+		err = t.WaitFor(ctx, module.Condition{
+			Name: b.node + " has lost its power", Timeout: args.PowerWait, Every: 2 * time.Second,
+			Check: func(ctx context.Context) error {
+				asked, cancel := context.WithTimeout(ctx, answerTime)
+				defer cancel()
+				now, err := bootID(asked, t, b.node)
+				if restarted = err == nil; restarted && now == b.boot {
+					return errors.New("it is still running: its boot id is unchanged")
+				}
+				return nil
+			},
+		})
 	}
-	err := t.WaitFor(ctx, module.Condition{
-		Name: b.node + " has lost its power", Timeout: args.PowerWait, Every: 2 * time.Second,
-		Check: func(ctx context.Context) error {
-			asked, cancel := context.WithTimeout(ctx, answerTime)
-			defer cancel()
-			if now, err := bootID(asked, t, b.node); err == nil && now == b.boot {
-				return errors.New("it is still running: its boot id is unchanged")
-			}
-			return nil
-		},
-	})
+	if err == nil && !restarted && b.member {
+		err = t.WaitFor(ctx, module.Condition{
+			Name: "the cluster has lost " + b.node, Timeout: noticeTime, Every: time.Second,
+			Check: func(ctx context.Context) error { return b.unseen(ctx, t) },
+		})
+	}
 	if err == nil {
 		return nil
 	}
@@ -63,6 +72,19 @@ func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs)
 		hit = "meanwhile " + strings.Join(away, ", ") + " went away"
 	}
 	return fmt.Errorf("the controller at %s reported success, but %s did not lose power (%s; look on %s: ipmitool lan print, uptime): %w", args.Address, b.node, hit, b.node, err)
+}
+
+// noticeTime is how long corosync may take to drop a dead member: 50 s in a cluster of 32 nodes.
+const noticeTime = 90 * time.Second
+
+// unseen fails while another member has the node online.
+func (b before) unseen(ctx context.Context, t module.Target) error {
+	for _, s := range pve.ReadCluster(ctx, b.others, pve.Options{Brief: true}, t.Conn) {
+		if s.Err == nil && s.Members.Online(b.node) {
+			return fmt.Errorf("it is still running: %s sees it online", s.Host)
+		}
+	}
+	return nil
 }
 
 // answerTime is how long a node that runs may take to tell its boot id. What has no power never answers.

@@ -2,6 +2,7 @@ package ha_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 
@@ -70,6 +71,18 @@ func TestLabFenceDeviceIsTheNodesOwn(t *testing.T) {
 		_, err = three.Plan(fence, cutThree+"unproved = \"accept\"\nguests = \"lose\"\n"+args)
 		require.ErrorContains(t, err, "pve3 itself says that its controller is at 198.51.100.12, not at 198.51.100.13", args)
 	}
+}
+
+// A node that does not answer SSH has not lost its power for that.
+func TestLabFenceOfASilentNodeIsProvedByTheCluster(t *testing.T) {
+	t.Parallel()
+	target := controlled(t)
+	target.Conns["pve3"] = testkit.NewConn(t, "pve3").On("", testkit.Reply{Err: errors.New("no answer")})
+	target.Fault(lab.Fault{Kind: "bmc-swap", Target: "pve3", Value: "pve2"})
+	three := on(target, "pve3")
+	changes, err := three.Plan(labkit.Only(t, ha.All(), "fence_device"), cutThree+"power = \"off\"\nunproved = \"accept\"")
+	require.NoError(t, err)
+	require.ErrorContains(t, three.Apply(changes), "it is still running: pve1 sees it online")
 }
 
 func TestLabFenceCycleIsProved(t *testing.T) {

@@ -1,15 +1,14 @@
 package network
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 )
 
 // networkView is what the check sees, and judges without any I/O.
@@ -19,44 +18,53 @@ type networkView struct {
 	reports []report
 }
 
-// question is one measurement of a node: a ping for the whole time, or packets of a size that must not be cut.
+// question is one way that a node measures.
 type question struct {
-	kind      string // ping or mtu
-	own, peer netip.Addr
-	size      int // bytes of data
-	link      int
-	to        string
+	reach.Probe
+	link int
+	to   string
 }
 
-// answer is a question with what ping said.
+func probesOf(qs []question) []reach.Probe {
+	probes := make([]reach.Probe, len(qs))
+	for i, q := range qs {
+		probes[i] = q.Probe
+	}
+	return probes
+}
+
+// answer is what was found on one way.
 type answer struct {
-	question
-	ping     pve.Ping
-	answered bool // ping could send at all
-	said     string
+	reach.Result
+	link int
+	to   string
+}
+
+func (a answer) lost() int { return a.Trips.Sent - a.Trips.Received }
+
+func (a answer) measured() string {
+	switch {
+	case a.Answer == "":
+		return a.Silence()
+	case !a.Trips.Timed:
+		return "answers " + a.Answer + ", not measured"
+	}
+	return fmt.Sprintf("%s (longest %s), %d of %d lost", a.Trips.Average, a.Trips.Max, a.lost(), a.Trips.Sent)
 }
 
 // report is what one node measured.
 type report struct {
-	host          string
-	pings, sizes  []answer
-	bonds         []pve.Bond
-	duplex        map[string]string
-	before, after map[string]int // corosync's counters by key
+	host     string
+	links    []answer
+	bonds    []pve.Bond
+	duplex   map[string]string
+	corosync reach.Corosync
 }
 
 // problem is something that the check found.
 type problem struct {
 	host, saw, want, look, fix, override string
 	warn                                 bool
-}
-
-// headers is what IP and ICMP add to the data of a ping.
-func headers(a netip.Addr) int {
-	if a.Is6() {
-		return 48
-	}
-	return 28
 }
 
 // questions lists what each node measures: every way to every other node on every link.
@@ -76,54 +84,34 @@ func (v *networkView) questions(args networkCheckArgs) map[string][]question {
 				if iface, ok := pve.InterfaceOf(from.Interfaces, mine[n]); ok && size == 0 {
 					size = iface.MTU
 				}
-				q := question{kind: "ping", own: mine[n], peer: theirs[n], link: n, to: to.Host}
-				asked[from.Host] = append(asked[from.Host], q)
-				if size > 0 {
-					q.kind, q.size = "mtu", size-headers(theirs[n])
-					asked[from.Host] = append(asked[from.Host], q)
-				}
+				probe := reach.Probe{From: mine[n], To: theirs[n], Ping: true, Size: size}
+				asked[from.Host] = append(asked[from.Host], question{Probe: probe, link: n, to: to.Host})
 			}
 		}
 	}
 	return asked
 }
 
-// parseReport reads what measureScript printed.
+// parseReport reads what a node printed.
 func parseReport(host string, qs []question, out string) report {
-	r := report{host: host, duplex: map[string]string{}, before: map[string]int{}, after: map[string]int{}}
-	said, bonds := map[string]string{}, map[string]string{}
+	r := report{host: host, duplex: map[string]string{}, corosync: reach.ParseCorosync(out)}
+	bonds := map[string]string{}
 	for line := range strings.Lines(out) {
 		kind, rest, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
 		switch kind {
-		case "before", "after":
-			key, value, _ := strings.Cut(rest, " = ")
-			key, _, _ = strings.Cut(key, " ")
-			if n, err := strconv.Atoi(strings.TrimSpace(value)); err == nil {
-				map[string]map[string]int{"before": r.before, "after": r.after}[kind][key] = n
-			}
 		case "bond":
 			name, text, _ := strings.Cut(rest, " ")
 			bonds[name] += text + "\n"
 		case "card":
 			name, duplex, _ := strings.Cut(rest, " ")
 			r.duplex[name] = strings.TrimSpace(duplex)
-		case "ping", "mtu":
-			if f := strings.SplitN(rest, " ", 3); len(f) == 3 {
-				said[kind+" "+f[0]+" "+f[1]] = f[2]
-			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(bonds)) {
 		r.bonds = append(r.bonds, pve.ParseBond(name, []byte(bonds[name])))
 	}
-	for _, q := range qs {
-		a := answer{question: q, said: said[q.kind+" "+q.own.String()+" "+q.peer.String()]}
-		a.ping, a.answered = pve.ParsePing(a.said)
-		if q.kind == "ping" {
-			r.pings = append(r.pings, a)
-		} else {
-			r.sizes = append(r.sizes, a)
-		}
+	for i, result := range reach.Parse(probesOf(qs), out) {
+		r.links = append(r.links, answer{result, qs[i].link, qs[i].to})
 	}
 	return r
 }
@@ -132,19 +120,19 @@ func parseReport(host string, qs []question, out string) report {
 func (v *networkView) judge(args networkCheckArgs) []problem {
 	var found []problem
 	for _, r := range v.reports {
-		add := func(p problem) { p.host = r.host; found = append(found, p) }
-		silent := map[string]bool{}
-		for _, a := range r.pings {
-			if p, bad := a.judgeLink(args); bad {
-				silent[a.own.String()+a.peer.String()] = a.ping.Received == 0
-				add(p)
+		add := func(p problem) {
+			if p.host = r.host; !slices.Contains(found, p) {
+				found = append(found, p)
 			}
 		}
-		for _, a := range r.sizes {
-			if a.ping.Received == 0 && !silent[a.own.String()+a.peer.String()] {
+		for _, a := range r.links {
+			if p, bad := a.judgeLink(args); bad {
+				add(p)
+			}
+			if a.TooBig && a.Answer != "" {
 				add(problem{
-					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.size+headers(a.peer), a.own, a.peer, a.to, a.link), want: "that size on the whole path",
-					look: fmt.Sprintf("ping -M do -s %d -I %s %s", a.size, a.own, a.peer), fix: "set the same MTU on the switch ports and interfaces of this network", override: "a lower mtu in the task",
+					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.Size, a.From, a.To, a.to, a.link), want: "that size on the whole path",
+					look: fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To), fix: "set the same MTU on the switch ports and interfaces of this network", override: "a lower mtu in the task",
 				})
 			}
 		}
@@ -164,44 +152,37 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 }
 
 func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
-	look := fmt.Sprintf("ping -I %s %s", a.own, a.peer)
-	switch lost := a.ping.Lost(); {
-	case !a.answered || a.ping.Received == 0:
+	look := fmt.Sprintf("ping -I %s %[2]s; ip neigh show to %[2]s; corosync-cmapctl -m stats", a.From, a.To)
+	switch {
+	case a.Answer == "":
 		return problem{
-			saw: fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", a.to, a.link, a.peer, a.own, cmp.Or(lastWords(a.said), "nothing")), want: "all nodes reach each other on every link", look: look,
-			fix: "check cables, VLANs and firewalls of this network",
+			saw:  fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
+			want: "all nodes reach each other on every link", look: look, fix: a.Cure(),
 		}, true
-	case lost > args.MaxLoss:
+	case !a.Trips.Timed:
+		return problem{saw: reach.Unmeasured(a.link), warn: true}, true
+	case a.lost() > 0 && a.Trips.Lost() > args.MaxLoss:
 		return problem{
-			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.ping.Sent-a.ping.Received, a.ping.Sent, a.to, a.link, a.peer), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,
+			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,
 			fix: "find the bad cable, port or load", override: "a higher max_loss in the task",
 		}, true
-	case a.ping.Timed && a.ping.Average >= args.MaxRTT:
+	case a.Trips.Average >= args.MaxRTT:
 		return problem{
-			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.peer, a.ping.Average), want: "less than " + args.MaxRTT.String() + " round trip", look: look,
+			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), want: "less than " + args.MaxRTT.String() + " round trip", look: look,
 			fix: "corosync needs a network with the latency of a LAN", override: "a higher max_rtt in the task",
 		}, true
-	case a.ping.Timed && a.ping.Average >= args.WarnRTT:
-		return problem{saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.peer, a.ping.Average), warn: true}, true
-	case a.ping.Timed && a.ping.Max >= 10*args.MaxRTT:
-		return problem{saw: fmt.Sprintf("a packet to %s on link %d (%s) took %s, and %s on average", a.to, a.link, a.peer, a.ping.Max, a.ping.Average), warn: true}, true
+	case a.Trips.Average >= args.WarnRTT:
+		return problem{saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
+	case a.Trips.Max >= 10*args.MaxRTT:
+		return problem{saw: fmt.Sprintf("a packet to %s on link %d (%s) took %s, and %s on average", a.to, a.link, a.To, a.Trips.Max, a.Trips.Average), warn: true}, true
 	}
 	return problem{}, false
-}
-
-// lastWords shortens what a ping that failed has said.
-func lastWords(said string) string {
-	words := strings.Fields(said)
-	if len(words) > 16 {
-		words = words[len(words)-16:]
-	}
-	return strings.Join(words, " ")
 }
 
 // counters compares corosync's own counters before and after.
 func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 	var found []problem
-	for _, key := range slices.Sorted(maps.Keys(r.after)) {
+	for _, key := range slices.Sorted(maps.Keys(r.corosync.After)) {
 		parts := strings.Split(key, ".") // stats.knet.node2.link0.down_count
 		if len(parts) != 5 {
 			continue
@@ -211,7 +192,7 @@ func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 		if n, err := strconv.Atoi(link); err != nil || !args.wants(n) {
 			continue
 		}
-		before, now := r.before[key], r.after[key]
+		before, now := r.corosync.Before[key], r.corosync.After[key]
 		look := "corosync-cfgtool -n; corosync-cmapctl -m stats"
 		switch {
 		case parts[4] == "connected" && now == 0 && node != r.host:

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/schema"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -86,10 +86,10 @@ func readCheck(ctx context.Context, t module.Target, args networkCheckArgs) (net
 		return out, err
 	}
 	for _, r := range v.reports {
-		for _, a := range r.pings {
-			out.Links = append(out.Links, fmt.Sprintf("%s to %s on link %d: %s (longest %s), %d of %d lost", r.host, a.to, a.link, a.ping.Average, a.ping.Max, a.ping.Sent-a.ping.Received, a.ping.Sent))
-			out.WorstRTT = max(out.WorstRTT, float64(a.ping.Average)/float64(time.Millisecond))
-			out.Lost += a.ping.Sent - a.ping.Received
+		for _, a := range r.links {
+			out.Links = append(out.Links, fmt.Sprintf("%s to %s on link %d: %s", r.host, a.to, a.link, a.measured()))
+			out.WorstRTT = max(out.WorstRTT, float64(a.Trips.Average)/float64(time.Millisecond))
+			out.Lost += a.lost()
 		}
 		for _, b := range r.bonds {
 			out.Bonds = append(out.Bonds, fmt.Sprintf("%s %s: %s", r.host, b.Name, describe(b)))
@@ -164,38 +164,21 @@ func ask(ctx context.Context, t module.Target, host string, qs []question, durat
 		return "", err
 	}
 	const every = 200 * time.Millisecond
-	count := max(5, int(duration/every))
-	var lines strings.Builder
-	for _, q := range qs {
-		fmt.Fprintf(&lines, "%s %s %s %d\n", q.kind, q.own, q.peer, q.size)
-	}
-	r, err := conn.Run(ctx, transport.Command{
-		Script: measureScript, Argv: []string{fmt.Sprint(count), "0.2"}, Stdin: []byte(lines.String()), Timeout: duration + 45*time.Second, Own: true,
-	})
+	c := reach.Command(probesOf(qs), reach.Pace{Count: max(5, int(duration/every)), Every: every})
+	c.Script, c.Own = cardsScript+c.Script, true
+	r, err := conn.Run(ctx, c)
 	if err != nil {
 		return "", fmt.Errorf("%s: measure the network: %w", host, err)
 	}
 	return r.Out(), nil
 }
 
-// measureScript reads corosync's counters, the bonds and the cards' duplex, answers lines "ping OWN PEER 0" and
-// "mtu OWN PEER SIZE" all at once, and reads the counters again. $1 is how many packets are sent, $2 the seconds between
-// them.
-const measureScript = `# measure the network for a while
-counters() { corosync-cmapctl -m stats 2>/dev/null | grep -E '^stats\.knet\.node[0-9]+\.link[0-9]+\.(connected|down_count|tx_total_errors) ' | sed "s/^/$1 /"; }
-counters before
+// cardsScript reads the bonds and the cards' duplex.
+const cardsScript = `# read the network cards
 for f in /proc/net/bonding/*; do
 	if [ -f "$f" ]; then sed "s/^/bond ${f##*/} /" "$f"; fi
 done
 for f in /sys/class/net/*/duplex; do
 	if [ -f "$f" ]; then n=${f%/duplex}; echo "card ${n##*/} $(cat "$f" 2>/dev/null)"; fi
 done
-while read -r kind own peer size; do
-	case $kind in
-	ping) { r=$(ping -n -q -c "$1" -i "$2" -W 1 -I "$own" "$peer" 2>&1 | tr '\n' ' '); echo "ping $own $peer $r"; } & ;;
-	mtu) { r=$(ping -n -q -c 2 -i 0.2 -W 1 -M do -s "$size" -I "$own" "$peer" 2>&1 | tr '\n' ' '); echo "mtu $own $peer $r"; } & ;;
-	esac
-done
-wait
-counters after
 `

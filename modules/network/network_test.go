@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -80,6 +81,33 @@ func TestLabNetworkThatIsNot(t *testing.T) {
 	require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve2: bond0: eno1 has no link")
 }
 
+func TestLabNetworkBehindTheFirewall(t *testing.T) {
+	t.Parallel()
+	target := labkit.New(t, 2, nil)
+	target.Fault(lab.Fault{Kind: "firewall"})
+	const short = `duration = "2s"`
+	require.Empty(t, target.Converge(networkCheck(), short))
+	unmeasured := target.Warnings()
+	require.Contains(t, unmeasured[0], "link 0 is connected, but pings are dropped")
+
+	target.Form()
+	require.Empty(t, target.Converge(networkCheck(), short))
+	require.Equal(t, unmeasured, target.Warnings(), "corosync's heartbeats measure the links now")
+	for want, fault := range map[string]lab.Fault{
+		"pve2 on link 1 (10.0.2.2) is 7ms away":          {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
+		"packets of 1500 bytes do not get from 10.0.2.1": {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
+	} {
+		id, err := target.Lab.AddFault(fault)
+		require.NoError(t, err)
+		_, err = target.Plan(networkCheck(), short)
+		require.ErrorContains(t, err, want)
+		require.NoError(t, target.Lab.ClearFault(id))
+	}
+	target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
+	_, err := target.Plan(networkCheck(), short)
+	require.ErrorContains(t, err, "does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+}
+
 // What corosync loses while it is watched counts, even when every ping came back.
 func TestCountersOfCorosync(t *testing.T) {
 	v := &networkView{states: []pve.NodeState{{Host: "pve1", Quorum: &pve.QuorumStatus{NodeID: 1}}, {Host: "pve2", Quorum: &pve.QuorumStatus{NodeID: 2}}}}
@@ -109,9 +137,7 @@ func TestCountersOfCorosync(t *testing.T) {
 func TestLossIsJudged(t *testing.T) {
 	args := networkCheckArgs{MaxRTT: 5 * time.Millisecond, WarnRTT: 2 * time.Millisecond, MaxLoss: 1}
 	judge := func(said string) (problem, bool) {
-		a := answer{said: said}
-		a.ping, a.answered = pve.ParsePing(said)
-		return a.judgeLink(args)
+		return answer{Result: reach.Parse([]reach.Probe{{Ping: true}}, "0 ping "+said)[0]}.judgeLink(args)
 	}
 	_, bad := judge("300 packets transmitted, 298 received, 0.66% packet loss rtt min/avg/max/mdev = 0.1/0.2/0.3/0.1 ms")
 	require.False(t, bad)

@@ -46,7 +46,7 @@ type drainArgs struct {
 	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason before the node is refused."`
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may be drained although someone else put them in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network." example:"[\"ha\"]"`
 }
 
 var guestPolicies = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
@@ -195,6 +195,11 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	plans := rolling.Targets(s, node, away)
 	if refusals := refusalsOf("drain "+node, blocksOf(plans)); len(refusals) > 0 {
+		return nil, false, refusals
+	}
+	if refusals, err := w.tryRoutes(ctx, t, args.routes(plans)); err != nil {
+		return nil, false, err
+	} else if len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	if e.keepStopped, err = e.stoppedMeanwhile(ctx, t); err != nil {

@@ -65,7 +65,11 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		if err != nil {
 			return module.Course{}, err
 		}
-		c.Refusals = append(c.Refusals, taken...)
+		closed, err := w.tryRoutes(ctx, t, blockArgsOf(r.Hosts).routes(p))
+		if err != nil {
+			return module.Course{}, err
+		}
+		c.Refusals = slices.Concat(c.Refusals, taken, closed)
 	}
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {
 		// What is under way goes on to its end; it is read again then.

@@ -181,7 +181,7 @@ runbook "rolling_upgrade" {
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags"
+    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network"
   }
   argument "ignore_preflight" {
     type        = list(string)

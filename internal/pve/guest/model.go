@@ -154,6 +154,8 @@ type Node struct {
 	OSDMemory, ARC int64
 	// Kept is what of its memory is not for guests, in bytes.
 	Kept int64
+	// Addrs are its addresses on interfaces that are up.
+	Addrs []netip.Addr
 	// Speeds are those of its network links in Mbit/s, by address.
 	Speeds        map[netip.Addr]int64
 	Vendor, Model string // of the processors

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -133,6 +134,11 @@ func ParseNode(name string, out []byte) *Node {
 	n.Speeds, n.MTUs = speeds(answers["speeds"].Text, links), map[string]int{}
 	for _, link := range links {
 		n.MTUs[link.Name] = link.MTU
+		for _, a := range link.Addrs {
+			if link.Up && !slices.Contains(n.Addrs, a.Addr()) {
+				n.Addrs = append(n.Addrs, a.Addr())
+			}
+		}
 	}
 	fields(answers["versions"].Text, " ", func(key, value string) {
 		switch key {

@@ -134,6 +134,7 @@ func readAll(ctx context.Context, hosts []string, connect Connector, probe func(
 		}
 	}
 	s.shareGuests()
+	s.remeasure(ctx, connect)
 	return s
 }
 

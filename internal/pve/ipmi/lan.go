@@ -1,4 +1,4 @@
-// Package ipmi reads what ipmitool prints on a node about the node's own management controller.
+// Package ipmi asks management controllers through ipmitool: a node's own for its address, another's for the power.
 package ipmi
 
 import (

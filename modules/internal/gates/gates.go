@@ -28,8 +28,11 @@ const (
 	CephStop  = "ceph_stop"  // Ceph bears that the node's daemons stop
 )
 
+// MigrationNetwork is the gate of a drain that tries the migration network.
+const MigrationNetwork = "migration_network"
+
 // Ignorable are the gates that a person may open: those behind which inconvenience waits, not loss.
-var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags}
+var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags, MigrationNetwork}
 
 // Options say what is asked, and what is allowed.
 type Options struct {

@@ -34,6 +34,7 @@ var (
 func Because(lines []string) string {
 	var causes, remote []string
 	last := "no output"
+	quoting := false // Proxmox VE logs a command that failed as "# command", then its output, then the error
 	for _, line := range lines {
 		line = logTime.ReplaceAllString(line, "")
 		text, isError := strings.CutPrefix(line, "ERROR: ")
@@ -45,7 +46,10 @@ func Because(lines []string) string {
 			causes = append(causes, line)
 		case strings.HasPrefix(line, "[") && strings.Contains(line, "] ") && !strings.Contains(line, "] user config - ignore "):
 			remote = append(remote, line)
+		case quoting && !isError && !strings.HasPrefix(line, "# "):
+			remote = append(remote, line)
 		}
+		quoting = strings.HasPrefix(line, "# ") || quoting && !isError
 		if line != "migration aborted" && line != "migration problems" {
 			last = line
 		}

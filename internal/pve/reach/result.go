@@ -1,0 +1,154 @@
+package reach
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// Port is what became of a TCP connection.
+type Port int
+
+// A refusal comes from the machine, so packets reach it; a drop may be a firewall or a machine that is off.
+const (
+	Untried Port = iota
+	Open
+	Refused
+	Dropped
+)
+
+// Result is what a probe found.
+type Result struct {
+	Probe
+	// Answer is the best sign that the address is alive, such as "a ping" or "on TCP port 22"; "" if there is none.
+	// It reads well after "answers".
+	Answer string
+	// Trips are the round trips of pings or, without those, of corosync's heartbeats. Trips.Timed is false if neither
+	// came back: then latency, loss and packet size are not known, even if the address answers.
+	Trips pve.Ping
+	// TooBig says that packets of the probe's size were found not to pass.
+	TooBig bool
+	TCP    map[int]Port
+	// LoginError is why the login failed.
+	LoginError string
+
+	pinged     bool   // pings left the node
+	pingOutput string // its end
+	neighbour  string // the entries of the neighbour table
+}
+
+const allowPing = `allow ping between the nodes: "IN Ping(ACCEPT)" under [RULES] in /etc/pve/firewall/cluster.fw`
+
+// Unmeasured is the warning for a link that answers, but has no round trips.
+func Unmeasured(link int) string {
+	return fmt.Sprintf("link %d is connected, but pings are dropped, so its latency, loss and MTU were not measured; "+
+		"run network_check once corosync uses it, or %s", link, allowPing)
+}
+
+// Asked reports whether any packet left for the address. Without that, its silence means nothing at all.
+func (r Result) Asked() bool { return r.pinged || r.absent() }
+
+// absent reports whether the address is on one of the node's own networks and no machine there claims it.
+func (r Result) absent() bool {
+	return strings.Contains(r.neighbour, "FAILED") || strings.Contains(r.neighbour, "INCOMPLETE")
+}
+
+func (r Result) discovery() string {
+	if r.To.Is6() {
+		return "neighbour discovery"
+	}
+	return "ARP"
+}
+
+// Silence says what an address without an answer was asked.
+func (r Result) Silence() string {
+	switch {
+	case !r.Asked():
+		return "nothing could be sent: " + strconv.Quote(cmp.Or(r.pingOutput, "no output"))
+	case r.absent():
+		return "no answer to ping, TCP or " + r.discovery()
+	}
+	return "no answer to ping or TCP, which a firewall may drop, and " + r.discovery() + " cannot tell"
+}
+
+// Cure is the advice for a link without an answer.
+func (r Result) Cure() string {
+	if r.absent() || !r.Asked() {
+		return "check addresses, cables and VLANs of this network"
+	}
+	return "check the routes of this network, and " + allowPing
+}
+
+// Parse reads the output of Command.
+func Parse(probes []Probe, out string) []Result {
+	said := make([]map[string]string, len(probes))
+	results := make([]Result, len(probes))
+	for i, p := range probes {
+		said[i], results[i] = map[string]string{}, Result{Probe: p, TCP: map[int]Port{}}
+	}
+	for line := range strings.Lines(out) {
+		first, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		kind, rest, _ := strings.Cut(rest, " ")
+		switch i, err := strconv.Atoi(first); {
+		case err != nil || i < 0 || i >= len(probes):
+		case kind == "port":
+			text, rest, _ := strings.Cut(rest, " ")
+			if port, err := strconv.Atoi(text); err == nil {
+				results[i].TCP[port] = portOf(rest)
+			}
+		default:
+			said[i][kind] = strings.Join(strings.Fields(rest), " ")
+		}
+	}
+	corosync := ParseCorosync(out)
+	for i := range results {
+		results[i].read(said[i], corosync)
+	}
+	return results
+}
+
+// portOf reads an exit status and what bash said.
+func portOf(said string) Port {
+	status, text, _ := strings.Cut(said, " ")
+	switch {
+	case status == "0":
+		return Open
+	case strings.Contains(text, "Connection refused"):
+		return Refused
+	case status == "124" || status == "1":
+		return Dropped
+	}
+	return Untried
+}
+
+func (r *Result) read(said map[string]string, corosync Corosync) {
+	if status, text, _ := strings.Cut(said["login"], " "); r.Login != "" && status != "0" {
+		r.LoginError = cmp.Or(text, "ssh did not finish")
+	}
+	ping, sent := pve.ParsePing(said["ping"])
+	r.pinged, r.pingOutput, r.neighbour = sent, said["ping"], said["neighbour"]
+	r.TooBig = strings.Contains(strings.ToLower(said["size"]), "message too long")
+	if ping.Received > 0 {
+		sized, _ := pve.ParsePing(said["size"])
+		r.Answer, r.Trips, r.TooBig = "a ping", ping, r.Size > 0 && sized.Received == 0
+		return
+	}
+	if l, ok := corosync.connected(r.From, r.To); ok {
+		r.Answer, r.Trips, r.TooBig = "corosync's heartbeats", l.trips(), r.TooBig || l.smallerThan(r.Size, r.To)
+		return
+	}
+	for _, port := range slices.Sorted(maps.Keys(r.TCP)) {
+		if r.TCP[port] == Open || r.TCP[port] == Refused {
+			r.Answer = fmt.Sprintf("on TCP port %d", port)
+			return
+		}
+	}
+	if strings.Contains(r.neighbour, "REACHABLE") {
+		r.Answer = r.discovery()
+	}
+}

@@ -1,0 +1,105 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/reach"
+)
+
+// Route is a way that a guest is to take.
+type Route struct {
+	From, To string
+	// Network is the migration network; the zero value is the datacenter's.
+	Network netip.Prefix
+	// Streams says that memory or disks are sent, which an insecure migration does beside SSH.
+	Streams bool
+}
+
+// insecurePort is the first of the ports on which the target of an insecure migration listens. Nothing does before, so
+// a refused connection shows that packets get through.
+const insecurePort = 60000
+
+// TryRoutes refuses routes whose migration network does not carry a migration, which Proxmox VE would find out by
+// hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
+// override names the argument that skips this.
+func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []Route, override string) (module.Refusals, error) {
+	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "datacenter" }) {
+		return nil, nil // the network may be another by then, and this is planned again
+	}
+	probes, refusals := routeProbes(site, routes)
+	results, err := reach.Run(ctx, t.Conn, probes, reach.Pace{})
+	if err != nil {
+		return nil, err
+	}
+	for _, from := range site.Names() {
+		for _, r := range results[from] {
+			if refusal := judgeRoute(from, r); refusal != nil {
+				refusals = append(refusals, refusal)
+			}
+		}
+	}
+	for _, r := range refusals {
+		r.Gate, r.Override = "migration network", override
+	}
+	return refusals, nil
+}
+
+// routeProbes lists what each source has to try, once for each address. A target needs exactly one address in the
+// network (pve-cluster 9.1.6, CLI/pvecm.pm, mtunnel).
+func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, module.Refusals) {
+	datacenter, _ := netip.ParsePrefix(site.MigrationNetwork)
+	probes := map[string][]reach.Probe{}
+	var refusals module.Refusals
+	for _, r := range routes {
+		if !r.Network.IsValid() {
+			r.Network = datacenter
+		}
+		from, to := site.Nodes[r.From], site.Nodes[r.To]
+		if !r.Network.IsValid() || from == nil || to == nil || from.Err != nil || to.Err != nil || from == to {
+			continue
+		}
+		addrs := slices.DeleteFunc(slices.Clone(to.Addrs), func(a netip.Addr) bool { return !r.Network.Contains(a) })
+		if len(addrs) != 1 {
+			if !slices.ContainsFunc(refusals, func(known *module.Refusal) bool { return known.Host == r.To }) {
+				refusals = append(refusals, &module.Refusal{
+					Host: r.To, Saw: fmt.Sprintf("%s has %d addresses in %s", r.To, len(addrs), r.Network), Want: "exactly one",
+					Look: "ip addr show to " + r.Network.String(), Fix: "correct the node's addresses, or the migration network",
+				})
+			}
+			continue
+		}
+		i := slices.IndexFunc(probes[r.From], func(p reach.Probe) bool { return p.To == addrs[0] })
+		if i < 0 {
+			i, probes[r.From] = len(probes[r.From]), append(probes[r.From], reach.Probe{To: addrs[0], Login: r.To})
+		}
+		if r.Streams && site.MigrationType == "insecure" {
+			probes[r.From][i].Ports = []int{insecurePort}
+		}
+	}
+	return probes, refusals
+}
+
+func judgeRoute(from string, r reach.Result) *module.Refusal {
+	const firewall = "the firewall passes migrations only from the management networks: add this one to " +
+		"[IPSET management] in /etc/pve/firewall/cluster.fw"
+	switch {
+	case r.LoginError != "":
+		return &module.Refusal{
+			Host: from, Saw: fmt.Sprintf("%s cannot log in to %s at %s: %q", from, r.Login, r.To, r.LoginError),
+			Want: "root's SSH login between the nodes over the migration network",
+			Look: fmt.Sprintf("on %s: ssh -o HostKeyAlias=%s root@%s true; pve-firewall status", from, r.Login, r.To),
+			Fix:  "check the network and the keys; " + firewall,
+		}
+	case r.TCP[insecurePort] == reach.Dropped:
+		return &module.Refusal{
+			Host: from, Saw: fmt.Sprintf("packets from %s to TCP port %d of %s (%s) are dropped", from, insecurePort, r.Login, r.To),
+			Want: "TCP ports 60000 to 60050 open for insecure migrations", Look: "pve-firewall status", Fix: firewall,
+		}
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// routes are the ways that the guests of a drained node take, and take back.
+func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
+	if slices.Contains(a.Ignore, gates.MigrationNetwork) {
+		return nil
+	}
+	var routes []moves.Route
+	for _, p := range plans {
+		if p.Fate != rolling.Moves {
+			continue
+		}
+		streams := p.Way == guest.Live || p.DiskBytes > 0
+		routes = append(routes, moves.Route{From: p.From, To: p.To, Streams: streams})
+		if p.ByHA || a.BringHome != string(rolling.ReturnNever) {
+			routes = append(routes, moves.Route{From: p.To, To: p.From, Streams: streams})
+		}
+	}
+	return routes
+}
+
+// routes are the ways that guests take in a whole run.
+func (b blockArgs) routes(p rolling.Proof) []moves.Route {
+	var routes []moves.Route
+	for _, round := range p.Rounds {
+		for _, step := range round.Steps {
+			routes = append(routes, b.of(step.Node).routes(step.Guests)...)
+		}
+	}
+	return routes
+}
+
+// tryRoutes refuses routes that the migration network does not carry.
+func (w *world) tryRoutes(ctx context.Context, t module.Target, routes []moves.Route) (module.Refusals, error) {
+	return moves.TryRoutes(ctx, t, w.Site, routes, fmt.Sprintf("ignore = [%q]", gates.MigrationNetwork))
+}
