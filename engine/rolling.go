@@ -203,6 +203,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 		}
 		if unfinished = r.blocked() != nil; !unfinished {
 			ok = r.steps(ctx, g.b.Between, []string{host})
+			unfinished = r.cutShort(g.b, host)
 		}
 	} else if ok {
 		for _, step := range g.b.Between { // it is between nothing any more

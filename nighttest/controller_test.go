@@ -19,20 +19,25 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
+	"github.com/pxrun/pxrun/modules/ha"
+	"github.com/pxrun/pxrun/modules/major"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
-var builtIn = module.NewRegistry(slices.Concat(cluster.All(), system.All(), upgrade.All())...)
+var builtIn = module.NewRegistry(slices.Concat(ceph.All(), cluster.All(), ha.All(), major.All(), system.All(), upgrade.All())...)
 
 // controller is a machine with its own user, copy of the site and state folder.
 type controller struct {
 	n                 *night
 	user, site, state string
 	timer             bool
+	flags             []string     // of its ticks
+	onLine            func(string) // sees the output of its processes; may be nil
 	processes         conc.WaitGroup
 
 	mu          sync.Mutex
@@ -89,6 +94,11 @@ func (c *controller) main(args []string, out io.Writer) int {
 
 // Write adds to the log that a failed test prints.
 func (c *controller) Write(p []byte) (int, error) {
+	for line := range strings.Lines(string(p)) {
+		if c.onLine != nil {
+			c.onLine(line)
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.dead {

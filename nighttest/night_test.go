@@ -25,6 +25,7 @@ const (
 type night struct {
 	t           *testing.T
 	site        string
+	release     string // of new clusters; "" for 9.1.8
 	hosts       []string
 	labs        []*lab.Lab
 	controllers []*controller
@@ -38,6 +39,11 @@ type night struct {
 func at(t *testing.T, start string, test func(t *testing.T, n *night)) {
 	t.Helper()
 	t.Parallel()
+	simulate(t, start, test)
+}
+
+func simulate(t *testing.T, start string, test func(t *testing.T, n *night)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := &night{t: t, site: recipients, inbox: map[string][]string{}}
 		defer n.close()
@@ -77,7 +83,7 @@ func (n *night) step() {
 	if time.Now().Second() == 0 {
 		for _, c := range n.controllers {
 			if c.timer {
-				c.must("schedule", "tick")
+				c.must(append([]string{"schedule", "tick"}, c.flags...)...)
 			}
 		}
 	}

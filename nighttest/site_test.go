@@ -1,6 +1,7 @@
 package nighttest_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -79,11 +80,11 @@ func (n *night) cluster(name string, size int, updates ...string) {
 	for i := 1; i <= size; i++ {
 		h := lab.HostSpec{
 			Name: fmt.Sprint(name, i), Address: fmt.Sprintf("%s%d%d", subnet, min(i, 2), 3*len(n.labs)+i), // only the first is in 1x
-			PVE: "9.1.8", Subscription: "pve1c-0123456789", Updates: updates, MemoryMiB: 32 << 10,
+			PVE: cmp.Or(n.release, "9.1.8"), Subscription: "pve1c-0123456789", Updates: updates, MemoryMiB: 32 << 10,
 		}
 		hosts = append(hosts, h)
 		nodes += fmt.Sprintf("  node {\n    name: %s\n    nodeid: %d\n    quorum_votes: 1\n    ring0_addr: %s\n  }\n", h.Name, i, h.Address)
-		if size > 1 && len(updates) > 0 {
+		if size > 1 && (len(updates) > 0 || n.release != "") {
 			formed.Guests[h.Name] = []guest.Spec{{ID: 100 + i, MemoryMiB: 4096, Running: true, Disks: []guest.Disk{{Storage: "san", SizeGiB: 8}}}}
 		}
 	}
