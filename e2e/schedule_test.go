@@ -157,13 +157,14 @@ func TestScheduleServiceFinishesItsChangeWhenStopped(t *testing.T) {
 	require.Equal(t, "active\nactive\n", ctl.sh("systemctl is-active 'pxrun-*.timer'"))
 
 	app.until("test -e /root/begun")
-	ctl.sh("systemctl stop --no-block 'pxrun-*.service'")
-	ctl.until("grep -rqi interrupt /root/.local/state/pxrun/runs")
+	ctl.sh("systemctl stop 'pxrun-*.timer'; systemctl stop --no-block 'pxrun-*.service'")
+	ctl.until("grep -rq 'shutting down' /root/.local/state/pxrun/runs")
 	app.write("/root/go", "")
 	ctl.until(serviceIsIdle)
 	require.FileExists(t, app.path("/root/finished"))
 	require.NoFileExists(t, app.path("/root/second"))
-	ctl.typed("runuser -u alice -- sudo pxrun schedule pause night -i /srv/site.hcl").exits(0).says("alice@ctl", "cancelled")
+	ctl.typed("runuser -u alice -- sudo pxrun schedule pause night -i /srv/site.hcl").exits(0).says("alice@ctl")
+	ctl.sh("grep -rq handed_over /root/.local/state/pxrun/runs")
 
 	// The hosts of a test share a kernel, as a node and its containers do.
 	ctl.write("/srv/own.hcl", strings.Replace(dueSite(app, "done"), "  task", "  task \"reboot\" \"restart\" {}\n  task", 1))

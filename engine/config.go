@@ -54,8 +54,8 @@ type Config struct {
 	// Interrupts receives once for each interrupt of the user. The first one stops the run after the changes under way,
 	// the second one at once.
 	Interrupts <-chan struct{}
-	// Shutdown is closed when the controller goes away. The run then stops within Grace, reverts nothing and gives its lease
-	// back. It does not end: its last event is HandedOver, and the error ErrHandedOver.
+	// Shutdown is closed when the controller goes away. The run stops waiting, gives commands under way a minute, reverts nothing
+	// and gives its lease back. It does not end: its last event is HandedOver, and the error ErrHandedOver.
 	Shutdown <-chan struct{}
 	// Grace bounds how long waits, which change nothing, go on after the first interrupt. Default 10 s.
 	Grace time.Duration

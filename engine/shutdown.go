@@ -3,9 +3,14 @@ package engine
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/sourcegraph/conc"
 )
+
+// shutdownGrace is how long commands under way may still take at a shutdown. systemd allows a service 90 s by default.
+const shutdownGrace = time.Minute
 
 // ErrHandedOver is why things stop when the controller shuts down: see Config.Shutdown. It is an ErrInterrupted.
 var ErrHandedOver = fmt.Errorf("%w: the controller is shutting down", ErrInterrupted)
@@ -17,6 +22,23 @@ func (e *Engine) handingOver() bool {
 		return !e.cancelled.Load()
 	default:
 		return false
+	}
+}
+
+// untilShutdown derives a context that a shutdown ends at once.
+func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var waiter conc.WaitGroup
+	waiter.Go(func() {
+		select {
+		case <-e.cfg.Shutdown:
+			cancel(ErrHandedOver)
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		waiter.Wait()
 	}
 }
 

@@ -100,7 +100,10 @@ func (t *target) Detach(ctx context.Context, host string, j module.Job) (transpo
 	change()
 	defer change()
 	j.Command.Output = t.listen(host, j.Command.Output)
-	return t.e.cfg.Detach(ctx, raw, host, t.e.cfg.RunID, j)
+	ctx, stop := t.e.untilShutdown(ctx) // the job goes on by itself, and the next process follows it
+	defer stop()
+	result, err := t.e.cfg.Detach(ctx, raw, host, t.e.cfg.RunID, j)
+	return result, cause(ctx, err)
 }
 
 // listen makes the lines of a command events, unless the task's output is to be withheld.

@@ -148,7 +148,7 @@ func TestAControllerThatShutsDownHandsOverByTheNextTick(t *testing.T) {
 				first := n.runner()
 				first.timer = false
 				stop(first)
-				n.pass(15 * time.Second)
+				n.pass(55 * time.Second) // the command under way ends
 				first.kill()
 				require.Less(t, n.until(func() bool { return n.visits() != "(," }), time.Minute)
 				require.Equal(t, 1, n.ends("nightly", "changed").Takeovers)
@@ -176,6 +176,47 @@ func TestATakeoverDoesOnlyWhatWasApproved(t *testing.T) {
 		require.Equal(t, "(,", n.visits())
 		require.Contains(t, bob.must("resume", "--auto-approve", "--accept-changes"), "runbook.visit")
 		require.Equal(t, "((!,(!", n.visits())
+	})
+}
+
+func TestARunIsNotForgottenWhenItsScheduleIsEditedMeanwhile(t *testing.T) {
+	for edit, status := range map[string]string{`"0 3 * * *"`: "changed", "\"0 2 * * *\"\n enabled = false": "interrupted"} {
+		t.Run(status, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.plainHosts()
+				n.nightly("visit")
+				ann := n.server("ann")
+				n.untilVisits("(,")
+				n.pass(10 * time.Second)
+				ann = ann.kill()
+				n.pass(2 * time.Minute)
+				require.NoError(t, os.WriteFile(ann.site, []byte(strings.Replace(n.site, `"0 2 * * *"`, edit, 1)), 0o600))
+				ann.timer = true
+				n.ends("nightly", status)
+			})
+		})
+	}
+}
+
+func TestARejectionBindsTheNextFiringOnAnotherController(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.threeNodes()
+		n.site = strings.Replace(n.site, "over =", "pause = \"after_first\"\n over =", 1)
+		n.schedule("nightly", "visit", "0,10 2 * * *")
+		ann, dee := n.server("ann"), n.laptop("dee")
+		n.until(func() bool { return len(n.subjects("pager")) > 0 })
+		n.received("pager", "needed before pve2, pve3")
+		dee.must("approve", "--reject")
+		n.ends("nightly", "failed")
+		n.received("pager", "rejected by dee")
+
+		ann.kill()
+		n.server("bob")
+		n.until(func() bool { return len(n.subjects("pager")) > 0 })
+		n.received("pager", "needed before pve1, pve2, pve3; it lifts the rejection by dee")
+		require.Equal(t, "(),,", n.visits())
+		dee.must("approve")
+		n.ends("nightly", "failed", "changed")
 	})
 }
 

@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, every test of every package with the race detector, all chains of kills
 # among them, and fuzzing. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a third of the time for mixes, half for packages in a new order each time, the rest for fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a fifth of the time each for mixes and for cuts, then packages in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -35,9 +35,11 @@ run() {
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
-  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestMixes -first $first -for $((total / 3))s
+  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestMixes -first $first -for $((total / 5))s
+  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestCutAnywhere -seed $first -for $((total / 5))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestMixes -first $first -mixes 3000
+  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestCutAnywhere -seed $first
 fi
 
 # Upgrades in bubbles of time are too much for the race detector: those tests run without it.
@@ -46,7 +48,7 @@ for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip TestMixes ;;
+    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestMixes|TestCutAnywhere' ;;
     */cli)
       run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package"
       run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'

@@ -11,7 +11,7 @@ import (
 )
 
 // handOverWithin bounds the wait for runs to hand over: the engine's grace, the lease, the record and the last messages.
-const handOverWithin = 2 * time.Minute
+const handOverWithin = 150 * time.Second
 
 // HandOver makes all detached and scheduled runs of this state folder stop so that another process can go on with them, and waits
 // until they have. It returns their ids.

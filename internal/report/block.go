@@ -51,7 +51,7 @@ func (t transcript) turn(e event.Event) []string {
 	case event.Inherited:
 		return t.remark(e, caution, "run "+b.From+" has left an approval or a soak owed, which binds this run")
 	case event.HandedOver:
-		return t.remark(e, caution, "Handed over: the controller is shutting down. Nothing was reverted. To go on: pxrun resume "+e.Run)
+		return t.remark(e, caution, "Handed over; nothing was reverted. To go on: pxrun resume "+e.Run)
 	case module.Moved:
 		text := fmt.Sprintf("%s: %s → %s", b.Guest, b.From, b.To)
 		if b.Way != "" { // a move that was refused has none

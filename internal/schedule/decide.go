@@ -210,6 +210,8 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
 	case e.Pause.Covers(now):
 		return e.Pause.Describe(s)
+	case !s.Enabled:
+		return "the schedule is disabled"
 	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
 		return "no controller took it over in time"
 	case !began:

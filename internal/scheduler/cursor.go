@@ -27,6 +27,8 @@ type cursor struct {
 	Terms string `json:"terms,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
+	// Orphan says that the timing changed while a firing was pending. Its run may still need a takeover.
+	Orphan bool `json:"orphan,omitempty"`
 }
 
 // firstLookBack lets the first tick of a schedule see a firing of the same minute.
@@ -64,8 +66,17 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 		}
 		return c, nil
 	}
-	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack)}
+	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: c.Orphan || !c.NotBefore.IsZero()}
 	return c, c.save(dir, sch.Name)
+}
+
+// pending is the firing to look at. The zero time stands for that of an earlier timing: it is followed, but never started.
+func (c cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
+	due, ok := sch.Pending(c.Settled, now)
+	if !ok && c.Orphan && !isDigest(sch) {
+		return time.Time{}, true
+	}
+	return due, ok
 }
 
 func (c cursor) save(dir, name string) error {

@@ -159,7 +159,7 @@ func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) 
 		}
 		due, ok := now, true
 		if !isOutbox(sch) {
-			due, ok = sch.Pending(c.Settled, now)
+			due, ok = c.pending(sch, now)
 		}
 		if !ok || running[sch.Name] {
 			continue

@@ -67,7 +67,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	began := s.c.Now() // later firings are for later processes, which read the files anew
 	c, err := loadCursor(dir, w.sch, began)
 	for settled := true; settled && err == nil; {
-		due, ok := w.sch.Pending(c.Settled, began)
+		due, ok := c.pending(w.sch, began)
 		if !ok {
 			break
 		}
@@ -79,7 +79,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 			w.outbox.Flush(ctx)
 		}
 		if settled = d.Action == schedule.Done; settled {
-			c.Settled, c.NotBefore, c.Failing = due, time.Time{}, time.Time{}
+			c.Settled, c.NotBefore, c.Failing, c.Orphan = cmp.Or(due, c.Settled), time.Time{}, time.Time{}, false
 		} else if d.Until.After(c.NotBefore) {
 			c.NotBefore = d.Until
 		}
@@ -95,7 +95,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
 		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
-			if e := b.Entry(w.sch.Name); w.sch.Observe(e, due, now, w.me.Controller) {
+			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
 				post(w.differs(due, *e.Conflict))
 			}
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
@@ -110,7 +110,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			if w.failing.IsZero() || w.failing.After(now) {
 				w.failing = now
 			}
-			if ctx.Err() != nil || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
+			if ctx.Err() != nil || due.IsZero() || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
 				return wait, err
 			}
 			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started

@@ -79,9 +79,21 @@ func surveyNodes(ctx context.Context, t module.Target) ([]surveyedNode, error) {
 		stages = append(stages, n.stage)
 	}
 	for i, n := range nodes {
-		nodes[i].findings = slices.DeleteFunc(n.findings, func(f major.Finding) bool { return major.SelfInflicted(f, n.stage, stages) })
+		// Updates of 8 that appear once the run has its versions are no reason to leave the cluster mixed.
+		pinned := hasVersions(t, n.name)
+		nodes[i].findings = slices.DeleteFunc(n.findings, func(f major.Finding) bool {
+			return major.SelfInflicted(f, n.stage, stages) || pinned && f.PendingUpdates()
+		})
 	}
 	return nodes, nil
+}
+
+// hasVersions reports whether the run has fixed what it installs on a host.
+func hasVersions(t module.Target, host string) (pinned bool) {
+	if keeper, ok := t.(module.PackageKeeper); ok {
+		_, pinned = keeper.PinnedPackages("major_install", host)
+	}
+	return pinned
 }
 
 // outsideNodes reads the stages of the cluster's other nodes. One that does not answer counts as Old, which excuses nothing.

@@ -170,9 +170,14 @@ func pendingUpdates(h ruleHit) []Finding {
 		f.Kind, names = Blocker, core
 	}
 	slices.Sort(names)
-	f.Text = "updates are pending: " + firstOf(names, 6)
+	f.Text = updatesPending + firstOf(names, 6)
 	return []Finding{f}
 }
+
+const updatesPending = "updates are pending: "
+
+// PendingUpdates reports whether the finding is that the node's present release has updates.
+func (f Finding) PendingUpdates() bool { return strings.HasPrefix(f.Text, updatesPending) }
 
 func perVM(topic, text, advice string) ruleJudge {
 	return func(h ruleHit) []Finding {
