@@ -31,8 +31,8 @@ var (
 		{Name: "lock", Type: typeText, Doc: "what holds it, such as \"backup\"; empty if nothing"},
 		{Name: "template", Type: typeBool, Doc: "whether it is a template"},
 		{Name: "ha", Type: typeBool, Doc: "whether the HA manager manages it"},
-		{Name: "memory", Type: typeNumber, Doc: "its memory, in bytes"},
-		{Name: "cores", Type: typeNumber, Doc: "its virtual processors"},
+		{Name: "memory", Type: typeNumber, Doc: "its memory, in bytes; guest:set takes MiB"},
+		{Name: "cores", Type: typeNumber, Doc: "its virtual processors, of all sockets; guest:set takes them per socket"},
 	}
 	cephFields = []Param{
 		{Name: "health", Type: typeText, Doc: "\"HEALTH_OK\", \"HEALTH_WARN\", \"HEALTH_ERR\", or \"unknown\""},

@@ -105,3 +105,28 @@ func TestAgentResultsThatAreNoSuccess(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 137, r.Exit)
 }
+
+func TestSetRefusesAFieldInAnotherUnit(t *testing.T) {
+	d := guest.ParseDetail(guest.Guest{ID: 100, Kind: guest.VM}, "cores: 2\nmemory: 2048\nsockets: 2\n")
+	for _, tt := range []struct {
+		set     guest.Set
+		refusal string
+	}{
+		{guest.Set{"memory": "4294967296"}, "memory is set in MiB"},
+		{guest.Set{"memory": "current=16777216"}, "in MiB"},
+		{guest.Set{"balloon": "1.073741824e+09"}, "balloon is set in MiB"},
+		{guest.Set{"swap": "536870912"}, "in MiB"},
+		{guest.Set{"numa1": "cpus=0-1,memory=1073741824"}, "in MiB"},
+		{guest.Set{"ivshmem": "size=33554432"}, "in MiB"},
+		{guest.Set{"memory": "4194304", "numa": "1", "vga": "std,memory=32"}, ""},
+		{guest.Set{"cores": "4"}, "would get 8 vCPUs"},
+		{guest.Set{"cores": "4", "sockets": "2"}, ""},
+		{guest.Set{"cores": "1"}, ""},
+	} {
+		if _, err := tt.set.Decide(d); tt.refusal == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, tt.refusal)
+		}
+	}
+}

@@ -1,10 +1,12 @@
 package guest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -35,6 +37,9 @@ func (s Set) Decide(d Detail) (*Step, error) {
 		case s[key] == "":
 			removed = append(removed, key)
 		default:
+			if err := s.mistakenUnit(key, d); err != nil {
+				return nil, err
+			}
 			step.After[key] = keepMAC(key, s[key], d.Options[key])
 			step.Argv = append(step.Argv, "--"+key+"="+step.After[key])
 		}
@@ -51,6 +56,31 @@ func (s Set) Decide(d Detail) (*Step, error) {
 	}
 	step.Summary = fmt.Sprintf("set %s of %s", strings.Join(changed, ", "), d)
 	return step, d.Busy()
+}
+
+// sizeParts are the options that take MiB, with the sub-option that holds the number.
+var sizeParts = map[string]string{
+	"memory": "current", "balloon": "", "swap": "", "numa": "memory", "ivshmem": "size", "vga": "memory",
+}
+
+// mostMiB is 8 TiB. A larger number is a size in bytes, as Guest.Memory has it.
+const mostMiB = 1 << 23
+
+// mistakenUnit refuses a value that looks like one of the guest's fields where the option counts differently.
+func (s Set) mistakenUnit(key string, d Detail) error {
+	if part, sized := sizeParts[strings.TrimRight(key, "0123456789")]; sized {
+		parts := config.ParseProperties(s[key], "")
+		if n, err := strconv.ParseFloat(cmp.Or(parts[part], parts[""]), 64); err == nil && n >= mostMiB {
+			return fmt.Errorf("%s is set in MiB, and %.0f MiB is too much: a guest's field memory is in bytes, so divide it by "+
+				"1024 * 1024; if the size is meant, run `%s set` on the guest's host", key, n, d.Kind.Tool())
+		}
+	}
+	sockets := number(d.Options["sockets"], 1)
+	if _, named := s["sockets"]; key == "cores" && sockets > 1 && !named && number(s[key], 1) > number(d.Options[key], 1) {
+		return fmt.Errorf("cores is set per socket, while a guest's field cores counts all: %s has %d sockets and would get "+
+			"%d vCPUs; set sockets in the same call to confirm it", d, sockets, sockets*number(s[key], 1))
+	}
+	return nil
 }
 
 // Predict implements Operation.
