@@ -19,6 +19,8 @@ EnvironmentFile=-/etc/default/pxrun-serve
 ExecStartPre=+/bin/mkdir -p -m 700 %[4]s %[4]s/tmp
 ExecStart=%[2]s serve -i %[3]s --state-dir %[4]s --no-link $OPTIONS
 ReadWritePaths=-%[4]s
+# A webhook checks commits out there.
+ReadWritePaths=-%[3]s
 Restart=on-failure
 RestartSec=5s
 # Invalid options.

@@ -95,6 +95,27 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 	return s
 }
 
+// TryLoad reports whether a site would load if its files were where moved says. The site stays as it is.
+func (f *Fleet) TryLoad(ctx context.Context, name string, moved func(path string) string) error {
+	s, err := f.sites.find(name)
+	if err != nil {
+		return err
+	}
+	r := s.request
+	r.Files, r.VarFiles = slices.Clone(r.Files), slices.Clone(r.VarFiles)
+	for _, paths := range [][]string{r.Files, r.VarFiles} {
+		for i, path := range paths {
+			if absolute, err := filepath.Abs(path); err == nil {
+				paths[i] = moved(absolute)
+			}
+		}
+	}
+	if problem := f.loadSite(ctx, controller.Site{Name: name, Request: r}, "").info.Error; problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
+
 var errNotRead = errors.New("not read yet")
 
 // builtIns maps the names of built-in runbooks to their Runbook.

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/humanize"
 )
 
 const gitTimeout = 2 * time.Minute
@@ -78,7 +80,7 @@ func (c *checkout) git(ctx context.Context, args ...string) (string, error) {
 // excerpt makes git's output one short line, without the credentials of a URL.
 func excerpt(output string) string {
 	output = regexp.MustCompile(`://\S*@`).ReplaceAllString(output, "://")
-	return fmt.Sprintf("%.400s", strings.Join(strings.Fields(output), " "))
+	return humanize.Shorten(strings.Join(strings.Fields(output), " "), 400)
 }
 
 func (c *checkout) readUpstream(ctx context.Context) (upstream, error) {
@@ -132,14 +134,17 @@ func (c *checkout) verify(ctx context.Context, commit string) error {
 	return err
 }
 
-// fastForward never discards or merges local work.
-func (c *checkout) fastForward(ctx context.Context, commit string) error {
+// fastForward never discards or merges local work. It changes nothing unless accept agrees.
+func (c *checkout) fastForward(ctx context.Context, commit string, accept func() error) error {
 	head, err := c.cleanHead(ctx)
 	if err != nil || head == commit {
 		return err
 	}
 	if !c.precedes(ctx, head, commit) {
 		return fmt.Errorf("the checkout has diverged: its commit %.12s is not in %s; reset it, then deliver the push again", head, c.tracking)
+	}
+	if err := accept(); err != nil {
+		return err
 	}
 	// A shutdown must not leave the files half updated.
 	if _, err := c.git(context.WithoutCancel(ctx), "merge", "--quiet", "--ff-only", "--no-overwrite-ignore", commit); err != nil {
@@ -150,9 +155,15 @@ func (c *checkout) fastForward(ctx context.Context, commit string) error {
 
 // holds reports whether a path lies in the work tree.
 func (c *checkout) holds(path string) bool {
+	_, ok := c.within(path)
+	return ok
+}
+
+// within gives a path relative to the work tree, and whether it lies there.
+func (c *checkout) within(path string) (string, bool) {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved
 	}
 	relative, err := filepath.Rel(c.root, path)
-	return err == nil && filepath.IsLocal(relative)
+	return relative, err == nil && filepath.IsLocal(relative)
 }

@@ -70,6 +70,9 @@ func (r *Receiver) add(ctx context.Context, cfg Config, hook Hook) error {
 	if w.checkout, err = openCheckout(ctx, site.Paths[0], cfg.Environ); err != nil {
 		return err
 	}
+	if err := w.checkout.writable(ctx); err != nil {
+		return err
+	}
 	for _, other := range r.workers {
 		if other.checkout.root == w.checkout.root {
 			w.turn = other.turn

@@ -93,9 +93,23 @@ func (w *worker) due(ctx context.Context) (batch []Delivery) {
 	return batch
 }
 
-// deliver checks a commit out and plans it. It returns the delivery with its outcome.
+// errInUse means that a run has begun while a commit was tried.
+var errInUse = errors.New("the files are in use")
+
+// deliver checks a commit out and plans it. It returns the delivery with its outcome, or still pending.
 func (w *worker) deliver(ctx context.Context, d Delivery) Delivery {
-	if err := w.checkout.fastForward(ctx, d.Commit); err != nil {
+	err := w.checkout.fastForward(ctx, d.Commit, func() error {
+		if err := w.try(ctx, d.Commit); err != nil {
+			return err
+		}
+		if w.filesInUse() != "" {
+			return errInUse
+		}
+		return nil
+	})
+	if errors.Is(err, errInUse) {
+		return d
+	} else if err != nil {
 		return d.failed(err)
 	}
 	f := w.cfg.Fleet
@@ -154,7 +168,7 @@ func (w *worker) apply(ctx context.Context, d Delivery, plan fleet.Plan) Deliver
 func (w *worker) finish(ctx context.Context, d Delivery) {
 	outcome, level := access.Done, slog.LevelInfo
 	switch {
-	case d.State == Failed && ctx.Err() != nil:
+	case d.State == Pending, d.State == Failed && ctx.Err() != nil:
 		return
 	case d.State == Failed:
 		outcome, level = access.Failed, slog.LevelError

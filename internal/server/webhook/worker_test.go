@@ -226,3 +226,29 @@ func TestScenarioAHookThatPlansStartsNoRun(t *testing.T) {
 		assert.Empty(t, w.Orders())
 	})
 }
+
+func TestACommitThatDoesNotLoadIsNotCheckedOut(t *testing.T) {
+	inWorld(t, ActionPlan, func(t *testing.T, w *world) {
+		good, south := w.head(), filepath.Join(w.origin, "south", "site.hcl")
+		d := w.push(w.commit("path ="), Failed, "site north does not load")
+		assert.NotContains(t, d.Reason, "pxrun-webhook")
+		w.write(south, "host {")
+		w.push(w.commit(greeting("second")), Failed, "site south does not load")
+		assert.Equal(t, good, w.head())
+		assert.Empty(t, must(w.Fleet.Site("north")).Error)
+
+		// The copy has what the site reads besides the commit, and a site may be removed.
+		require.NoError(t, os.Remove(south))
+		w.write(filepath.Join(w.sites, ".git", "info", "exclude"), "*.txt")
+		w.write(filepath.Join(w.sites, "north", "ignored.txt"), "a")
+		w.write(filepath.Join(w.sites, "..", "beside.txt"), "b")
+		mended := w.commit("path = \"/etc/greeting\"\ncontent = \"${file(\"ignored.txt\")}${file(\"../../beside.txt\")}\"")
+		w.push(mended, Planned, "")
+		assert.Equal(t, mended, w.head())
+	})
+}
+
+func TestAFolderThatCannotBeWrittenIsNamed(t *testing.T) {
+	require.NoError(t, writable(t.TempDir()))
+	require.ErrorContains(t, writable("/proc"), "ReadWritePaths=/proc") // not even root can write there
+}
