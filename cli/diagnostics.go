@@ -3,7 +3,6 @@ package cli
 import (
 	"io"
 	"os"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -19,18 +18,13 @@ func (a *app) writeProblems(problems diag.List) error {
 	for _, p := range problems {
 		p.Summary, p.Detail = a.secrets.Redact(p.Summary), a.secrets.Redact(p.Detail)
 	}
-	if a.global.json {
-		for _, o := range report.DiagnosticObjects(problems) {
-			if err := report.WriteObject(a.Out, o); err != nil {
-				return err
-			}
-		}
-	} else {
-		var text strings.Builder
-		if err := report.Diagnostics(&text, problems, a.source, a.lookOn(a.ErrTerminal)); err != nil {
-			return err
-		}
-		if _, err := io.WriteString(a.Err, a.secrets.Redact(text.String())); err != nil {
+	if !a.global.json {
+		return a.writeMasked(a.Err, a.lookOn(a.ErrTerminal), func(w io.Writer, l report.Look) error {
+			return report.Diagnostics(w, problems, a.source, l)
+		})
+	}
+	for _, o := range report.DiagnosticObjects(problems) {
+		if err := report.WriteObject(a.Out, o); err != nil {
 			return err
 		}
 	}

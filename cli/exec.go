@@ -158,7 +158,7 @@ func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host st
 	if err != nil {
 		return execResult{host: host, err: err}
 	}
-	command.OutputBlocks = true
+	command.OutputBlocks, command.Secrets = true, &a.secrets
 	switch {
 	case a.global.json:
 		command.Output = func(stream transport.Stream, block string) {
@@ -199,7 +199,7 @@ func (a *app) showExec(results []execResult) error {
 			problems = append(problems, report.Problem{Host: r.host, Text: a.secrets.Redact(transport.Explain(r.err))})
 			continue
 		}
-		text := outcomeText(r.result)
+		text := outcomeText(r.result, a.secrets.Redact)
 		i := slices.IndexFunc(groups, func(g *group) bool { return g.text == text && g.first.result.Exit == r.result.Exit })
 		if i < 0 {
 			groups = append(groups, &group{first: r, text: text})
@@ -224,10 +224,10 @@ func (a *app) showExec(results []execResult) error {
 }
 
 // outcomeText is what a command printed, indented and safe to show.
-func outcomeText(r transport.Result) string {
+func outcomeText(r transport.Result, redact func(string) string) string {
 	var b strings.Builder
 	for _, out := range [][]byte{r.Stdout, r.Stderr} {
-		text := strings.TrimRight(report.Clean(string(out)), "\n")
+		text := strings.TrimRight(report.Clean(redact(string(out))), "\n")
 		if text == "" {
 			continue
 		}

@@ -144,7 +144,7 @@ func writeStatusObjects(out io.Writer, all []controller.ClusterStatus) error {
 }
 
 func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) error {
-	err := report.Status(out, r, a.look())
+	err := a.writeMasked(out, a.look(), func(w io.Writer, l report.Look) error { return report.Status(w, r, l) })
 	for i, p := range left {
 		if i == 0 {
 			_, _ = fmt.Fprintln(out, "\nTemporary changes (if their run has ended, revert them with pxrun release):")

@@ -40,7 +40,8 @@ func (t *tracing) ran(c transport.Traced) {
 	if c.Err != nil {
 		exit = -1
 	}
-	t.line(t.look().Command(c.Host, event.CommandRan{Command: engine.Shown(c.Command), Exit: exit, Mutates: c.Command.Mutates, Duration: c.Took}))
+	shown := t.app.secrets.Redact(engine.Shown(c.Command)) // before it is cut to the terminal's width
+	t.line(t.look().Command(c.Host, event.CommandRan{Command: shown, Exit: exit, Mutates: c.Command.Mutates, Duration: c.Took}))
 }
 
 func (t *tracing) look() report.Look { return t.app.lookOn(t.app.ErrTerminal) }

@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 
@@ -65,8 +65,7 @@ func (v *view) Plan(p *engine.Plan) error {
 }
 
 func (a *app) writePlan(p *engine.Plan) error {
-	redacting := a.secrets.Writer(a.Out)
-	return errors.Join(report.Plan(redacting, p, a.look()), redacting.Close())
+	return a.writeMasked(a.Out, a.look(), func(w io.Writer, l report.Look) error { return report.Plan(w, p, l) })
 }
 
 func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }

@@ -99,7 +99,7 @@ func (t *target) Detach(ctx context.Context, host string, j module.Job) (transpo
 	}
 	change()
 	defer change()
-	j.Command.Output = t.listen(host, j.Command.Output)
+	j.Command.Output, j.Command.Secrets = t.listen(host, j.Command.Output), t.Secrets()
 	ctx, stop := t.e.untilShutdown(ctx) // the job goes on by itself, and the next process follows it
 	defer stop()
 	result, err := t.e.cfg.Detach(ctx, raw, host, t.e.cfg.RunID, j)
@@ -295,6 +295,7 @@ type acting struct {
 }
 
 func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
+	c.Secrets = a.t.Secrets()
 	if c.Mutates {
 		a.k.mutating()
 		c.OutputBlocks = c.Output == nil // a module reads line by line
@@ -308,6 +309,7 @@ func (a *acting) Batch(ctx context.Context, cs []command) ([]transport.Result, e
 		a.k.mutating()
 		cs = slices.Clone(cs)
 		for i := range cs {
+			cs[i].Secrets = a.t.Secrets()
 			if cs[i].Mutates {
 				cs[i].OutputBlocks = cs[i].Output == nil
 				cs[i].Output = a.t.listen(a.k.host.Name, cs[i].Output)

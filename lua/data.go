@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/secret"
 	"go.yaml.in/yaml/v3"
@@ -245,5 +246,5 @@ func parseTime(_ context.Context, args []Value) ([]Value, error) {
 			return []Value{float64(t.UnixMilli()) / 1000}, nil
 		}
 	}
-	return nil, fmt.Errorf("%.60q does not match the layout %s", text, strings.Join(layouts, ", "))
+	return nil, fmt.Errorf("%q does not match the layout %s", humanize.Shorten(text, 60), strings.Join(layouts, ", "))
 }

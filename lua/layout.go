@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/humanize"
 )
 
 // foreignLayout matches the time layouts of strftime and of HCL's formatdate, which Go would copy into the result unchanged.
@@ -23,5 +25,6 @@ func checkLayout(layout string) error {
 	if foreignLayout.MatchString(suggestion) {
 		suggestion = time.DateTime
 	}
-	return fmt.Errorf("invalid layout %.60q: write Go's reference time in the format that you want, such as %.100q", layout, suggestion)
+	return fmt.Errorf("invalid layout %q: write Go's reference time in the format that you want, such as %q",
+		humanize.Shorten(layout, 60), humanize.Shorten(suggestion, 100))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -60,10 +61,12 @@ func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream) (loo
 // follow looks at the job until it has ended. Looks that fail, because the connection is away for a while, are made
 // again until the time is up: limited is ctx with the job's limit.
 func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.Result, error) {
-	out := &stream{of: transport.Stdout, tell: j.Command.Output}
-	err := &stream{of: transport.Stderr, tell: j.Command.Output}
+	out := &stream{of: transport.Stdout, tell: j.Command.Output, secrets: j.Command.Secrets}
+	err := &stream{of: transport.Stderr, tell: j.Command.Output, secrets: j.Command.Secrets}
 	result := func() transport.Result {
-		return transport.Result{Stdout: out.bytes(), Stderr: err.bytes(), Dropped: out.dropped + err.dropped}
+		stdout, dropped := out.kept()
+		stderr, more := err.kept()
+		return transport.Result{Stdout: stdout, Stderr: stderr, Dropped: dropped + more}
 	}
 	pause, waited, silent, gone := firstPause, time.Duration(0), time.Duration(0), 0
 	var last error
@@ -147,6 +150,7 @@ type stream struct {
 	head    []byte
 	tail    []byte
 	dropped int64
+	secrets *secret.Redactor
 	line    []byte // the beginning of a line whose end has not come
 }
 
@@ -174,10 +178,7 @@ func (s *stream) add(data []byte) bool {
 		s.tell(s.of, string(append(s.line, line...)))
 		s.line, rest = s.line[:0], after
 	}
-	if s.line = append(s.line, rest...); len(s.line) > 64<<10 {
-		s.tell(s.of, string(s.line))
-		s.line = s.line[:0]
-	}
+	s.line = transport.EmitPieces(append(s.line, rest...), s.secrets, func(piece string) { s.tell(s.of, piece) })
 	return len(data) > 0
 }
 
@@ -189,4 +190,11 @@ func (s *stream) end() {
 	}
 }
 
-func (s *stream) bytes() []byte { return append(append([]byte(nil), s.head...), s.tail...) }
+// kept is the start and the end of the output, and how much is left out between them.
+func (s *stream) kept() ([]byte, int64) {
+	if s.dropped == 0 {
+		return append(append([]byte(nil), s.head...), s.tail...), 0
+	}
+	all, more := s.secrets.Join(s.head, s.tail)
+	return all, s.dropped + more
+}

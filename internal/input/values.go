@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/humanize"
 )
 
 // List splits at commas and line ends. Spaces around items and empty items are dropped.
@@ -35,7 +37,8 @@ func Duration(text string) (time.Duration, error) {
 	})
 	d, err := time.ParseDuration(compact)
 	if err != nil {
-		return 0, fmt.Errorf(`invalid duration %.60q: use a number and a unit, such as "90s", "5m", "1h30m" or "2d"`, text)
+		return 0, fmt.Errorf(`invalid duration %q: use a number and a unit, such as "90s", "5m", "1h30m" or "2d"`,
+			humanize.Shorten(text, 60))
 	}
 	return d, nil
 }

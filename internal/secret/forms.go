@@ -30,6 +30,12 @@ func forms(text string) []form {
 	if len(text) < shortest {
 		return all // its encodings are too short to tell from anything else
 	}
+	// Messages put a text on one line, and terminals get spaces for tabs.
+	for _, spaced := range []string{strings.Join(strings.Fields(text), " "), strings.ReplaceAll(text, "\t", "    ")} {
+		if spaced != text && len(spaced) >= shortest {
+			all = append(all, form{text: spaced})
+		}
+	}
 	for _, quoted := range slices.Concat(quotedForms(text), escapedForms(text)) {
 		all = append(all, form{text: quoted})
 	}

@@ -32,6 +32,7 @@ type matcher struct {
 	seen    map[needle]bool
 	pieces  map[string]struct{}
 	sizes   []int // of pieces
+	longest int   // of needles and pieces
 }
 
 func newMatcher() *matcher {
@@ -48,6 +49,7 @@ func filterBit(s string) (index uint32, bit uint64) {
 
 // index makes skip stop at a text.
 func (m *matcher) index(text string) {
+	m.longest = max(m.longest, len(text))
 	if len(text) < shortest {
 		m.stops[text[0]], m.stride = true, 1
 		return

@@ -5,7 +5,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log"
 	"net"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/server/access"
 )
 
@@ -153,7 +153,7 @@ func (s *Server) warn(source string, err error) {
 	if !s.limits.warnings.allow(source) {
 		return
 	}
-	text := fmt.Sprintf("%.4000s", err.Error())
+	text := humanize.Shorten(err.Error(), 4000)
 	if !strconv.CanBackquote(text) {
 		text = strconv.Quote(text)
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -11,19 +12,20 @@ import (
 type sinks [2]sink
 
 type sink struct {
-	keep  capture
-	split *lineSplitter
+	keep    capture
+	split   *lineSplitter
+	secrets *secret.Redactor
 }
 
-// newSinks hands lines to output, one at a time although the two streams are read at once. output may be nil.
-func newSinks(output func(transport.Stream, string), blocks bool) sinks {
-	var s sinks
+// newSinks hands lines to the command's Output, if it has one: one at a time, although the two streams are read at once.
+func newSinks(c transport.Command) sinks {
+	s, output := sinks{{secrets: c.Secrets}, {secrets: c.Secrets}}, c.Output
 	if output == nil {
 		return s
 	}
 	var one sync.Mutex
 	for i := range s {
-		s[i].split = &lineSplitter{blocks: blocks, emit: func(line string) {
+		s[i].split = &lineSplitter{blocks: c.OutputBlocks, secrets: c.Secrets, emit: func(line string) {
 			one.Lock()
 			defer one.Unlock()
 			output(transport.Stream(i), line)
@@ -48,8 +50,10 @@ func (s *sink) end() {
 
 // result may be called when both streams have ended.
 func (s *sinks) result(exit int) transport.Result {
-	out, errs := &s[transport.Stdout].keep, &s[transport.Stderr].keep
-	return transport.Result{Stdout: out.bytes(), Stderr: errs.bytes(), Dropped: out.dropped + errs.dropped, Exit: exit}
+	out, errs := &s[transport.Stdout], &s[transport.Stderr]
+	stdout, dropped := out.keep.kept(out.secrets)
+	stderr, more := errs.keep.kept(errs.secrets)
+	return transport.Result{Stdout: stdout, Stderr: stderr, Dropped: dropped + more, Exit: exit}
 }
 
 // call is one frame of a session: what both streams bring up to its marker.
@@ -62,9 +66,9 @@ type call struct {
 	done    chan struct{}
 }
 
-func newCall(marker string, output func(transport.Stream, string), blocks bool) *call {
+func newCall(marker string, command transport.Command) *call {
 	cut := newCutter(marker)
-	c := &call{cut: [2]cutter{cut, cut}, sinks: newSinks(output, blocks), done: make(chan struct{})}
+	c := &call{cut: [2]cutter{cut, cut}, sinks: newSinks(command), done: make(chan struct{})}
 	c.open.Store(2)
 	return c
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -79,13 +80,21 @@ func (c *capture) bytes() []byte {
 	return slices.Concat(c.wholeHead(), c.tail[c.oldest:], c.tail[:c.oldest])
 }
 
-// maxLine bounds a line that is handed on while a command runs; a longer one arrives in pieces.
-const maxLine = 64 << 10
+// kept is what bytes gives, without parts of secrets at the gap, and how much is left out of it.
+func (c *capture) kept(secrets *secret.Redactor) ([]byte, int64) {
+	all := c.bytes()
+	if c.dropped == 0 {
+		return all, 0
+	}
+	all, more := secrets.Join(all[:half], all[half:])
+	return all, c.dropped + more
+}
 
 // lineSplitter cuts a stream into lines.
 type lineSplitter struct {
 	partial []byte
 	emit    func(line string)
+	secrets *secret.Redactor
 	blocks  bool // see transport.Command.OutputBlocks
 }
 
@@ -105,15 +114,7 @@ func (s *lineSplitter) write(p []byte) {
 		s.line(p[:i])
 		p = p[i+1:]
 	}
-	s.partial = append(s.partial, p...)
-	for len(s.partial) >= maxLine {
-		n := maxLine
-		if i := bytes.LastIndexAny(s.partial[maxLine/2:maxLine], " \t,"); i >= 0 {
-			n = maxLine/2 + i + 1 // between words: half of a password would not be masked
-		}
-		s.emit(string(s.partial[:n]))
-		s.partial = append(s.partial[:0], s.partial[n:]...)
-	}
+	s.partial = transport.EmitPieces(append(s.partial, p...), s.secrets, s.emit)
 }
 
 func (s *lineSplitter) line(p []byte) {

@@ -115,8 +115,8 @@ func TestCaptureKeepsHeadAndTail(t *testing.T) {
 func TestVeryLongLinesArriveInPieces(t *testing.T) {
 	var lines []string
 	s := lineSplitter{emit: func(l string) { lines = append(lines, l) }}
-	s.write(bytes.Repeat([]byte("x"), 3*maxLine))
+	s.write(bytes.Repeat([]byte("x"), 3*transport.MaxLine))
 	s.write([]byte("end\nnext"))
 	s.flush()
-	require.Equal(t, []int{maxLine, maxLine, maxLine, 3, 4}, []int{len(lines[0]), len(lines[1]), len(lines[2]), len(lines[3]), len(lines[4])})
+	require.Equal(t, []int{transport.MaxLine, transport.MaxLine, transport.MaxLine, 3, 4}, []int{len(lines[0]), len(lines[1]), len(lines[2]), len(lines[3]), len(lines[4])})
 }

@@ -99,7 +99,7 @@ func (l *link) startSolo(ctx context.Context, c transport.Command, near streams)
 		return nil, err
 	}
 	s := &solo{
-		link: l, channel: channel, start: newCall(marker, nil, false), sinks: newSinks(c.Output, c.OutputBlocks), near: near, exit: -1,
+		link: l, channel: channel, start: newCall(marker, transport.Command{}), sinks: newSinks(c), near: near, exit: -1,
 		over: make(chan struct{}), ended: make(chan struct{}),
 	}
 	prompt := ""

@@ -44,7 +44,7 @@ var texts = sync.Pool{New: func() any { return new([]byte) }}
 func newShell(l *link) *shell {
 	s := &shell{link: l, opened: make(chan struct{}), ended: make(chan struct{}), dead: make(chan struct{}), text: make(chan *[]byte)}
 	marker := newMarker()
-	s.ready = newCall(marker, nil, false)
+	s.ready = newCall(marker, transport.Command{})
 	s.push(s.ready)
 	if !l.spawn(func() { s.serve(marker) }) {
 		s.err = &lostShellError{cause: errClosed}
@@ -249,7 +249,7 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 	calls := make([]*call, len(commands))
 	for i, c := range commands {
 		marker := newMarker()
-		calls[i] = newCall(marker, c.Output, c.OutputBlocks)
+		calls[i] = newCall(marker, c)
 		*text = appendLine(*text, c, marker)
 		s.push(calls[i])
 	}

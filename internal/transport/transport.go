@@ -11,6 +11,8 @@ import (
 	"io/fs"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // Stream names one of the two output streams of a command.
@@ -44,6 +46,8 @@ type Command struct {
 	Output func(stream Stream, line string)
 	// OutputBlocks allows one call of Output for many lines, separated by newlines, when they arrive together.
 	OutputBlocks bool
+	// Secrets, if set, keeps a cut of the output from splitting one: in a long line, and around what a Result leaves out.
+	Secrets *secret.Redactor `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -40,7 +41,7 @@ func (rs surveyReads) parse(stdout []byte) (nodeTexts, error) {
 		case !found || a.Hung():
 			return nil, fmt.Errorf("%s: no answer within %d s", r.Name, r.Seconds)
 		case a.RC != 0:
-			return nil, fmt.Errorf("%s: exit %d: %.300s", r.Name, a.RC, strings.TrimSpace(string(a.Text)))
+			return nil, fmt.Errorf("%s: exit %d: %s", r.Name, a.RC, humanize.Shorten(strings.TrimSpace(string(a.Text)), 300))
 		}
 		texts[r.Name] = strings.TrimSpace(string(a.Text))
 	}
