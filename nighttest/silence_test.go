@@ -250,3 +250,26 @@ func TestAPingWhoseSecretIsGoneStopsNoRun(t *testing.T) {
 		require.Contains(t, n.log.String(), "its monitor was not told of the success")
 	})
 }
+
+func TestAResumedRunOfStagingVouchesOnlyForThePackagesThatItLeft(t *testing.T) {
+	for name, changedLater := range map[string]bool{"as it left them": false, "changed later": true} {
+		t.Run(name, func(t *testing.T) {
+			at(t, "2027-01-09 23:54", func(t *testing.T, n *night) {
+				n.stagedWith("task \"upgrade\" \"all\" {}\ntask \"command\" \"try\" { run = \"test ! -e /root/broken\" }")
+				files, bob := n.labOf("staging1").Machine("staging1").FS, n.laptop("bob")
+				require.NoError(t, files.WriteFile("/root/broken", nil, 0o600))
+				run := n.ends("staging", "failed").Run
+				n.controllers[0].timer = false
+				require.NoError(t, files.Remove("/root/broken"))
+				bob.must("resume", run, "--auto-approve")
+				n.skipTo("2027-01-10 12:00")
+				if changedLater {
+					require.NoError(t, n.labOf("staging1").AddUpdates(nil, "pve-manager=9.1.10"))
+					bob.must("apply", "staging", "--auto-approve")
+				}
+				_, out := bob.run("schedule", "run", "prod", "--auto-approve")
+				require.Equal(t, changedLater, n.hasManager("prod1", "9.1.8"), out)
+			})
+		})
+	}
+}
