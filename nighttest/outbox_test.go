@@ -76,3 +76,39 @@ func TestAFiringWhoseQuestionWasNeverDeliveredIsMissed(t *testing.T) {
 		n.received("chat")
 	})
 }
+
+func TestAControllerThatWasOfflineDoesNotReportTheFailureOfARunThatAnotherFinished(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.threeNodes()
+		n.nightly("visit")
+		n.servers("ann", "bob")
+		n.untilVisits("(,,")
+		first := n.runner()
+		first.setMute(true)
+		first.cut(subnet)
+		n.ends("nightly", "changed")
+		_, out := first.run("schedule", "list")
+		require.Contains(t, out, "not delivered to pager")
+		first.setMute(false)
+		first.cut("")
+		n.pass(10 * time.Minute)
+		n.received("pager")
+		require.NotContains(t, first.must("schedule", "list"), "not delivered")
+	})
+}
+
+func TestALaterRunDeliversWhatAPersonsRunCouldNot(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.failing()
+		ann := n.laptop("ann")
+		ann.setMute(true)
+		_, out := ann.run("apply", "failing", "--auto-approve")
+		require.Contains(t, out, "It stays in the outbox")
+		ann.setMute(false)
+		n.pass(time.Minute)
+		ann.must("apply", "visit", "--auto-approve")
+		n.received("pager", "failing failed at web1")
+		require.Empty(t, n.file("web1", "/var/lib/pxrun/pxrun-schedules.json"), "hosts without a schedule get no board")
+	})
+}

@@ -148,8 +148,8 @@ func (n notifier) Close() error {
 
 func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
 	about := notify.Run{
-		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, Firing: r.Firing, By: m.By(), Lab: r.Lab,
-		Flags: c.Hint(r), SharedFlags: c.Hint(r),
+		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, Firing: r.Firing, Claim: r.Claim,
+		By: m.By(), Lab: r.Lab, Flags: c.Hint(r), SharedFlags: c.Hint(r),
 	}
 	if m.Cluster != "" && !r.Lab { // the cluster has the record, and a colleague does not have this state folder
 		about.SharedFlags = strings.TrimSuffix(about.Flags, c.Flags)

@@ -42,9 +42,10 @@ type Request struct {
 	Cluster string
 	// Schedule names the schedule that starts the run; "" if a person does.
 	Schedule string
-	// Firing identifies the schedule's firing in the IDs of messages. FailedBefore says that the firing before did not end well.
-	Firing       string
-	FailedBefore bool
+	// Firing identifies the schedule's firing in messages, and Claim this process's claim on it. FailedBefore says that the
+	// firing before did not end well.
+	Firing, Claim string
+	FailedBefore  bool
 	// Takeover says that no person has asked for this resume, though no schedule drives it.
 	Takeover bool
 	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.

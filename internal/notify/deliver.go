@@ -14,9 +14,9 @@ import (
 // Message is one notification. Moment decides who gets it.
 type Message struct {
 	Moment, Subject, Body string
-	// ID is the same whichever controller makes the message. Expires ends a question. Only an Outbox needs them.
-	ID      string
-	Expires time.Time
+	// ID is the same whichever controller makes the message. Only an Outbox needs it, Claim and Expires: see outbox.Item.
+	ID, Claim string
+	Expires   time.Time
 }
 
 const (

@@ -60,7 +60,8 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 	var items []outbox.Item
 	for _, t := range to {
 		items = append(items, outbox.Item{
-			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject), Body: o.redact(m.Body), Created: o.Now(), Expires: m.Expires,
+			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject), Body: o.redact(m.Body),
+			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
 		})
 	}
 	return items

@@ -257,3 +257,19 @@ func TestATakeoverDeliversWhatIsOwedAndNothingTwice(t *testing.T) {
 		}
 	}
 }
+
+func TestAQuestionThatAResumeRepeatsIsSentOnlyIfItWasNotDelivered(t *testing.T) {
+	for _, delivered := range []bool{true, false} {
+		inSite(t, func(t *testing.T, s *site) {
+			first, again := attempt(question, event.RunDone{Status: event.Cancelled}), question
+			again.Again = true
+			if !delivered {
+				s.refuse = down("pager")
+			}
+			play(t, notify.Options{Outbox: s.machine("ann")()}, first)
+			s.refuse = nil
+			play(t, notify.Options{Outbox: s.machine("bob")(), Run: notify.Run{Past: first}}, attempt(again))
+			require.Equal(t, 1, strings.Count(fmt.Sprint(s.got), "waits"), "delivered: %t", delivered)
+		})
+	}
+}

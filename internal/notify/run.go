@@ -15,8 +15,8 @@ type Run struct {
 	Command string
 	// Schedule is the schedule that drives this process; "" if a person does.
 	Schedule string
-	// Firing identifies the schedule's firing; "" if there is none.
-	Firing string
+	// Firing identifies the schedule's firing, and Claim this process's claim on it; "" if there is none.
+	Firing, Claim string
 	// By names who started the run, and who resumed it.
 	By  string
 	Lab bool
@@ -92,6 +92,8 @@ func (t *tracker) ask(about string, b event.Paused) {
 	switch q := t.questions[about]; {
 	case b.Overdue:
 		q.reminders++
+	case b.Again && q.number > 0: // also after a cancel
+		q.open = true
 	case !q.open:
 		*q = question{number: q.number + 1, open: true}
 	}
@@ -189,7 +191,7 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 		m := t.ended(b)
 		var all []Message
 		for _, moment := range t.moments(b, targets) {
-			all = append(all, Message{Moment: moment, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status)})
+			all = append(all, Message{Moment: moment, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
 		}
 		return all
 	}

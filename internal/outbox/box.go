@@ -22,6 +22,8 @@ type Item struct {
 	Created time.Time `json:"created"`
 	// Expires is when a question stops being worth sending; zero for other messages.
 	Expires time.Time `json:"expires,omitzero"`
+	// Claim is set in the last message of a scheduled run: the token of the claim that its process held. See Supersede.
+	Claim string `json:"claim,omitempty"`
 
 	Tries int    `json:"tries,omitempty"`
 	Error string `json:"error,omitempty"` // of the last try
@@ -72,7 +74,8 @@ func (b *Box) index(key string) int {
 // Add takes in the items that are neither waiting nor delivered.
 func (b *Box) Add(items ...Item) {
 	for _, item := range items {
-		if _, sent := b.Sent[item.Key()]; sent {
+		_, superseded := b.Sent[claimKey(item.Claim)]
+		if _, sent := b.Sent[item.Key()]; sent || superseded {
 			continue
 		}
 		if i := b.index(item.Key()); i >= 0 {
@@ -112,6 +115,16 @@ func (b *Box) receipt(key string, until time.Time) {
 		b.Sent[key] = until
 	}
 	b.Waiting = slices.DeleteFunc(b.Waiting, func(i Item) bool { return i.Key() == key })
+}
+
+func claimKey(token string) string { return "claim/" + token }
+
+// Supersede refuses the last message of a process whose run another one has taken over. A controller that was cut off
+// would report a failure when it is back, perhaps long after the run has ended well.
+func (b *Box) Supersede(token string, now time.Time) {
+	if token != "" {
+		b.receipt(claimKey(token), now.Add(2*KeepFor))
+	}
 }
 
 // Withdraw ends the questions whose ID begins with a prefix: they need no answer any more.

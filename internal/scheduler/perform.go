@@ -82,6 +82,7 @@ func (w *worker) request(claim schedule.Claim) controller.Request {
 	r.BeginBy = claim.Deadline.In(w.sch.Location)
 	if claim.StartedBy == "" {
 		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.firingID(claim.Due), claim.AfterFailure
+		r.Claim = claim.Token
 	}
 	return r
 }

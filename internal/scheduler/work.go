@@ -184,6 +184,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 				next.Run = ""
 			}
 			taken = new(e.Take(next, now, w.me))
+			b.Outbox.Supersede(dead.Token, now)
 			post(w.takenOver(dead))
 			return nil
 		}
