@@ -29,7 +29,7 @@ func newStatusCommand(a *app) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use: "status [PATH...]", Short: "Show the health of clusters, and what is due", GroupID: groupLook,
-		Long: long(`Reads each node of a cluster in one round trip, and then the records of runs. Shows membership, votes and how many failures they tolerate, links, services, HA,
+		Long: long(`Reads each node of a cluster in one round trip. Shows membership, votes and how many failures they tolerate, links, services, HA,
 Ceph, storages, guests, and what runs left in place. Each problem comes with a command to inspect it and a fix. Nothing is
 changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 

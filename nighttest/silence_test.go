@@ -273,3 +273,30 @@ func TestAResumedRunOfStagingVouchesOnlyForThePackagesThatItLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusForgetsTemporaryChangesThatAnotherMachineHasReverted(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("pve", 3)
+		n.site += `runbook "work" {
+  cluster = cluster.pve
+  rolling "one" {
+    over = ["pve3"]
+    task "drain" "out" {}
+    task "command" "work" { run = "test -e /root/mended" }
+    task "release" "back" {}
+  }
+}
+`
+		ann, bob := n.laptop("ann"), n.laptop("bob")
+		ann.run("apply", "work", "--auto-approve")
+		for _, c := range []*controller{ann, bob} {
+			_, out := c.run("status")
+			require.Contains(t, out, "Temporary changes", c.user)
+		}
+		require.NoError(t, n.labs[0].Machine("pve3").FS.WriteFile("/root/mended", nil, 0o600))
+		n.laptop("cy").must("resume", "--auto-approve")
+		for _, c := range []*controller{ann, bob, n.laptop("dee")} {
+			require.NotContains(t, c.must("status"), "Temporary changes", c.user)
+		}
+	})
+}

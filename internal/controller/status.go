@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/records"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -157,20 +158,20 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 }
 
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
-	status := m.readHealth(ctx, s, cluster)
-	status.Report.Findings = append(status.Report.Findings, m.readRecords(ctx, s, cluster.Name, status.Report.Nodes)...)
-	status.Left, status.Err = m.leftInCluster(s.Site, cluster)
+	var lookout records.Lookout
+	status := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	m.readRecords(ctx, s, cluster, &lookout, &status)
 	return status
 }
 
-func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	if m.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
 		defer cancel()
 	}
 	cache, save := m.c.updateCache(s.Request, cluster.Name)
-	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, s.net.Conn, cache)
+	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache)
 	save()
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
 	status := ClusterStatus{Site: s.Name, Report: health.Judge(snapshot, pve.WantedCluster(cluster, s.doc.Site)).Folded()}

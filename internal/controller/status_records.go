@@ -19,37 +19,42 @@ import (
 // recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
 const recordsWithin = 15 * time.Second
 
-// readRecords reads what other controllers have left on the nodes that answer: it copies the records of runs that may
-// have temporary changes in place, and finds messages that wait.
-func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster string, nodes []pve.NodeReport) (findings []pve.Finding) {
+// readRecords adds what runs have left in place, and the messages that wait. It copies records from the nodes that answer
+// only if a run of another machine may have left something, or may have reverted what is known here.
+func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout, status *ClusterStatus) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
+	warn := func(f pve.Finding) {
+		f.Severity = pve.Warning
+		status.Report.Findings = append(status.Report.Findings, f)
+	}
 	var up []string
-	for _, n := range nodes {
+	for _, n := range status.Report.Nodes {
 		if _, known := s.doc.Site.Host(n.Name); known && n.Error == "" {
 			up = append(up, n.Name)
 		}
 	}
 	var waiting []outbox.Item
 	var reading conc.WaitGroup
-	reading.Go(func() { waiting = m.undelivered(ctx, s, cluster, up) })
-	if len(up) > 0 && m.Pending == nil {
-		visit := &session{c: m.c, doc: s.doc, req: s.Request}
-		if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only()); err != nil {
-			findings = append(findings, pve.Finding{
-				Severity: pve.Warning, Check: "records", Saw: "runs of other machines may be missing here: " + err.Error(), Look: "pxrun runs",
-			})
+	reading.Go(func() { waiting = m.undelivered(ctx, s, cluster.Name, up) })
+	status.Left, status.Err = m.leftInCluster(s.Site, cluster)
+	if store, err := m.c.Store(); err == nil && len(up) > 0 && m.Pending == nil {
+		if news := seen.News(store); len(news)+len(status.Left) > 0 {
+			visit := &session{c: m.c, doc: s.doc, req: s.Request}
+			if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only(news...)); err != nil {
+				warn(pve.Finding{Check: "records", Saw: "runs of other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
+			}
+			status.Left, status.Err = m.leftInCluster(s.Site, cluster)
 		}
 	}
 	reading.Wait()
 	if len(waiting) > 0 {
-		findings = append(findings, pve.Finding{
-			Severity: pve.Warning, Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
+		warn(pve.Finding{
+			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
 			Remedy: "fix the service or its URL; the next tick, the server or the next run sends them",
 		})
 	}
-	return findings
 }
 
 // undelivered are the messages that could not be sent. Without the board, those of this machine are all that is known.

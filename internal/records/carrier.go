@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/internal/journal"
@@ -65,17 +64,13 @@ func (c *carrier) Batch(ctx context.Context, commands []transport.Command) ([]tr
 	if len(commands) == 0 || !c.probe.Swap(false) {
 		return c.Conn.Batch(ctx, commands)
 	}
-	listed, results, err := c.behind(ctx, transport.Command{Script: unsettledScript, Argv: []string{Dir}}, commands, commands[0])
+	listed, results, err := behind(ctx, c.Conn, listUnsettled, commands, commands[0])
 	if listed == nil {
 		return results, err
 	}
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
-	for name := range strings.FieldsSeq(listed.Out()) {
-		if id, v, ok := parseName(name); ok && v.generation > c.m.unsettled[id].generation {
-			c.m.unsettled[id] = v
-		}
-	}
+	addUnsettled(c.m.unsettled, listed.Out())
 	return results, err
 }
 
@@ -92,7 +87,7 @@ func (c *carrier) withRecord(ctx context.Context, commands []transport.Command, 
 	if u == nil {
 		return c.Conn.Batch(ctx, commands)
 	}
-	written, results, err := c.behind(ctx, u.command, commands, change)
+	written, results, err := behind(ctx, c.Conn, u.command, commands, change)
 	if written != nil {
 		m.acknowledge(c.host, u, written.Err(u.command))
 	}
@@ -103,9 +98,9 @@ func (c *carrier) withRecord(ctx context.Context, commands []transport.Command, 
 }
 
 // behind runs commands after first, whose result is nil if it did not end. An error then names the caller's main command.
-func (c *carrier) behind(ctx context.Context, first transport.Command, commands []transport.Command, main transport.Command) (*transport.Result, []transport.Result, error) {
+func behind(ctx context.Context, conn transport.Conn, first transport.Command, commands []transport.Command, main transport.Command) (*transport.Result, []transport.Result, error) {
 	first.Timeout = commands[0].Timeout // a host that hangs is given up as soon as without it
-	results, err := c.Conn.Batch(ctx, append([]transport.Command{first}, commands...))
+	results, err := conn.Batch(ctx, append([]transport.Command{first}, commands...))
 	if len(results) > 0 {
 		return &results[0], results[1:], err
 	}

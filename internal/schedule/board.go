@@ -88,6 +88,8 @@ type Question struct {
 	Message string `json:"message,omitempty"`
 	// Resend is set by versions without an outbox while the request has not been delivered.
 	Resend time.Time `json:"resend,omitzero"`
+	// Tries counts how often the request was put into the outbox, or sent by such a version.
+	Tries int `json:"tries,omitempty"`
 }
 
 // Covers reports whether the question is about what a schedule would do.

@@ -128,7 +128,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 }
 
 func (q *Question) ask() Decision {
-	q.Resend = time.Time{}
+	q.Resend, q.Tries = time.Time{}, q.Tries+1
 	return Decision{Action: Ask, Question: *q, Until: q.Due}
 }
 
