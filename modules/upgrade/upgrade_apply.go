@@ -194,6 +194,9 @@ func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s 
 			return s, err
 		}
 	}
+	if !s.Terms.Pinned && s.Terms.Tested == nil {
+		s = minorUpgrade.Follow(t, host, s)
+	}
 	if s.Upgrade.Nothing() && s.Unknown == "" {
 		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil

@@ -39,7 +39,7 @@ func (in Installer) Bind(t module.Target, host string, s packages.State) package
 func (in Installer) Follow(t module.Target, host string, s packages.State) packages.State {
 	bound := in.Bind(t, host, s)
 	keeper, ok := t.(module.PackageKeeper)
-	if !ok || bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil {
+	if !ok || bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return bound
 	}
 	peers := &packages.Tested{Versions: map[string]string{}}
