@@ -21,7 +21,7 @@ func (r *Report) outOfService(n Node, work atWork) {
 	}
 	f := pve.Finding{
 		Severity: pve.Warning, Node: n.Host, Check: "service", Cause: "service " + n.Host, Look: "cat " + OutOfService,
-		Remedy: "pxrun resume where the run was started; or pxrun apply release_nodes -i … --limit " + n.Host,
+		Remedy: "pxrun resume -i …, on any machine; or pxrun apply release_nodes -i … --limit " + n.Host,
 	}
 	if n.unfinished().String() != "" {
 		f.Remedy = "pxrun resume: it is half upgraded"
