@@ -29,9 +29,9 @@ func (n *Node) cmap(stats bool) ([]cmapKey, bool) {
 		for _, peer := range peers {
 			for _, l := range peer.links {
 				at := fmt.Sprintf("stats.knet.node%d.link%d.", peer.id, l.number)
-				micros, average, pings, pongs := int64(0), int64(0), int64(n.w.clock.Elapsed()/heartbeatEvery), int64(0)
+				var micros, average, pongs int64
 				if l.connected && !peer.local {
-					micros, average, pongs = max(1, l.rtt.Microseconds()), l.average, pings
+					micros, average, pongs = max(1, l.rtt.Microseconds()), l.average, l.pings
 				}
 				add("u8", fmt.Sprint(flag(l.connected)), "%sconnected", at)
 				add("u32", fmt.Sprint(l.downs), "%sdown_count", at)
@@ -42,7 +42,7 @@ func (n *Node) cmap(stats bool) ([]cmapKey, bool) {
 				add("u32", fmt.Sprint(latencySamples), "%slatency_samples", at)
 				add("u32", fmt.Sprint(l.mtu), "%smtu", at)
 				add("u64", fmt.Sprint(pongs), "%srx_pong_packets", at)
-				add("u64", fmt.Sprint(pings), "%stx_ping_packets", at)
+				add("u64", fmt.Sprint(l.pings), "%stx_ping_packets", at)
 				add("u32", "1", "%sup_count", at)
 			}
 		}

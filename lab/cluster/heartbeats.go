@@ -5,7 +5,6 @@ import "time"
 // knet averages the round trips of the last 2048 heartbeats, in whole microseconds. Heartbeats that were held up by an
 // outage are answered seconds late when it ends, and raise that average for a long time (libknet, threads_heartbeat.c).
 const (
-	heartbeatEvery = time.Second
 	latencySamples = 2048
 	outageMicros   = 5000 // what the late heartbeats add to the average
 )
@@ -42,6 +41,11 @@ func (w *World) noteOutages() {
 	}
 }
 
+// heartbeats is how many a link has had at a time: four in each token timeout. The caller holds the lock.
+func (n *Node) heartbeats(at time.Duration) int64 {
+	return 4 * at.Milliseconds() / int64(max(1, n.coro.conf.Token()))
+}
+
 // averageRTT is latency_ave of a link whose heartbeats take rtt. The caller holds the lock.
 func (n *Node) averageRTT(key linkKey, rtt time.Duration) int64 {
 	micros := max(1, rtt.Microseconds())
@@ -50,7 +54,7 @@ func (n *Node) averageRTT(key linkKey, rtt time.Duration) int64 {
 		return micros
 	}
 	average := micros + outageMicros
-	for beats := n.w.clock.Elapsed()/heartbeatEvery - last.ended/heartbeatEvery; beats > 0 && average > micros; beats-- {
+	for beats := n.heartbeats(n.w.clock.Elapsed()) - n.heartbeats(last.ended); beats > 0 && average > micros; beats-- {
 		average = (average*(latencySamples-1) + micros) / latencySamples
 	}
 	return average

@@ -19,6 +19,7 @@ type linkState struct {
 	mtu       int
 	rtt       time.Duration
 	average   int64 // of the heartbeats, in microseconds
+	pings     int64
 	downs     int
 }
 
@@ -72,6 +73,7 @@ func (n *Node) probe(l *linkState, own, peer ConfNode) {
 	}
 	path := n.w.knet(from, to)
 	other := n.w.nodes[peer.Name]
+	l.pings = n.heartbeats(n.w.clock.Elapsed())
 	l.rtt, l.average = path.RTT, n.averageRTT(linkKey{peer.ID, l.number}, path.RTT)
 	if other == nil || !other.coro.running || other.coro.key != n.coro.key {
 		return

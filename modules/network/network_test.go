@@ -88,7 +88,7 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 	const short = `duration = "2s"`
 	require.Empty(t, target.Converge(networkCheck(), short))
 	unmeasured := target.Warnings()
-	require.Contains(t, unmeasured[0], "link 0 is connected, but pings are dropped")
+	require.Contains(t, unmeasured[0], "link 0 works, but pings are dropped")
 
 	target.Form()
 	require.Empty(t, target.Converge(networkCheck(), short))

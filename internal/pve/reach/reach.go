@@ -57,6 +57,7 @@ func (p Probe) Payload() int {
 // "before" and "after" are corosync's links, and its counters around the measurement.
 //
 // The kernel needs up to 8 s to confirm or give up a neighbour that it has known, and only does so while packets are sent.
+// Corosync sends four heartbeats in a token timeout, and one at least must fall between the two reads of its counters.
 const Script = `# probe the network
 count=$1 every=$2
 counters() {
@@ -81,10 +82,16 @@ neighbour() {
 	done
 	tell neighbour "$said"
 }
+heartbeat() {
+	token=$(timeout 5 corosync-cmapctl -g runtime.config.totem.token 2>/dev/null | sed 's/.*= //')
+	seconds=$((${token:-0} / 4000 + 1))
+	[ "$seconds" -le 20 ] || seconds=20
+	sleep "$seconds"
+}
 answers() {
 	if said=$(send -c "$count" -i "$every"); then tell ping "$said"; return; fi
 	tell ping "$said"
-	case $links in *"($own->$peer) enabled connected"*) sleep 1; return ;; esac
+	case $links in *"($own->$peer) enabled connected"*) heartbeat; return ;; esac
 	port 22
 	neighbour
 }

@@ -46,7 +46,7 @@ const allowPing = `allow ping between the nodes: "IN Ping(ACCEPT)" under [RULES]
 
 // Unmeasured is the warning for a link that answers, but has no round trips.
 func Unmeasured(link int) string {
-	return fmt.Sprintf("link %d is connected, but pings are dropped, so its latency, loss and MTU were not measured; "+
+	return fmt.Sprintf("link %d works, but pings are dropped, so its latency, loss and MTU were not measured; "+
 		"run network_check once corosync uses it, or %s", link, allowPing)
 }
 
