@@ -38,6 +38,7 @@ type onLab struct {
 	cfg       fleet.Config
 	silent    atomic.Bool
 	processes sync.WaitGroup
+	signals   atomic.Pointer[controller.Interrupts] // of the latest run
 }
 
 const labSite = `
@@ -97,7 +98,14 @@ func serve(t *testing.T, target *labkit.Target, site string) *onLab {
 func (w *onLab) start(ctx context.Context, order background.Order) (background.Outcome, error) {
 	c := *w.cfg.Controller
 	c.Owner = order.Owner
-	id, err := c.Apply(ctx, order.Request, controller.NewInterrupts())
+	signals := controller.NewInterrupts()
+	w.signals.Store(signals)
+	id, err := order.Run, error(nil)
+	if order.Resume {
+		err = c.Resume(ctx, id, order.Request, signals)
+	} else {
+		id, err = c.Apply(ctx, order.Request, signals)
+	}
 	return background.Outcome{Run: id, Exit: controller.ExitCode(err), Error: fmt.Sprint(err)}, nil
 }
 
