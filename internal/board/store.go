@@ -146,6 +146,17 @@ func (st *Store) Read(ctx context.Context) (b *schedule.Board, now time.Time, er
 	return b, now, err
 }
 
+// Peek is a read of the board that can travel with other commands, for a view. It gives up on an /etc/pve that hangs.
+func (st *Store) Peek() transport.Command {
+	return transport.Command{Argv: []string{"timeout", "2", "sh", "-c", boardScript, "sh", st.place}}
+}
+
+// Peeked reads the answer to Peek.
+func Peeked(r transport.Result) (*schedule.Board, bool) {
+	b, _, err := parseBoard(r.Stdout)
+	return b, r.Exit == 0 && err == nil
+}
+
 // Check proves that the board can be read and written, and changes nothing.
 func (st *Store) Check(ctx context.Context) error {
 	return st.inTurn(ctx, func() error {

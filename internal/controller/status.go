@@ -159,6 +159,9 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	var lookout records.Lookout
+	if len(s.doc.Notifies) > 0 {
+		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
+	}
 	status := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
 	m.readRecords(ctx, s, cluster, &lookout, &status)
 	return status

@@ -2,18 +2,14 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/board"
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/records"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/sourcegraph/conc"
 )
 
 // recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
@@ -34,9 +30,6 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 			up = append(up, n.Name)
 		}
 	}
-	var waiting []outbox.Item
-	var reading conc.WaitGroup
-	reading.Go(func() { waiting = m.undelivered(ctx, s, cluster.Name, up) })
 	status.Left, status.Err = m.leftInCluster(s.Site, cluster)
 	if store, err := m.c.Store(); err == nil && len(up) > 0 && m.Pending == nil {
 		if news := seen.News(store); len(news)+len(status.Left) > 0 {
@@ -47,8 +40,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 			status.Left, status.Err = m.leftInCluster(s.Site, cluster)
 		}
 	}
-	reading.Wait()
-	if len(waiting) > 0 {
+	if waiting := m.undelivered(s, cluster, seen); len(waiting) > 0 {
 		warn(pve.Finding{
 			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
@@ -58,25 +50,17 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 }
 
 // undelivered are the messages that could not be sent. Without the board, those of this machine are all that is known.
-func (m *Monitor) undelivered(ctx context.Context, s *monitoredSite, cluster string, up []string) []outbox.Item {
+func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) []outbox.Item {
 	if len(s.doc.Notifies) == 0 {
 		return nil
 	}
-	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
-		if !slices.Contains(up, h.Name) {
-			return nil, errors.New(h.Name + " does not answer")
-		}
-		conn, err := s.net.Conn(ctx, h.Name)
-		return borrowed{conn}, err
-	}
 	var shared outbox.Box
-	if b, _, err := board.New(board.Config{Site: s.doc.Site, Cluster: cluster, Open: open, Owner: m.c.Owner, Now: m.c.Now}).Read(ctx); err == nil {
-		shared = b.Outbox
+	for _, node := range cluster.Nodes {
+		for _, answer := range seen.Answers[node] {
+			if b, ok := board.Peeked(answer); ok {
+				shared = b.Outbox
+			}
+		}
 	}
-	return m.c.Outbox(s.doc, s.Request, cluster, nil).Waiting(shared)
+	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
 }
-
-// borrowed is a connection that its network closes.
-type borrowed struct{ transport.Conn }
-
-func (borrowed) Close() error { return nil }

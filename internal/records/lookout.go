@@ -13,6 +13,10 @@ import (
 // Lookout finds the runs that may bear on temporary changes for a reader of the nodes, without a round trip of its own.
 // The zero value is ready, and serves one reading.
 type Lookout struct {
+	// Also are further reads that travel along. Answers has what each host has said to them.
+	Also    []transport.Command
+	Answers map[string][]transport.Result
+
 	mu        sync.Mutex
 	asked     map[string]bool    // hosts
 	unsettled map[string]version // by run
@@ -20,7 +24,7 @@ type Lookout struct {
 
 // Along gives connections on which the first command for each host takes the question along.
 func (l *Lookout) Along(connect engine.Connect) engine.Connect {
-	l.asked, l.unsettled = map[string]bool{}, map[string]version{}
+	l.asked, l.unsettled, l.Answers = map[string]bool{}, map[string]version{}, map[string][]transport.Result{}
 	return func(ctx context.Context, host string) (transport.Conn, error) {
 		conn, err := connect(ctx, host)
 		l.mu.Lock()
@@ -29,7 +33,7 @@ func (l *Lookout) Along(connect engine.Connect) engine.Connect {
 			return conn, err
 		}
 		l.asked[host] = true
-		return looking{conn, l}, nil
+		return looking{conn, l, host}, nil
 	}
 }
 
@@ -47,18 +51,20 @@ func (l *Lookout) News(store *journal.Store) (ids []string) {
 
 type looking struct {
 	transport.Conn
-	l *Lookout
+	l    *Lookout
+	host string
 }
 
 // Run runs one command.
 func (c looking) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	listed, results, err := behind(ctx, c.Conn, listUnsettled, []transport.Command{command}, command)
+	listed, results, err := behind(ctx, c.Conn, listUnsettled, append([]transport.Command{command}, c.l.Also...), command)
 	if err != nil {
 		return transport.Result{}, err
 	}
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	addUnsettled(c.l.unsettled, listed.Out())
+	c.l.Answers[c.host] = results[1:]
 	return results[0], nil
 }
 
