@@ -413,8 +413,14 @@ func (d *Disks) unlink() {
 	}
 	for _, entry := range list {
 		block := entry.Mode&fs.ModeDevice != 0 && entry.Mode&fs.ModeCharDevice == 0
-		if block || entry.Mode.IsDir() && entry.Name != "shm" && entry.Name != "pts" {
+		if block || entry.Mode.IsDir() && entry.Name != "shm" && entry.Name != "pts" && entry.Name != "disk" {
 			_ = d.m.FS.RemoveAll("/dev/" + entry.Name)
+		}
+	}
+	kinds, _ := d.m.FS.ReadDir("/dev/disk") // it need not exist
+	for _, kind := range kinds {
+		if kind.Name != "by-uuid" { // it has the EFI system partition, which is not one of these disks
+			_ = d.m.FS.RemoveAll("/dev/disk/" + kind.Name)
 		}
 	}
 	_ = d.m.FS.RemoveAll("/sys/block")

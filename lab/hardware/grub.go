@@ -24,7 +24,8 @@ const (
 func (s *Startup) installGrub(ctx context.Context) error {
 	err := errors.Join(s.m.FS.MkdirAll(efiDir, 0o755), s.write(debconfDir+askRemovable, "true"))
 	if !s.loader.esp() {
-		err = errors.Join(err, s.mountESP(), s.write("/etc/fstab", s.read("/etc/fstab")+"UUID=3C2A-91F4 /boot/efi vfat defaults 0 1\n"))
+		err = errors.Join(err, s.mountESP(), s.write("/dev/disk/by-uuid/3C2A-91F4", ""),
+			s.write("/etc/fstab", s.read("/etc/fstab")+"UUID=3C2A-91F4 /boot/efi vfat defaults 0 1\n"))
 	}
 	return errors.Join(err, s.useGrub(ctx, efiGrub, biosGrub))
 }

@@ -3,7 +3,9 @@ package hardware
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +28,8 @@ type Startup struct {
 	entry, started int
 	cards          []string // present names, by slot
 	drivers        []string // DKMS modules
+	// addresses are those that the last boot has configured, by interface.
+	addresses map[string][]netip.Prefix
 
 	defaultNames sync.Map // of added NICs, by slot
 }
@@ -33,7 +37,10 @@ type Startup struct {
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.
 func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startup, error) {
 	s := &Startup{m: m, loader: l, esp: &fat{vfs.NewMem(m.Now)}}
-	s.disk = vfs.NewTree(s.esp)
+	s.disk, s.addresses = vfs.NewTree(s.esp), map[string][]netip.Prefix{}
+	for _, one := range m.Interfaces() {
+		s.addresses[one.Name] = one.Addrs
+	}
 	for name, program := range map[string]machine.Program{
 		"/usr/sbin/grub-install": s.grubInstall, "/usr/sbin/update-grub": s.updateGrub, "/usr/sbin/update-initramfs": s.updateInitramfs,
 		"/usr/sbin/ifquery": s.ifquery, "udevadm": s.udevadm, "efibootmgr": s.efibootmgr, "mount": s.mount, "umount": s.umount,
@@ -46,7 +53,7 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 
 // Boot starts a kernel. An error is why the node never answers, as its console would show it.
 func (s *Startup) Boot(kernel string) error {
-	if err := s.startLoader(); err != nil {
+	if err := errors.Join(s.startLoader(), s.mountAll(), s.startNetwork()); err != nil {
 		return err
 	}
 	unit, _ := s.m.Unit("networking.service")
@@ -57,10 +64,43 @@ func (s *Startup) Boot(kernel string) error {
 		return errors.New("the NIC has no driver")
 	case !unit.Enabled:
 		return errors.New("networking.service is disabled")
-	case s.trixie() && strings.Contains(s.read(interfacesFile), frrHook):
+	case s.trixie() && s.hookRestartsFRR():
 		return errors.New("networking.service and frr.service wait for each other")
 	}
 	return s.nameCards(kernel)
+}
+
+// mountAll fails if a line of /etc/fstab that the boot depends on names a device that does not exist.
+func (s *Startup) mountAll() error {
+	for line := range strings.Lines(s.read("/etc/fstab")) {
+		f := strings.Fields(strings.Replace(line, "UUID=", "/dev/disk/by-uuid/", 1))
+		if len(f) < 4 || f[2] == "swap" || strings.Contains(f[3], "nofail") || strings.Contains(f[3], "noauto") {
+			continue
+		}
+		if strings.HasPrefix(f[0], "/dev/") && !s.loader.exists(f[0]) {
+			return errors.New("emergency mode: timed out waiting for " + f[0])
+		}
+	}
+	return nil
+}
+
+var (
+	frrRestart = regexp.MustCompile(`(?m)^\s*(post-up )?(/usr/bin/)?systemctl restart frr`)
+	postUp     = regexp.MustCompile(`(?m)^\s*post-up (/usr/local/\S+)`)
+)
+
+// hookRestartsFRR looks at the configuration, the scripts that it calls, and those of if-up.d.
+func (s *Startup) hookRestartsFRR() bool {
+	const hooks = "/etc/network/if-up.d/"
+	files := []string{interfacesFile}
+	for _, m := range postUp.FindAllStringSubmatch(s.read(interfacesFile), -1) {
+		files = append(files, m[1])
+	}
+	list, _ := s.m.FS.ReadDir(hooks) // it need not exist
+	for _, entry := range list {
+		files = append(files, hooks+entry.Name)
+	}
+	return slices.ContainsFunc(files, func(name string) bool { return frrRestart.MatchString(s.read(name)) })
 }
 
 // trixie reports whether the systemd of Debian 13 is installed.

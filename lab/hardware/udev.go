@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -39,6 +40,7 @@ func (s *Startup) installCards() error {
 		name := fmt.Sprintf("nic%d", slot)
 		s.cards = append(s.cards, name)
 		err = errors.Join(err, s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(slot)+"\n"), s.write(installerPin(slot), linkFile(slot, name)))
+		err = errors.Join(err, backdate(s.m, installerPin(slot), linkDirs[1]))
 	}
 	return err
 }
@@ -127,7 +129,7 @@ func (s *Startup) udevadm(_ context.Context, p *machine.Proc) int {
 	return 0
 }
 
-// ifquery prints the configuration, or with -c whether each bridge exists.
+// ifquery prints the configuration, or with -c whether each bridge exists and has its addresses.
 func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
 	text, err := p.View().ReadFile(interfacesFile)
 	switch args := strings.Join(p.Args(), " "); {
@@ -136,10 +138,14 @@ func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
 	case args == "-a":
 		p.Printf("%s", text)
 	case args == "-c -a":
+		wanted := s.configured()
 		for line := range strings.Lines(string(text)) {
 			if name, ok := strings.CutPrefix(strings.TrimSpace(line), "auto "); ok && name != "lo" {
 				verdict := "pass"
-				if !slices.ContainsFunc(s.m.Interfaces(), func(i machine.Interface) bool { return i.Name == name }) {
+				if !slices.ContainsFunc(s.m.Interfaces(), func(i machine.Interface) bool {
+					lacks := func(a netip.Prefix) bool { return !slices.Contains(i.Addrs, a) }
+					return i.Name == name && !slices.ContainsFunc(wanted[name], lacks)
+				}) {
 					verdict, status = "fail", 1
 				}
 				p.Printf("auto %s\niface %-61[1]s [%s]\n\n", name, verdict)

@@ -95,6 +95,7 @@ func (m *Machine) baseFiles() map[string]string {
 		"/etc/resolv.conf":     "search " + o.Domain + "\nnameserver 192.0.2.53\n",
 		"/etc/nsswitch.conf":   "passwd: files\ngroup: files\nhosts: files dns\n",
 		"/etc/timezone":        "Etc/UTC\n",
+		"/dev/pve/root":        "",
 		"/etc/fstab":           "/dev/pve/root / ext4 errors=remount-ro 0 1\n",
 		"/etc/profile":         "PATH=\"" + defaultPath + "\"\nexport PATH\n",
 		"/etc/motd":            "\nThe programs included with the Debian GNU/Linux system are free software.\n",
