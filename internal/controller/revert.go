@@ -137,7 +137,7 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 	if err := s.awaitJobs(ctx, nodesOf(doc.Site), runs, releaseWithin); err != nil {
 		return err
 	}
-	if err := s.refuseUnfinished(ctx, chosen, o.Unfinished); err != nil {
+	if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
 		return err
 	}
 	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}
