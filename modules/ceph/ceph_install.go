@@ -21,14 +21,14 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The release of Ceph: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Without it, the release that the cluster has, else squid." example:"\"squid\""`
+	Version        string        `hcl:"version,optional" doc:"The release of Ceph: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Without it, the release that the cluster has, else squid; on arm64 there is only tentacle." example:"\"squid\""`
 	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"Where the packages come from. The enterprise repository needs a subscription on every node; manual leaves the sources alone."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Whether a release that Proxmox calls a technology preview may be installed."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
 }
 
 func (s software) validate() error {
-	if known := append(ceph.Offered(8), ceph.Offered(9)...); s.Version != "" && !slices.Contains(known, s.Version) {
+	if known := append(ceph.Offered(8, ""), ceph.Offered(9, "")...); s.Version != "" && !slices.Contains(known, s.Version) {
 		slices.Sort(known)
 		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that Proxmox VE ships: %s", s.Version, strings.Join(slices.Compact(known), ", ")))
 	}
@@ -110,22 +110,22 @@ func (w *world) needInstall(host, gate string) bool {
 
 // release is the release for a task that names none.
 func (w *world) release() string {
-	var daemons, clients []string
+	var daemons, clients, archs []string
 	for _, node := range w.nodes {
 		if n := w.local[node]; n != nil && n.Err == nil {
-			clients = append(clients, n.Packages["ceph-common"])
+			clients, archs = append(clients, n.Packages["ceph-common"]), append(archs, w.states[node].Arch)
 			if n.Installed() {
 				daemons = append(daemons, n.Packages["ceph-mon"])
 			}
 		}
 	}
-	return ceph.ReleaseFor(daemons, clients)
+	return ceph.ReleaseFor(daemons, clients, archs...)
 }
 
 // offers checks that the node's pveceph can install what is wanted.
 func (w *world) offers(host, gate string, s software) bool {
 	version, installed := w.states[host].Version(), w.states[host].Packages
-	if offered := ceph.Offered(pve.Major(version)); !slices.Contains(offered, s.Version) {
+	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version), "one of "+strings.Join(offered, ", "), "pveversion", "set version")
 		return false
 	}

@@ -28,7 +28,7 @@ var repositoryDoc string
 type repositoryArgs struct {
 	PVE         string   `hcl:"pve,optional" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	Ceph        string   `hcl:"ceph,optional" doc:"Which repository of Ceph is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
-	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer)." example:"\"squid\""`
+	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer; on arm64, tentacle)." example:"\"squid\""`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite is not checked." example:"[\"http://mirror.example.com/pve\"]"`
 	Update      bool     `hcl:"update,optional" doc:"Whether the package lists are refreshed when the repositories are newer, which proves that they can be read." default:"true"`
 }
@@ -65,6 +65,7 @@ func newRepository() module.Module {
 var repositoryScript = frame.Script(
 	frame.Read{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
 	frame.Read{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`},
+	frame.Read{Name: "arch", Seconds: 5, Command: `uname -m`},
 	pve.OriginsRead,
 	frame.Read{Name: "packages", Seconds: 10, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' pve-manager ceph-mon ceph-osd ceph-mgr ceph-mds ceph-common`},
 	frame.Read{Name: "subscription", Seconds: 20, Command: `sh -c 'if [ -e /etc/subscription ]; then pvesubscription get; else echo "status: notfound"; fi'`},
@@ -78,6 +79,7 @@ func repositoryProbe() transport.Command {
 // repositoryState is what a host says about its repositories.
 type repositoryState struct {
 	codename     string
+	arch         string
 	files        pve.SourceFiles
 	sources      []pve.Source // of the files, with what apt knows about them
 	packages     map[string]string
@@ -107,6 +109,7 @@ func parseRepositories(out []byte) (repositoryState, error) {
 		codename: pve.ParseOSRelease(frames["os"].Text).Codename, files: pve.ParseSourceFiles(frames["files"].Text),
 		packages: pve.ParsePresentPackages(frames["packages"].Text), subscription: "unknown", stale: strings.TrimSpace(string(frames["stale"].Text)) == "yes",
 	}
+	s.arch = strings.TrimSpace(string(frames["arch"].Text))
 	s.sources = s.files.Identify(pve.ParseIndexes(frames["origins"].Text))
 	for line := range strings.Lines(string(frames["subscription"].Text)) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), "status:"); ok && frames["subscription"].RC == 0 {
@@ -140,7 +143,7 @@ func (s repositoryState) cephRelease() string {
 			daemons = append(daemons, version)
 		}
 	}
-	return ceph.ReleaseFor(daemons, []string{s.packages["ceph-common"]})
+	return ceph.ReleaseFor(daemons, []string{s.packages["ceph-common"]}, s.arch)
 }
 
 // wishes are what the arguments ask for on this host.
@@ -181,7 +184,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	if slices.ContainsFunc(a.wishes(s), enterprise) && s.subscription != "active" {
 		add("the subscription is "+s.subscription, "an active one: without it the enterprise repositories answer 401 and apt-get update fails", "pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
 	}
-	if offered := ceph.Offered(major); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
+	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
 		add(fmt.Sprintf("ceph_release is %q", a.CephRelease), fmt.Sprintf("one that Proxmox VE %d has: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
 	}
 	for _, name := range cephDaemons {

@@ -13,27 +13,37 @@ var releases = map[int]string{17: "quincy", 18: "reef", 19: "squid", 20: "tentac
 // ReleaseOf is the name of the release of a package's version such as "19.2.3-pve2"; "" if it is not known.
 func ReleaseOf(version string) string { return releases[pve.Major(version)] }
 
-// Offered are the releases that pveceph install knows on a major version of Proxmox VE, oldest first.
-func Offered(major int) []string {
+// arm64 is that architecture as uname names it. Proxmox builds Ceph for it from tentacle on (PVE/Ceph/Releases.pm).
+const arm64 = "aarch64"
+
+// Offered are the releases that pveceph install knows on a major version of Proxmox VE, oldest first. arch is what
+// uname -m says; "" stands for any.
+func Offered(major int, arch string) []string {
 	switch {
 	case major <= 0:
 		return nil
+	case arch == arm64:
+		return []string{"tentacle"}
 	case major < 9:
 		return []string{"quincy", "reef", "squid"}
 	}
 	return []string{"squid", "tentacle"}
 }
 
-// DefaultRelease is the one that every supported release of Proxmox VE can install.
+// DefaultRelease is the one that every supported release of Proxmox VE can install on amd64.
 const DefaultRelease = "squid"
 
 // ReleaseFor is the release for a site that names none, given the versions of Ceph's daemons and of its client on the nodes: that of the
-// daemons, else DefaultRelease unless a client is newer, since apt would not downgrade it. It is "" for a release that is not known here.
-func ReleaseFor(daemons, clients []string) string {
+// daemons, else the oldest that exists for their architectures unless a client is newer, since apt would not downgrade it.
+// It is "" for a release that is not known here.
+func ReleaseFor(daemons, clients []string, archs ...string) string {
 	if len(daemons) > 0 {
 		return ReleaseOf(daemons[0])
 	}
 	release := DefaultRelease
+	if slices.Contains(archs, arm64) {
+		release = "tentacle"
+	}
 	for _, version := range clients {
 		release = max(release, ReleaseOf(version)) // Ceph names its releases in alphabetical order
 	}

@@ -34,7 +34,9 @@ type Running struct {
 	// Notes are the entries below NotePrefix, by their full keys.
 	Notes map[string]string
 	// Versions counts daemons by kind and version banner, also kinds that Proxmox VE does not manage, such as rgw.
-	Versions map[string]map[string]int
+	Versions Versions
+	// FileStore are the OSDs that use that back end.
+	FileStore []string
 }
 
 // Process is a daemon with the version that it last started with.
@@ -190,11 +192,15 @@ func (r *Running) addProcesses(a *answerReader, kind string) {
 		Name    string `json:"name"`
 		OSD     int    `json:"id"`
 		Version string `json:"ceph_version_short"`
+		Store   string `json:"osd_objectstore"`
 	}
 	a.decode(kind, &list)
 	for _, d := range list {
 		p := Process{Kind: kind, ID: d.Name, Version: d.Version, Up: kind != "mon" || r.Status.InQuorum(d.Name)}
 		if kind == "osd" {
+			if d.Store == "filestore" {
+				r.FileStore = append(r.FileStore, "osd."+strconv.Itoa(d.OSD))
+			}
 			o, _ := r.Map.OSD(d.OSD)
 			if !o.Up && !o.In {
 				continue

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -62,6 +63,12 @@ func (s Step) JudgeCluster(r *Running) *Obstacle {
 			"ceph osd dump | grep require_osd_release", "ceph osd require-osd-release " + s.From,
 		}
 	}
+	if len(r.FileStore) > 0 { // Ceph's own warning can be muted
+		return &Obstacle{
+			"FileStore is in use by " + strings.Join(r.FileStore, ", "), "only BlueStore OSDs: from reef on, no other starts",
+			"ceph osd count-metadata osd_objectstore", "destroy these OSDs and create them again, one at a time",
+		}
+	}
 	if s.To != "tentacle" || r.MonRelease == s.To {
 		return nil
 	}
@@ -79,7 +86,7 @@ func (s Step) JudgeNode(installed map[string]string) *Obstacle {
 	const update = "install the node's updates first: pxrun apply rolling_upgrade"
 	manager, have := installed["pve-manager"], installed["ceph-base"]
 	switch needs := Installable[s.To]; {
-	case !slices.Contains(Offered(pve.Major(manager)), s.To):
+	case !slices.Contains(Offered(pve.Major(manager), ""), s.To):
 		return &Obstacle{"Proxmox VE " + manager + " has no Ceph " + s.To, "a release of Proxmox VE that offers it", "pveversion", "upgrade Proxmox VE first: pxrun apply major_upgrade"}
 	case !needs.In(installed):
 		return &Obstacle{needs.Saw(installed), needs.Want(), needs.Look(), update}
