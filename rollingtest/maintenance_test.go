@@ -88,6 +88,9 @@ func TestScenarioMaintenanceWithoutPower(t *testing.T) {
 		require.Contains(t, <-w.subjects, "pve1 has been out for maintenance for 3m")
 		require.Contains(t, <-w.subjects, "pve1 has been out for maintenance for 6m")
 		w.requireOut()
+		_, status := w.controller().run("status", "-i", w.site)
+		require.Contains(t, status, "pve1 is down for maintenance")
+		require.NotContains(t, status, "check its power")
 
 		code, out := w.controller().run("approve", "-i", w.site)
 		require.Zero(t, code, out)

@@ -41,7 +41,7 @@ var nodeFaults = []single{
 	{
 		name: "sshd says nothing when a node is to be emptied", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "sshd-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"pve1 has not come back within 8m0s", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 is back in the cluster, but pxrun has not reached it within 8m0s", "leave its power on", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "sshd says nothing when a node is back", shape: three(),

@@ -162,12 +162,21 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	if len(s.doc.Notifies) > 0 {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
-	status := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	wanted := pve.WantedCluster(cluster, s.doc.Site)
+	report := health.Judge(snapshot, wanted)
+	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
+	recorded := status.Report.Findings[len(report.Findings):]
+	if snapshot.Reserved = reservations(status.Left); len(snapshot.Reserved) > 0 { // only the records say why a node is off
+		report = health.Judge(snapshot, wanted)
+	}
+	status.Report = report.Folded()
+	status.Report.Findings, status.Report.Upkeep = append(status.Report.Findings, recorded...), upkeep
 	return status
 }
 
-func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
 	if m.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
@@ -177,9 +186,7 @@ func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inv
 	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache)
 	save()
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
-	status := ClusterStatus{Site: s.Name, Report: health.Judge(snapshot, pve.WantedCluster(cluster, s.doc.Site)).Folded()}
-	status.Report.Upkeep = upkeep
-	return status
+	return snapshot, upkeep
 }
 
 func (m *Monitor) leftInCluster(site Site, cluster *inventory.Cluster) ([]event.Pending, error) {

@@ -21,9 +21,11 @@ type Lost struct {
 	Answers bool
 	// Stopped are services of a single node without which it cannot be in the cluster.
 	Stopped []string
-	host    string // in the inventory, of a single node
-	asked   bool
-	err     error
+	// ReservedBy is the run that has handed a single node over for manual work.
+	ReservedBy string
+	host       string // in the inventory, of a single node
+	asked      bool
+	err        error
 }
 
 // cause is the name under which others follow from it.
@@ -77,6 +79,9 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 				key = "stopped on " + name
 			}
 		}
+		if !one.Answers && state.HandedOverBy != "" {
+			one.ReservedBy, key = state.HandedOverBy, "reserved "+name
+		}
 		if i, known := index[key]; known {
 			groups[i].Names = append(groups[i].Names, name)
 			continue
@@ -122,6 +127,10 @@ func (l Lost) finding() Finding {
 		f.Node = l.host
 	}
 	switch {
+	case l.ReservedBy != "":
+		f.Saw = fmt.Sprintf("%s is down for maintenance: run %s has handed it over for manual work", who, l.ReservedBy)
+		f.Look = "pxrun runs show " + l.ReservedBy
+		f.Remedy = fmt.Sprintf("when the work is done and the node is up: pxrun approve %[1]s, or pxrun resume %[1]s if that run has ended", l.ReservedBy)
 	case len(l.Stopped) > 0:
 		f.Saw = fmt.Sprintf("%s is out of the cluster: %s does not run on it", who, strings.Join(l.Stopped, ", "))
 		f.Look = "systemctl status " + strings.Join(l.Stopped, " ")

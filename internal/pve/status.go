@@ -301,6 +301,9 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			f.Severity, f.Check = Critical, "reachable"
 			if e, ok := errors.AsType[*transport.UnreachableError](s.Err); ok && e.Hint != "" {
 				f.Remedy = e.Hint
+				if e.Phase == "connect" && slices.ContainsFunc(witnesses, func(m NodeState) bool { return m.Members.Online(s.Host) }) {
+					f.Remedy = "the cluster sees it online, so leave its power on: check its management network, firewall and sshd"
+				}
 			}
 			if f.Follows = cause; s.Err != nil && cause != "" {
 				continue // told with the loss

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -17,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 //go:embed failover_drill.md
@@ -32,6 +34,8 @@ type failoverDrillArgs struct {
 	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's management controller. Without this block corosync is stopped."`
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
+
+	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // drillFence is how the power is cut.
@@ -120,6 +124,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
 	}
+	refusals = append(refusals, gates.NextBoot(ctx, t, node, args.Decided, boot.Ahead{})...)
 	if args.Fence == nil {
 		dog, err := watchdogOn(ctx, t, node)
 		if refusal := w.fencesItself(node, dog, err); refusal != nil {

@@ -30,6 +30,8 @@ type fenceDeviceArgs struct {
 	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do when guests run on a node whose power is to be cut: refuse, or lose them."`
 	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the controller may take to do it."`
 	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to restart and be seen by every node again."`
+
+	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Validate checks the address, which becomes an argument on another host.

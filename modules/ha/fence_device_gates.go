@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 // cutRefusals are the reasons to leave a node its power: what the cluster, Ceph and the guests on it would lose.
@@ -17,7 +20,23 @@ func (d device) cutRefusals(ctx context.Context, t module.Target, whose identity
 			refusals = append(refusals, one)
 		}
 	}
-	return append(refusals, d.clusterRefuses(ctx, t)...)
+	return slices.Concat(refusals, d.clusterRefuses(ctx, t), d.bootRefuses(ctx, t))
+}
+
+// bootRefuses checks the next boot of a node that can tell. One that cannot is what the power is cut for.
+func (d device) bootRefuses(ctx context.Context, t module.Target) module.Refusals {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	var next boot.State
+	conn, err := t.Conn(ctx, d.node)
+	if err == nil {
+		next, err = boot.Ask(ctx, conn)
+	}
+	if err != nil {
+		t.Warn(d.node, "its next boot is not checked: "+err.Error())
+		return nil
+	}
+	return gates.JudgeBoot(t, d.node, next, nil, d.args.Decided, boot.Ahead{})
 }
 
 // unproved refuses to cut the power by a controller that may be another machine's.

@@ -55,7 +55,11 @@ func TestLabFenceDevice(t *testing.T) {
 	require.ErrorContains(t, err, `confirm = "pve3"`)
 	_, err = three.Plan(fence, device+"power = \"off\"\nconfirm = \"pve3\"")
 	require.ErrorContains(t, err, "vm:100, vm:101 on it")
-	require.Equal(t, []string{"cut the power of pve3"}, three.Converge(fence, device+"power = \"off\"\nconfirm = \"pve3\"\nguests = \"lose\""))
+	const cut = device + "power = \"off\"\nconfirm = \"pve3\"\nguests = \"lose\"\n"
+	target.Must("pve3", "{ cat /etc/network/interfaces; echo '# staged'; } >/etc/network/interfaces.new")
+	_, err = three.Plan(fence, cut)
+	require.ErrorContains(t, err, "network:pending")
+	require.Equal(t, []string{"cut the power of pve3"}, three.Converge(fence, cut+`decided = { "network:pending" = "a comment" }`))
 	require.False(t, target.Lab.Machine("pve3").Powered())
 	require.Equal(t, []string{"switch the power of pve3 on"}, three.Converge(fence, device+`power = "on"`))
 	target.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ]`)

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 //go:embed boot_ready.md
@@ -20,6 +21,10 @@ var bootReadyDoc string
 type bootReadyArgs struct {
 	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Make the repairs that are safe. With false, what needs one is refused."`
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings to accept as they are, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
+}
+
+func (a bootReadyArgs) rules() gates.BootRules {
+	return gates.BootRules{Decided: a.Decided, Repair: a.Repair}
 }
 
 func bootReady() module.Module {
@@ -42,19 +47,19 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 	if err != nil {
 		return nil, err
 	}
-	v := args.judge(host, proofs, nil)
-	if stage == major.Installed && len(v.refusals)+len(v.repairs) == 0 { // last, since it is slow and fails on what is yet to be repaired
+	v := args.rules().Judge(host, proofs, nil)
+	if stage == major.Installed && len(v.Refusals)+len(v.Repairs) == 0 { // last, since it is slow and fails on what is yet to be repaired
 		proof, err := recheckProof(ctx, t)
 		if err != nil {
 			return nil, err
 		}
-		v = args.judge(host, append(proofs, proof), nil)
+		v = args.rules().Judge(host, append(proofs, proof), nil)
 	}
-	if len(v.refusals) > 0 || len(v.repairs) == 0 {
-		return nil, v.report(t)
+	if len(v.Refusals) > 0 || len(v.Repairs) == 0 {
+		return nil, v.Report(t)
 	}
 	var summaries, scripts []string
-	for _, f := range v.repairs {
+	for _, f := range v.Repairs {
 		summaries, scripts = append(summaries, f.Repair.Summary), append(scripts, f.Repair.Script)
 	}
 	change.Summary = strings.Join(summaries, "; ") + "; then check again and repair what that shows"
@@ -112,14 +117,14 @@ func (a bootReadyArgs) repair(ctx context.Context, t module.Target) error {
 		if err != nil {
 			return err
 		}
-		v := a.judge(host, proofs, tried)
-		if len(v.refusals) > 0 {
-			return v.report(t)
+		v := a.rules().Judge(host, proofs, tried)
+		if len(v.Refusals) > 0 {
+			return v.Report(t)
 		}
-		if len(v.repairs) == 0 {
+		if len(v.Repairs) == 0 {
 			return nil
 		}
-		f := v.repairs[0]
+		f := v.Repairs[0]
 		t.Log(host, f.Text+": "+f.Repair.Script)
 		r, err := apt.Job(ctx, t, host, "boot-repair", transport.Command{Script: f.Repair.Script, Env: apt.Get().Env})
 		if err != nil && r.Exit == 0 {
@@ -129,7 +134,7 @@ func (a bootReadyArgs) repair(ctx context.Context, t module.Target) error {
 		if err != nil {
 			// Half a repair can pass its proof: a driver that is built, but not in the initramfs.
 			tried[f.Name] = "pxrun failed to " + f.Repair.Summary + ": " + err.Error()
-			return a.judge(host, proofs, tried).report(t)
+			return a.rules().Judge(host, proofs, tried).Report(t)
 		}
 	}
 }

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/sourcegraph/conc"
 )
 
 //go:embed handover.md
@@ -26,6 +28,8 @@ type handoverArgs struct {
 	Tolerate    inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept      []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"OSD_DOWN\"]"`
 	Ignore      []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
+
+	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Validate checks the names of gates, and that reminders do not flood anybody.
@@ -59,9 +63,14 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 		return nil, err
 	}
 	h := &handing{host: host, args: args, resumed: heldBy != ""}
+	if !h.resumed {
+		if refusals := planNextBoot(ctx, t, host, args.Decided); len(refusals) > 0 {
+			return nil, refusals
+		}
+	}
 	// The wait is a change of its own, without an undo: once it has begun, the engine reverts nothing on the host by itself.
 	return []module.Change{{
-		ID: holdID(host), Host: host, Action: module.Run, Imperative: true, Undo: holdUndo(host), Prepares: !h.resumed,
+		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: holdUndo(host), Prepares: !h.resumed,
 		Summary: "verify that the cluster can do without " + host + ", and reserve it", Apply: h.reserve,
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
@@ -85,10 +94,19 @@ func (h *handing) reserve(ctx context.Context, t module.Target) error {
 	if !h.resumed {
 		o.Settle = h.args.Wait
 	}
-	refusals, _, err := mayGoDown(ctx, t, h.host, o)
+	var nextBoot module.Refusals
+	checkBoot := func() { nextBoot = gates.NextBoot(ctx, t, h.host, h.args.Decided, boot.Ahead{}) }
+	var beside conc.WaitGroup
+	beside.Go(checkBoot)
+	refusals, waited, err := mayGoDown(ctx, t, h.host, o)
+	beside.Wait()
 	if err != nil {
 		return err
 	}
+	if waited {
+		checkBoot()
+	}
+	refusals = append(refusals, nextBoot...)
 	if len(refusals) > 0 && !h.resumed { // closed gates must not keep a node from returning
 		return refusals
 	}

@@ -16,7 +16,8 @@ import (
 // drain the node again.
 const confirmedFile = notesDir + "/handover-done"
 
-func holdID(host string) string { return host + "/hold" }
+// HoldID is the id of the temporary change that reserves a host for manual work.
+func HoldID(host string) string { return host + "/hold" }
 
 // holdUndo runs only on the node itself. If the node is off, the reservation outlasts a pxrun release.
 func holdUndo(host string) *module.Undo {
@@ -101,7 +102,7 @@ func (w *world) endHold(node string) []module.Change {
 	}
 	undo := holdUndo(node)
 	return []module.Change{{
-		ID: node + "/unhold", Host: node, Action: module.Update, Summary: undo.Summary, Undoes: []string{holdID(node)},
+		ID: node + "/unhold", Host: node, Action: module.Update, Summary: undo.Summary, Undoes: []string{HoldID(node)},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return runOn(ctx, t, node, "end its reservation", undo.Command)
 		},

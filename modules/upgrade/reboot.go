@@ -31,6 +31,8 @@ type rebootArgs struct {
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+
+	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 var guestID = regexp.MustCompile(`^(vm|ct):[1-9][0-9]*$`)
@@ -97,15 +99,17 @@ type start struct {
 	// sent is the restart that pxrun asked for last, pinned are the kernels that it holds for a fallback. nil if there is none.
 	sent   *sentNote
 	pinned *pinNote
+	// more are the results of further commands.
+	more []transport.Result
 }
 
-// readStart reads a node in one round trip.
-func readStart(ctx context.Context, t module.Target, host string) (start, error) {
+// readStart reads a node in one round trip, with the commands in more.
+func readStart(ctx context.Context, t module.Target, host string, more ...transport.Command) (start, error) {
 	conn, err := t.Conn(ctx, host)
 	if err != nil {
 		return start{}, err
 	}
-	results, err := conn.Batch(ctx, []transport.Command{packages.BootProbe(), notesProbe})
+	results, err := conn.Batch(ctx, append([]transport.Command{packages.BootProbe(), notesProbe}, more...))
 	if err != nil {
 		return start{}, fmt.Errorf("%s: inspect its kernels: %w", host, err)
 	}
@@ -113,7 +117,7 @@ func readStart(ctx context.Context, t module.Target, host string) (start, error)
 	if err != nil {
 		return start{}, fmt.Errorf("%s: %w", host, err)
 	}
-	s := start{Boot: boot}
+	s := start{Boot: boot, more: results[2:]}
 	if err := results[1].Err(notesProbe); err != nil {
 		return start{}, fmt.Errorf("%s: read pxrun's restart records: %w", host, err)
 	}
@@ -150,6 +154,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 		}
 		if next.predicted == "" && len(refusals) == 0 && !tended(ctx, t, host) {
 			refusals = gates.Look(ctx, t, host, gateOptionsOf(ctx, t, host, args)).Refusals("restart " + host)
+		}
+		if args.Mode != rebootMajor { // which has major_check and boot_ready, and their repairs, before it
+			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided)...)
 		}
 		if len(refusals) > 0 {
 			return nil, refusals
@@ -244,13 +251,8 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 	case restarted && args.Mode == packages.RebootAlways:
 		needed = len(s.Reasons()) > 0
 	}
-	switch {
-	case !needed && coming == "":
+	if !needed && coming == "" {
 		return decision{}, nil
-	case coming == "" && s.Doubt() != "":
-		return decision{}, &module.Refusal{
-			Saw: s.Doubt(), Want: "a known kernel for the next boot", Look: "proxmox-boot-tool kernel list; ls /boot", Fix: "update-initramfs -u -k <kernel>; or, if a pin names it, proxmox-boot-tool kernel unpin",
-		}
 	}
 	d := decision{restart: true, reasons: packages.Texts(reasons), predicted: coming}
 	if args.Fallback && coming == "" && s.Next() != s.Running {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -19,7 +20,7 @@ import (
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
 func restart(ctx context.Context, t module.Target, host string, args rebootArgs) error {
-	s, err := readStart(ctx, t, host)
+	s, err := readStart(ctx, t, host, boot.Probe)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -28,15 +29,25 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs)
 	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
-	refusals, _, err := mayGoDown(ctx, t, host, o)
+	refusals, waited, err := mayGoDown(ctx, t, host, o)
 	if err != nil {
 		return module.Untouched(err)
+	}
+	switch next, unread := boot.Read(s.more[0].Stdout); {
+	case len(refusals) > 0:
+	case waited || unread != nil:
+		refusals = gates.NextBoot(ctx, t, host, args.Decided, boot.Ahead{})
+	default:
+		refusals = gates.JudgeBoot(t, host, next, nil, args.Decided, boot.Ahead{})
 	}
 	if len(refusals) > 0 {
 		return module.Untouched(refusals)
 	}
 	stopping := guestsOn(ctx, t, host)
 	expect := s.Next()
+	if s.Doubt() != "" { // and decided: the boot loader chooses
+		expect = ""
+	}
 	if err := send(ctx, t, host, s, expect, o.Stay); err != nil {
 		return err
 	}
@@ -220,13 +231,22 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 		return errors.New(b.String())
 	}
 	t.Record(host, module.NodeDown{Saw: w.last})
-	fmt.Fprintf(&b, "%s has not come back within %s (return_within)", host, limit)
+	seen, online := seenByOthers(ctx, t, host)
+	what := "has not come back"
+	look := "its console, or its management controller (fence_device reports the power state)"
+	next := "switch the power off and on if it hangs; in the boot menu, choose the kernel that ran before if the new one does not come up"
+	if online {
+		what = "is back in the cluster, but pxrun has not reached it"
+		look = "from another node, ssh to its address in /etc/pve/corosync.conf, or use its console: " +
+			"ip -br addr; ifquery -c -a; systemctl status networking ssh; pve-firewall status"
+		next = "leave its power on: it runs. Repair its management network, firewall or SSH server"
+	}
+	fmt.Fprintf(&b, "%s %s within %s (return_within)", host, what, limit)
 	fmt.Fprintf(&b, "\n  saw: SSH from here: %s", w.last)
-	for _, line := range seenByOthers(ctx, t, host) {
+	for _, line := range seen {
 		b.WriteString("\n  saw: " + line)
 	}
-	b.WriteString("\n  look: its console, or its management controller (fence_device reports the power state)")
-	b.WriteString("\n  next: switch the power off and on if it hangs; in the boot menu, choose the kernel that ran before if the new one does not come up. Then: pxrun resume, or pxrun release " + host)
+	fmt.Fprintf(&b, "\n  look: %s\n  next: %s. Then: pxrun resume, or pxrun release %s", look, next, host)
 	b.WriteString("\n  left: what this run has set for the node (maintenance, noout, kernel pins, stopped guests) stays until then: pxrun status")
 	return errors.New(b.String())
 }
@@ -241,12 +261,12 @@ for a in "$@"; do
 done
 tr -d '\n' </etc/pve/.members | grep -o "\"$node\": *{[^}]*}" | grep -o '"online": *[01]'`
 
-// seenByOthers asks the first other node that answers.
-func seenByOthers(ctx context.Context, t module.Target, host string) []string {
+// seenByOthers asks the first other node that answers. online says that the cluster sees the host.
+func seenByOthers(ctx context.Context, t module.Target, host string) (seen []string, online bool) {
 	h, ok := t.Site().Host(host)
 	c, clustered := t.Site().Cluster(h.Cluster)
 	if !ok || !clustered {
-		return nil
+		return nil, false
 	}
 	args := []string{host, h.Address}
 	if h.Node != nil {
@@ -268,19 +288,18 @@ func seenByOthers(ctx context.Context, t module.Target, host string) []string {
 		if err != nil {
 			continue
 		}
-		var out []string
 		for line := range strings.Lines(r.Out()) {
 			switch line = strings.TrimSpace(line); {
 			case strings.HasPrefix(line, `"online"`) && strings.HasSuffix(line, "1"):
-				line = "the cluster sees it online"
+				line, online = "the cluster sees it online", true
 			case strings.HasPrefix(line, `"online"`):
 				line = "the cluster does not see it"
 			}
-			out = append(out, "from "+other+": "+line)
+			seen = append(seen, "from "+other+": "+line)
 		}
-		return out
+		return seen, online
 	}
-	return nil
+	return nil, false
 }
 
 // guestsOn are the guests that run on a node, those that go down with it. It is for the report only.

@@ -14,6 +14,10 @@ import (
 
 const laterKernel = "7.0.1-1-pve"
 
+func addKernel(version string) string {
+	return "touch /boot/vmlinuz-" + version + "; update-initramfs -c -k " + version + "; update-grub"
+}
+
 func nobody() string { return "" }
 
 // rebootLab is a formed cluster of three nodes whose pve2 is worked on.
@@ -47,7 +51,7 @@ func TestRebootOnALab(t *testing.T) {
 			require.Empty(t, summaries(t, tgt, `mode = "never"`))
 			require.Equal(t, []string{"restart pve2: a restart is asked for in any case"}, summaries(t, tgt, `mode = "always"`))
 
-			tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel)
+			tgt.Must("pve2", addKernel(laterKernel))
 			require.Empty(t, summaries(t, tgt, `mode = "never"`))
 			before := tgt.Lab.Machine("pve2").BootID()
 			made := tgt.Converge(reboot(nobody), "")
@@ -95,7 +99,7 @@ func TestRebootThatWasPlannedBeforeTheNodeRestartedDoesNothing(t *testing.T) {
 func TestRebootIsRefused(t *testing.T) {
 	t.Parallel()
 	tgt := rebootLab(t, nil)
-	tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel)
+	tgt.Must("pve2", addKernel(laterKernel))
 	refused := func(hcl string, parts ...string) {
 		t.Helper()
 		_, err := tgt.Plan(reboot(nobody), hcl)
@@ -175,7 +179,7 @@ func TestRebootFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			tgt := rebootLab(t, nil)
-			tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel)
+			tgt.Must("pve2", addKernel(laterKernel))
 			changes, err := tgt.Plan(reboot(nobody), test.hcl)
 			require.NoError(t, err)
 			test.fault.Target = "pve2"
@@ -195,7 +199,7 @@ func TestRebootFaults(t *testing.T) {
 func TestRebootDoesNotTryTheSameKernelAgainAndAgain(t *testing.T) {
 	t.Parallel()
 	tgt := rebootLab(t, nil)
-	tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel)
+	tgt.Must("pve2", addKernel(laterKernel))
 	tgt.Fault(lab.Fault{Kind: "old-kernel", Target: "pve2"})
 	changes, err := tgt.Plan(reboot(nobody), "")
 	require.NoError(t, err)
@@ -223,7 +227,7 @@ func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 			t.Run(name+map[bool]string{true: " with an ESP"}[esp], func(t *testing.T) {
 				t.Parallel()
 				tgt := rebootLab(t, func(s *lab.Spec) { s.Hosts[1].ESP = esp })
-				tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel)
+				tgt.Must("pve2", addKernel(laterKernel))
 				changes, err := tgt.Plan(reboot(nobody), hcl)
 				require.NoError(t, err)
 				require.Equal(t, []string{"pve2/pin", "pve2/reboot", "pve2/unpin"}, ids(changes))
@@ -268,7 +272,7 @@ func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 func TestPinsOfPeopleAreKept(t *testing.T) {
 	t.Parallel()
 	tgt := rebootLab(t, nil)
-	tgt.Must("pve2", "touch /boot/vmlinuz-"+laterKernel+" /boot/initrd.img-"+laterKernel+" /boot/vmlinuz-8.0.1-1-pve /boot/initrd.img-8.0.1-1-pve; proxmox-boot-tool kernel pin "+laterKernel)
+	tgt.Must("pve2", addKernel(laterKernel)+"; "+addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel)
 	require.Equal(t, []string{
 		"pin kernel " + laterKernel + " for the next start of pve2, 6.17.2-1-pve for those after it",
 		"restart pve2: it runs kernel 6.17.2-1-pve, and the next start takes " + laterKernel + ", to which it is pinned",

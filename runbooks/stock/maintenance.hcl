@@ -23,7 +23,7 @@ runbook "maintenance" {
   }
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore ignore_preflight backups_within ignore_checks allow_failed may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate ignore decided ignore_preflight backups_within ignore_checks allow_failed may_stop" {}
 
   # Time limits. The work itself has none.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
@@ -64,6 +64,7 @@ runbook "maintenance" {
       ceph_accept   = arg.ceph_accept
       tolerate      = arg.tolerate
       ignore        = arg.ignore
+      decided       = arg.decided
     }
 
     task "node_healthy" "verify" {

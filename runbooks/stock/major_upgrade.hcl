@@ -170,6 +170,7 @@ runbook "major_upgrade" {
       ceph_accept     = concat(arg.ceph_accept, ["legacy_keys"])
       tolerate        = arg.tolerate
       ignore          = arg.ignore
+      decided         = arg.decided
     }
 
     task "node_healthy" "verify" {

@@ -183,6 +183,11 @@ runbook "rolling_upgrade" {
     default     = []
     description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network"
   }
+  argument "decided" {
+    type        = map(string)
+    default     = {}
+    description = "Findings about a node's next boot to accept, by name, each with a reason"
+  }
   argument "ignore_preflight" {
     type        = list(string)
     default     = []
@@ -341,6 +346,7 @@ runbook "rolling_upgrade" {
       ceph_accept     = arg.ceph_accept
       tolerate        = arg.tolerate
       ignore          = arg.ignore
+      decided         = arg.decided
     }
 
     task "node_healthy" "verify" {

@@ -128,13 +128,14 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 }
 
 // pin fixes the present name, so that no configuration has to change. It matches the permanent address, which bonds, bridges and
-// VLANs do not inherit, and takes itself back unless udev chooses it.
+// VLANs do not inherit, and takes itself back unless udev chooses it. It has no AlternativeNamesPolicy: an alternative
+// name under a new kernel can be the pinned name of another NIC, which then cannot get it.
 func (c card) pin() major.Repair {
 	file := linkDir + "50-pxrun-" + c.name + ".link"
 	return major.Repair{
 		Summary: "pin the name " + c.name + " to " + c.mac(),
 		Script: fmt.Sprintf(`f=%s; mkdir -p "${f%%/*}"
-printf '[Match]\nPermanentMACAddress=%s\n[Link]\nName=%s\nAlternativeNamesPolicy=database onboard slot path mac\n' >$f && chmod 644 $f
+printf '[Match]\nPermanentMACAddress=%s\n[Link]\nName=%s\n' >$f && chmod 644 $f
 udevadm test-builtin --action=%s net_setup_link /sys/class/net/%[3]s 2>/dev/null |
   grep -qxF ID_NET_LINK_FILE=$f || { rm -f $f; echo "udev does not use $f" >&2; exit 1; }`, file, c.mac(), c.name, shellescape.Quote(c.last("action"))),
 		Revert: "rm -f " + file,

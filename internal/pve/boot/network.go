@@ -2,8 +2,6 @@ package boot
 
 import (
 	"cmp"
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,14 +9,17 @@ import (
 )
 
 // networkScript takes the configuration from the files and from ifquery, which expands ranges and follows source lines.
-const networkScript = `echo "unit $(systemctl is-enabled networking.service 2>/dev/null)"
-for u in systemd-networkd NetworkManager; do if [ "$(systemctl is-enabled $u.service 2>/dev/null)" = enabled ]; then echo "manager $u"; fi; done
-i=/etc/network/interfaces
+// ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for too.
+const networkScript = `i=/etc/network/interfaces
 for f in $i $i.d/*; do if [ -f "$f" ]; then awk '{ print "conf", $0 }' "$f"; fi; done
-if [ -f $i.new ] && ! cmp -s $i $i.new; then echo pending; fi
 if o=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 printf '%s\n' "$o" | sed "s/^/$k /"
 ifquery -c -a 2>/dev/null | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
+for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
+	if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf; then
+		printf '%s\n' "$o" | grep -qwiF "$a" || echo "loses $a"
+	fi
+done
 grep -hs '^[^#]*"net"' /etc/udev/rules.d/*.rules | sed -n 's/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p'
 if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi`
 
@@ -54,24 +55,21 @@ func (n network) findings() (f findings) {
 		f.add(major.Decision, "network:ifquery", "ifquery -a fails: "+n.last("broken"), "correct /etc/network/interfaces, or reinstall ifupdown2")
 	}
 	if n.has("pending") {
-		f.add(major.Decision, "network:pending", "the restart would activate the untested /etc/network/interfaces.new", "apply or revert the pending network changes")
+		f.add(major.Decision, "network:pending", "the restart would activate the untested /etc/network/interfaces.new",
+			"apply or revert the pending changes under System > Network (diff /etc/network/interfaces /etc/network/interfaces.new)")
 	}
-	if n.has("differs") {
+	if n.has("firewall") {
+		f.add(major.Decision, "firewall:pending", "the restart would activate the untested /etc/pve/local/host.fw.new",
+			"compare it with host.fw, then move it there or remove it")
+	}
+	// ifquery -c also fails on options that it cannot read back, so a difference alone is no reason to stop.
+	switch differs := slices.Concat(n.facts["differs"], n.facts["loses"]); {
+	case len(differs) > 0 && slices.Contains(n.facts["edited"], "network") && !n.has("broken"):
+		f.add(major.Decision, "network:unapplied",
+			"the network configuration was edited since the last boot and differs from the running state of "+list(differs),
+			"compare them with ifquery -c -a; then undo the edit, or apply it with ifreload -a with the console at hand")
+	case n.has("differs"):
 		f.add(major.Note, "network:differs", "the running state of "+list(n.facts["differs"])+" differs from the configuration that the restart applies", "compare them with ifquery -c -a")
-	}
-	return f
-}
-
-var restartsFRR = regexp.MustCompile(`^(pre-|post-)?up\s.*(\s(re)?start\s+frr|service\s+frr\s+(re)?start)\b`)
-
-// frr finds a hook that waits for FRR, whose unit waits for the network from Proxmox VE 9 on.
-func (n network) frr() (f findings) {
-	for _, line := range n.facts["conf"] {
-		if restartsFRR.MatchString(line) && !strings.Contains(line, "is-active") && !strings.Contains(line, "--no-block") {
-			f.add(major.Blocker, "network:frr", fmt.Sprintf("%q in the network configuration deadlocks the boot of Proxmox VE 9", line),
-				"restart FRR only if it runs: post-up if systemctl is-active -q frr; then systemctl restart frr; fi")
-			break
-		}
 	}
 	return f
 }

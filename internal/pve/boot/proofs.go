@@ -22,7 +22,7 @@ type Proof struct {
 
 // Proofs judges the next boot with the packages that are installed now. Repairs are in the order in which they must be made.
 func (s State) Proofs() []Proof {
-	next, network := s.Next(), s.network.findings()
+	next, network := s.Next(), append(s.network.findings(), s.network.sdn(s.network.has("commits"))...)
 	if s.newSystemd() {
 		network = append(network, s.network.frr()...)
 	}
@@ -32,7 +32,8 @@ func (s State) Proofs() []Proof {
 		{"boot loader", "the boot loader is in place and lists kernel " + next, "proxmox-boot-tool status; efibootmgr -v; findmnt /boot/efi", s.proveLoader()},
 		{"NIC names", "udev keeps the names of the NICs in use (" + cmp.Or(list(s.usedCards()), "none") + ")", "udevadm test-builtin net_id /sys/class/net/NAME; ls /etc/systemd/network",
 			append(s.cardFindings(series(next) != series(s.Running)), s.proveLinkFiles()...)},
-		{"networking", "networking.service is enabled and its configuration parses", "systemctl is-enabled networking; ifquery -c -a", network},
+		{"networking", "the network comes up with the configuration that is in use", "systemctl is-enabled networking; ifquery -c -a", network},
+		{"system", "the devices of /etc/fstab exist, the host name stays, and sshd starts", "findmnt --verify; cat /etc/hostname; sshd -t", s.proveSystem()},
 	}
 	if len(s.drivers) > 0 {
 		proofs = append(proofs, Proof{"DKMS", "all DKMS modules are installed for kernel " + next, "dkms status", s.proveDrivers()})

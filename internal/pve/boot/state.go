@@ -1,8 +1,9 @@
 // Package boot judges whether a node will come back from its next restart: boot loader, kernel, drivers and network. Survey looks
-// ahead to a major upgrade; State.Proofs judge what is installed now. It decides on values and runs no command.
+// ahead to a major upgrade; State.Proofs judge what is installed now, State.Restart an ordinary restart.
 package boot
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -28,6 +30,8 @@ type State struct {
 	cards      []card
 	drivers    []driver
 	system     facts
+	// cephVersions is nil on a node without daemons of Ceph.
+	cephVersions ceph.Versions
 }
 
 // facts are the values of lines "key value", by key.
@@ -62,19 +66,32 @@ func script(name, text string) frame.Read {
 
 // required are the reads without which nothing can be judged.
 var required = []frame.Read{
-	script("packages", `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
-	script("loader", loaderScript),
-	script("network", networkScript),
-	script("cards", cardsScript),
-	script("dkms", dkmsScript),
-	script("system", systemScript),
+	script("boot_packages", `command -v dpkg-query >/dev/null || exit 0
+dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
+	script("boot_loader", loaderScript),
+	script("boot_staged", stagedScript),
+	script("boot_network", networkScript),
+	script("boot_hooks", hooksScript),
+	script("boot_cards", cardsScript),
+	script("boot_dkms", dkmsScript),
+	script("boot_system", systemScript),
+	sharedRead,
 }
 
 // Probe is the command whose output Read takes.
 var Probe = transport.Command{Timeout: 8 * time.Minute, Script: frame.Script(slices.Concat(
-	required, packages.ESPReads(),
+	required, []frame.Read{cephRead}, packages.ESPReads(),
 	slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }),
 )...)}
+
+// Ask runs Probe and reads its output.
+func Ask(ctx context.Context, conn transport.Conn) (State, error) {
+	r, err := conn.Run(ctx, Probe)
+	if err != nil {
+		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
+	}
+	return Read(r.Stdout)
+}
 
 // Read parses the output of Probe.
 func Read(stdout []byte) (State, error) {
@@ -82,25 +99,37 @@ func Read(stdout []byte) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}
-	text := func(name string) string { return string(frames[name].Text) }
-	for _, r := range required {
-		if a, ok := frames[r.Name]; !ok || a.RC != 0 {
-			said := strings.TrimSpace(text(r.Name))
-			return State{}, fmt.Errorf("inspect the boot setup: reading %q failed (exit %d): %s", r.Name, a.RC, said[strings.LastIndexByte(said, '\n')+1:])
-		}
-	}
-	s := State{
-		installed: pve.ParsePackages(frames["packages"].Text), loader: parseLoader(text("loader")), network: network{parseFacts(text("network"))},
-		cards: parseCards(text("cards")), drivers: parseDrivers(text("dkms")), system: parseFacts(text("system")),
-	}
-	for line := range strings.Lines(text("packages")) {
-		if f := strings.Fields(line); len(f) == 3 && !slices.Contains([]string{"installed", "config-files", "not-installed"}, f[2]) {
-			s.unfinished = append(s.unfinished, f[0])
-		}
+	s, err := parse(frames, required)
+	if err != nil {
+		return s, fmt.Errorf("inspect the boot setup: %w", err)
 	}
 	s.esps, s.kernelSize = packages.ParseESPSpace(frames)
 	s.Boot, err = packages.ParseBoot(frames)
 	return s, err
+}
+
+// parse reads the answers that are there. Those to needed must be.
+func parse(frames map[string]frame.Answer, needed []frame.Read) (State, error) {
+	text := func(name string) string { return string(frames[name].Text) + "\n" }
+	for _, r := range needed {
+		if a, ok := frames[r.Name]; !ok || a.RC != 0 {
+			said := strings.TrimSpace(text(r.Name))
+			return State{}, fmt.Errorf("reading %q failed (exit %d): %s", r.Name, a.RC, said[strings.LastIndexByte(said, '\n')+1:])
+		}
+	}
+	staged := text("boot_staged") + text(sharedRead.Name)
+	s := State{
+		installed: pve.ParsePackages(frames["boot_packages"].Text), loader: parseLoader(text("boot_loader")),
+		network: network{parseFacts(staged + text("boot_network") + text("boot_hooks"))}, cards: parseCards(text("boot_cards")),
+		drivers: parseDrivers(text("boot_dkms")), system: parseFacts(staged + text("boot_system")),
+		cephVersions: ceph.ParseVersions(text(cephRead.Name)),
+	}
+	for line := range strings.Lines(text("boot_packages")) {
+		if f := strings.Fields(line); len(f) == 3 && !slices.Contains([]string{"installed", "config-files", "not-installed"}, f[2]) {
+			s.unfinished = append(s.unfinished, f[0])
+		}
+	}
+	return s, nil
 }
 
 func (s State) has(name string) bool { return s.installed[name] != "" }

@@ -20,7 +20,8 @@ var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(std
 }}
 
 func (s State) survey() []major.Finding {
-	return slices.Concat(s.surveyLoader(), s.surveyKernel(), s.surveyDrivers(), s.cardFindings(true), s.network.findings(), s.network.frr())
+	return slices.Concat(s.surveyLoader(), s.surveyKernel(), s.surveyDrivers(), s.cardFindings(true), s.network.findings(), s.network.frr(),
+		s.network.sdn(true), s.proveSystem())
 }
 
 func (s State) surveyKernel() (f findings) {

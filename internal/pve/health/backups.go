@@ -83,8 +83,15 @@ func (u *Upkeep) backupLogs(s Snapshot) (newest map[string]backupLog, complete b
 	return newest, complete
 }
 
-// backupGaps gives, for each guest in an enabled job, the longest time between two of its backups.
-func backupGaps(n Node) (map[string]time.Duration, error) {
+// backupJob is an enabled job.
+type backupJob struct {
+	id, storage string
+	// gap is the longest time between two of its runs.
+	gap    time.Duration
+	guests []int
+}
+
+func backupJobs(n Node) ([]backupJob, error) {
 	if _, err := n.text("guests"); err != nil {
 		return nil, fmt.Errorf("the list of guests: %w", err)
 	}
@@ -96,18 +103,29 @@ func backupGaps(n Node) (map[string]time.Duration, error) {
 		}
 		files[r.Name] = text
 	}
-	pools, gaps := storage.ParsePools(files["u_pools"]), map[string]time.Duration{}
+	pools := storage.ParsePools(files["u_pools"])
+	var jobs []backupJob
 	for _, job := range slices.Concat(storage.ParseBackupJobs(files["u_jobs"]), storage.ParseCronJobs(files["u_cron"])) {
-		if job.Type != "vzdump" || job.Values["enabled"] != "" && !job.Is("enabled") {
-			continue
-		}
-		gap := config.LongestGap(job.Values["schedule"])
-		for _, number := range storage.Covered(job, n.Guests, pools) {
-			id := strconv.Itoa(number)
-			gaps[id] = min(gap, cmp.Or(gaps[id], gap))
+		if job.Type == "vzdump" && (job.Values["enabled"] == "" || job.Is("enabled")) {
+			jobs = append(jobs, backupJob{
+				id: job.ID, storage: cmp.Or(job.Values["storage"], "local"), gap: config.LongestGap(job.Values["schedule"]),
+				guests: storage.Covered(job, n.Guests, pools),
+			})
 		}
 	}
-	return gaps, nil
+	return jobs, nil
+}
+
+// backupGaps gives, for each guest in a job, the longest time between two of its backups.
+func backupGaps(jobs []backupJob) map[string]time.Duration {
+	gaps := map[string]time.Duration{}
+	for _, job := range jobs {
+		for _, number := range job.guests {
+			id := strconv.Itoa(number)
+			gaps[id] = min(job.gap, cmp.Or(gaps[id], job.gap))
+		}
+	}
+	return gaps
 }
 
 func (u *Upkeep) backups(s Snapshot) {
@@ -117,11 +135,12 @@ func (u *Upkeep) backups(s Snapshot) {
 		return
 	}
 	source := s.Nodes[s.shared]
-	gaps, err := backupGaps(source)
+	jobs, err := backupJobs(source)
 	if err != nil {
 		b.Error = err.Error()
 		return
 	}
+	gaps, results := backupGaps(jobs), u.backupTasks(s, jobs)
 	logs, complete := u.backupLogs(s)
 	for _, g := range source.Guests {
 		log, logged := logs[g.Type+"-"+g.ID]
@@ -129,6 +148,8 @@ func (u *Upkeep) backups(s Snapshot) {
 		switch {
 		case gaps[g.ID] == 0:
 			b.Uncovered = append(b.Uncovered, g.ID)
+		case (logged || complete) && results[g.ID].failedBefore(log, logged):
+			b.Failed = append(b.Failed, g.ID)
 		case recent && log.finished:
 			b.Current++
 		case recent && !log.failed && log.age <= backupGrace:
@@ -150,7 +171,7 @@ func (u *Upkeep) backups(s Snapshot) {
 			u.warn("", "backup", saw+": "+few(ids), look, remedy)
 		}
 	}
-	warn(b.Failed, "guests whose last backup failed", "grep ERROR /var/log/vzdump/*.log", "fix the cause, then run the job")
+	warn(b.Failed, "guests whose last backup failed", tasks+" --errors 1; grep ERROR /var/log/vzdump/*.log", "fix the cause, then run the job")
 	warn(b.Overdue, "guests whose backup is overdue", tasks, "check the job's storage and pvescheduler, then run the job")
 	warn(b.Never, "guests in a backup job that have no backup on record", tasks, "run the job, or wait for its first run")
 	warn(b.Uncovered, "guests in no enabled backup job", "cat /etc/pve/jobs.cfg", "add them to a job, for example with the module backup_job")

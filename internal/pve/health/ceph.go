@@ -29,6 +29,7 @@ type Ceph struct {
 // ceph judges what the monitors say. What the nodes that are lost explain follows from their loss.
 func (r *Report) ceph(n Node, all Snapshot) {
 	text, err := n.text("h_ceph")
+	text, _, _ = strings.Cut(text, versionsMark)
 	if err == nil && strings.TrimSpace(text) == "" {
 		return // there is no Ceph
 	}
@@ -48,7 +49,7 @@ func (r *Report) ceph(n Node, all Snapshot) {
 		Bytes: s.PGs.Bytes, Used: s.PGs.Used, Complains: s.Complaints(),
 	}
 	r.Ceph = c
-	why := r.explain(n, all, s)
+	why, half := r.explain(n, all, s), all.cephUpgrade()
 	for _, text := range c.Complains {
 		remedy, maintenance := cephRemedy(text)
 		f := pve.Finding{Severity: pve.Warning, Check: "ceph", Saw: text, Look: "ceph health detail", Remedy: remedy}
@@ -59,6 +60,9 @@ func (r *Report) ceph(n Node, all Snapshot) {
 		if maintenance {
 			f.Check = "maintenance"
 		}
+		if maintenance && half.To != "" {
+			f.Remedy = "leave it set: " + half.String()
+		}
 		f.Follows, f.Brief = why.of(name, s)
 		r.add(f)
 	}
@@ -68,4 +72,23 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	if saw := s.Serving(); saw != "" {
 		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable"})
 	}
+}
+
+// versionsMark parts Ceph's status from the versions of its daemons. Both are asked for at once.
+const versionsMark = "#versions"
+
+// cephUpgrade is an upgrade of Ceph that has begun and not ended.
+func (s Snapshot) cephUpgrade() ceph.Unfinished {
+	if s.shared < 0 {
+		return ceph.Unfinished{}
+	}
+	var installed []string
+	for _, n := range s.Nodes {
+		if version, err := n.text("h_ceph_installed"); err == nil {
+			installed = append(installed, strings.TrimSpace(version))
+		}
+	}
+	text, _ := s.Nodes[s.shared].text("h_ceph") // its failure is a finding of health
+	_, versions, _ := strings.Cut(text, versionsMark)
+	return ceph.ParseVersions(versions).Unfinished(installed...)
 }

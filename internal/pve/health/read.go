@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -41,6 +43,7 @@ var nodeReads = []frame.Read{
 	read("h_tasks", `tail -n 30 /var/log/pve/tasks/index`),
 	read("h_watchdog", `sh -c 'cat /sys/class/watchdog/watchdog0/identity; ls /run/watchdog-mux.active'`),
 	read("h_osds", `ls /var/lib/ceph/osd`),
+	read("h_ceph_installed", "sh -c "+shellescape.Quote(ceph.IfDaemons+`dpkg-query -W -f '${Version}' ceph-base`)),
 	read("h_jobs", detach.ListCommand("")),
 	read("h_service", `sh -c 'if [ -e "$1" ]; then cat "$1"; fi' sh `+OutOfService),
 }
@@ -52,7 +55,9 @@ var sharedReads = []frame.Read{
 	read("h_locks", `sh -c 'cd /etc/pve/nodes && grep -Hs "^lock:" */qemu-server/*.conf */lxc/*.conf'`),
 	read("h_lease", `sh -c 'if [ -e /etc/pve/priv/pxrun-lease.json ]; then cat /etc/pve/priv/pxrun-lease.json; fi'`),
 	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
-	{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'if [ -e /etc/pve/ceph.conf ]; then exec ceph --connect-timeout 10 -s -f json; fi'`},
+	{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c '[ -e /etc/pve/ceph.conf ] || exit 0
+ceph --connect-timeout 10 versions -f json 2>/dev/null |
+	{ ceph --connect-timeout 10 -s -f json </dev/null || exit; echo; echo "` + versionsMark + `"; cat; }'`},
 }
 
 var nodeProbe, sharedProbe = probeWith(false), probeWith(true)
@@ -103,6 +108,8 @@ type Snapshot struct {
 	shared int
 	// Dead tells a run whose process is known to be gone although its lease is still there. nil: nobody knows.
 	Dead func(run, controller string) bool
+	// Reserved names, by host, the run that has handed it over for manual work. A node that is off cannot say so itself.
+	Reserved map[string]string
 }
 
 // Read reads nodes at once, each in one round trip. If none of the first two could tell what all have alike, or both have lost the quorum that
@@ -205,6 +212,9 @@ func (s Snapshot) States() []pve.NodeState {
 	out := make([]pve.NodeState, len(s.Nodes))
 	for i, n := range s.Nodes {
 		out[i] = n.NodeState
+		if n.Err != nil {
+			out[i].HandedOverBy = s.Reserved[n.Host]
+		}
 	}
 	return out
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -40,9 +41,12 @@ type Reboot struct {
 
 // ReadWithUpkeep is Read with the upkeep in the same round trip. It brings the cache, which must not be nil, up to date.
 func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache) (Snapshot, *Upkeep) {
-	boot := slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }) // Perl
+	kernels := slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }) // Perl
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
-		reads := slices.Concat(boot, []frame.Read{packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead, backupLogsRead})
+		reads := slices.Concat(kernels, boot.PendingReads(), []frame.Read{
+			packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead,
+			backupLogsRead, backupTasksRead,
+		})
 		if shared {
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead})
 		}
@@ -61,6 +65,9 @@ func judgeUpkeep(s Snapshot, cache UpdateCache) *Upkeep {
 	if s.shared >= 0 {
 		u.rootCertificate(s.Nodes[s.shared])
 	}
+	if half := s.cephUpgrade(); half.To != "" {
+		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())
+	}
 	u.backups(s)
 	return u
 }
@@ -78,21 +85,38 @@ func (u *Upkeep) unreadable(n Node, check, what string, err error, look string) 
 }
 
 func (u *Upkeep) reboot(n Node) *Reboot {
-	boot, err := packages.ParseBoot(n.answers)
-	if err == nil && boot.Next() == "" {
-		err = errors.New(boot.Doubt())
+	kernels, err := packages.ParseBoot(n.answers)
+	if err == nil {
+		u.nextBoot(n, kernels)
+	}
+	if err == nil && kernels.Next() == "" {
+		err = errors.New(kernels.Doubt())
 	}
 	if err != nil {
 		u.unreadable(n, "reboot", "whether a reboot is due", err, "uname -r; ls /boot")
 		return nil
 	}
-	due, reasons := boot.Reboot(packages.RebootAuto)
+	due, reasons := kernels.Reboot(packages.RebootAuto)
 	if half := n.unfinished(); half.String() != "" {
 		u.warn(n.Host, "packages", half.String(), major.UnfinishedLook, half.Remedy())
 	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", upgradeRemedy)
 	}
 	return &Reboot{Due: due, Reasons: reasons}
+}
+
+// nextBoot names what a reboot would be refused for.
+func (u *Upkeep) nextBoot(n Node, kernels packages.Boot) {
+	found, err := boot.Pending(n.answers, kernels)
+	if err != nil {
+		u.unreadable(n, "next_boot", "what will change at the next boot", err, "")
+	}
+	for _, f := range found {
+		// Without any kernel, or in the middle of an installation, another finding says it better.
+		if !strings.HasPrefix(f.Name, "kernel:") || kernels.Next() != "" && n.unfinished().String() == "" {
+			u.warn(n.Host, "next_boot", f.Text+" ("+f.Name+")", "", f.Remedy())
+		}
+	}
 }
 
 // unfinished is empty unless it was read with the upkeep. A dpkg that cannot be read shows in the pending updates.

@@ -38,5 +38,7 @@ func TestUpkeepFollowsANode(t *testing.T) {
 		require.Equal(t, []string{"100"}, after("echo 'memory: 64' >/etc/pve/qemu-server/100.conf").Backups.Uncovered)
 		require.Equal(t, []string{"100"}, after("pvesh create /cluster/backup --id j --all 1 --schedule yearly --storage local").Backups.Never)
 		require.Equal(t, health.Backups{Current: 1}, after("vzdump 100").Backups)
+		require.Equal(t, []string{"100"}, after("sleep 2; ! vzdump 100 --storage gone").Backups.Failed)
+		require.Equal(t, health.Backups{Current: 1}, after("vzdump 100").Backups)
 	})
 }

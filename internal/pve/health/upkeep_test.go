@@ -29,7 +29,8 @@ func upkeep(t *testing.T, pve1, pve2 map[string]string) *health.Upkeep {
 	_, u := health.ReadWithUpkeep(t.Context(), []string{"pve1", "pve2"}, func(_ context.Context, host string) (transport.Conn, error) {
 		a := answers(host)
 		maps.Copy(a, map[string]string{
-			"boot_kernel": "6.17.2-1-pve id", "boot_files": "/boot/vmlinuz-6.17.2-1-pve", "boot_pins": "", "boot_since": "", "boot_maps": "", "boot_flag": "",
+			"boot_kernel": "6.17.2-1-pve id", "boot_files": "/boot/vmlinuz-6.17.2-1-pve\n/boot/initrd.img-6.17.2-1-pve", "boot_pins": "", "boot_since": "", "boot_maps": "", "boot_flag": "",
+			"boot_staged": "unit enabled", "boot_shared": "", "boot_network": "", "boot_cards": "", "u_backup_tasks": "",
 			"u_updates": "60\nf\n" + lists + "Listing...\n", "u_subscription": "", "u_root_cert": ca, "u_backups": "", "u_jobs": "vzdump: j\n\tall 1\n\tschedule 02:30\n",
 		})
 		if host == "pve1" {
@@ -95,6 +96,11 @@ func TestUpkeepFindings(t *testing.T) {
 func TestBackupClasses(t *testing.T) {
 	type said = map[string]string
 	guest := []string{"100"}
+	// failed is a task of pve1 that failed some days ago. With a job, that job has started it.
+	failed := func(days int, id, job, result string) said {
+		upid := fmt.Sprintf("UPID:pve1:0001:0002:%08X:vzdump:%s:root@pam:", now-days*day+3600, id)
+		return said{"u_backup_tasks": fmt.Sprintf("%s 0003 %s\n/jobs/vzdump-%s.json:%[1]s\n", upid, result, job)}
+	}
 	for name, c := range map[string]struct {
 		pve1, pve2 said
 		want       health.Backups
@@ -103,6 +109,13 @@ func TestBackupClasses(t *testing.T) {
 		"weekly, by cron":  {said{"u_backups": backupLog(3, "INFO"), "u_jobs": "", "u_cron": "0 2 * * 6  root vzdump 99 100 --quiet 1\n"}, nil, health.Backups{Current: 1}},
 		"disabled in cron": {said{"u_jobs": "", "u_cron": "#0 2 * * 6 root vzdump --all 1\n"}, nil, health.Backups{Uncovered: guest}},
 		"failed":           {said{"u_backups": backupLog(1, "ERROR")}, nil, health.Backups{Failed: guest}},
+		"failed early":     {failed(1, "100", "", "no lock"), nil, health.Backups{Failed: guest}},
+		"its job failed":   {failed(1, "", "j", "hook script failed"), nil, health.Backups{Failed: guest}},
+		"its storage":      {failed(1, "", "", "could not activate storage 'local'"), nil, health.Backups{Failed: guest}},
+		"another storage":  {failed(1, "", "", "could not activate storage 'nas'"), nil, health.Backups{Current: 1}},
+		"another guest":    {failed(1, "101", "j", "job errors"), nil, health.Backups{Current: 1}},
+		"another node":     {nil, failed(1, "", "j", "no lock"), health.Backups{Current: 1}},
+		"succeeded since":  {failed(2, "100", "j", "no lock"), nil, health.Backups{Current: 1}},
 		"running":          {said{"u_backups": backupLog(1, "")}, nil, health.Backups{Running: 1}},
 		"cut off":          {said{"u_backups": backupLog(2, "")}, nil, health.Backups{Failed: guest}},
 		"never":            {said{"u_backups": ""}, nil, health.Backups{Never: guest}},

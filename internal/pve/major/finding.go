@@ -32,6 +32,14 @@ type Finding struct {
 	Repair *Repair
 }
 
+// Remedy is what a person does about it: the advice, or the script of its repair.
+func (f Finding) Remedy() string {
+	if f.Repair != nil {
+		return f.Repair.Script
+	}
+	return f.Advice
+}
+
 // Repair removes the cause of a Finding. The next survey is its proof.
 type Repair struct {
 	Summary string // "remove the unused package systemd-boot"

@@ -1,0 +1,106 @@
+package boot
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/major"
+)
+
+// hooksScript prints the scripts that mention FRR, of those that run while the network comes up: the hook folders of
+// ifupdown2, drop-ins of networking.service, and whatever they or the configuration call, three levels deep.
+const hooksScript = `called() {
+	sed 's/^[[:space:]]*#.*//' | grep -oE '[A-Za-z0-9_./+-]+' | sort -u | while read -r w; do
+		case $w in /dev/*|/proc/*|/sys/*|/mnt/*|/etc/init.d/frr|/usr/lib/frr/*) continue;; /*) set -- "$w";;
+		*) set -- "/usr/local/bin/$w" "/usr/local/sbin/$w";; esac
+		for f in "$@"; do
+			[ -f "$f" ] || continue
+			case $f in *.sh) echo "$f";; *) if head -c 2 "$f" | grep -q '^#!'; then echo "$f"; fi;; esac
+		done
+	done
+}
+all=$(for f in /etc/network/if-*up.d/*; do if [ -f "$f" ] && [ -x "$f" ]; then echo "$f"; fi; done
+for f in /etc/systemd/system/networking.service.d/*.conf; do if [ -f "$f" ]; then echo "$f"; fi; done
+sourced=$(awk '$1 == "source" { print $2 }' /etc/network/interfaces 2>/dev/null)
+cat /etc/network/interfaces /etc/network/interfaces.new /etc/network/interfaces.d/* $sourced 2>/dev/null |
+	grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]]' | called)
+[ -n "$all" ] || exit 0
+for level in 2 3; do all=$({ echo "$all"; cat $all 2>/dev/null | called; } | sort -u); done
+for f in $(grep -l frr $all 2>/dev/null); do awk -v f="$f" '{ print "hook", f, $0 }' "$f"; done
+if [ -f /etc/network/interfaces.new ]; then
+	awk '$1 ~ /^(pre-|post-)?up$/ { print "hook /etc/network/interfaces.new", $0 }' /etc/network/interfaces.new
+fi`
+
+var (
+	upLine       = regexp.MustCompile(`^(pre-|post-)?up\s`)
+	shellComment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
+	shellCommand = regexp.MustCompile(`[^;&|\n]+(\|\|)?`)
+	shellWord    = regexp.MustCompile(`!|[\w./$@{}-]+`)
+	leaves       = regexp.MustCompile(`^\s*(exit|return|true|:)`)
+
+	// serviceTools hand a job to systemd and wait for it. The verbs that begin with "try" do nothing to a stopped unit.
+	serviceTools = []string{"systemctl", "service", "invoke-rc.d", "deb-systemd-invoke"}
+	waitingVerbs = []string{"start", "restart", "reload-or-restart", "reload", "--now"}
+)
+
+// waitsForFRR returns the first command of a script that waits for FRR's unit to start; "" if none does. A command
+// after a test that FRR runs is not reached at boot. A unit in a variable counts if the script mentions FRR.
+func waitsForFRR(script string) string {
+	script = strings.ReplaceAll(shellComment.ReplaceAllString(script, ""), "\\\n", " ")
+	script = strings.NewReplacer(">&", ">", "&>", ">").Replace(script)
+	if !strings.Contains(script, "frr") {
+		return ""
+	}
+	for _, at := range shellCommand.FindAllStringIndex(script, -1) {
+		command := script[at[0]:at[1]]
+		words := shellWord.FindAllString(command, -1)
+		has := func(wanted ...string) bool {
+			return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(wanted, path.Base(w)) })
+		}
+		variable := slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "$") })
+		switch {
+		case !has("frr", "frr.service") && !variable:
+		case has("is-active"):
+			if !has("!") && (!strings.HasSuffix(command, "||") || leaves.MatchString(script[at[1]:])) {
+				return ""
+			}
+		case has("--no-block", "systemd-run", "disable", "mask"):
+		case has(waitingVerbs...) && (has(serviceTools...) || slices.Contains(words, "/etc/init.d/frr")):
+			return strings.TrimSpace(strings.TrimSuffix(command, "||"))
+		}
+	}
+	return ""
+}
+
+// frr finds hooks that wait for FRR, whose unit waits for the network from Proxmox VE 9 on. Whether a script reaches
+// such a command at boot only its author knows.
+func (n network) frr() (f findings) {
+	const advice = "restart FRR only if it runs: if systemctl is-active -q frr; then systemctl restart frr; fi"
+	config := strings.ReplaceAll(strings.Join(n.facts["conf"], "\n"), "\\\n", " ")
+	for line := range strings.SplitSeq(config, "\n") {
+		if upLine.MatchString(line) && waitsForFRR(line) != "" {
+			f.add(major.Blocker, "network:frr",
+				fmt.Sprintf("%q in the network configuration deadlocks the boot of Proxmox VE 9", line), advice)
+			break
+		}
+	}
+	var files []string
+	scripts := map[string]string{}
+	for _, hook := range n.facts["hook"] {
+		file, line, _ := strings.Cut(hook, " ")
+		if scripts[file] == "" {
+			files = append(files, file)
+		}
+		scripts[file] += line + "\n"
+	}
+	for _, file := range files {
+		if command := waitsForFRR(scripts[file]); command != "" {
+			f.add(major.Decision, "network:frr:"+file, fmt.Sprintf(
+				"%q in %s deadlocks the boot of Proxmox VE 9 if it runs while the network comes up", command, file), advice)
+		}
+	}
+	return f
+}

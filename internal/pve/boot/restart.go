@@ -1,0 +1,147 @@
+package boot
+
+import (
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+)
+
+// Ahead is what will be installed before the restart.
+type Ahead struct{ Packages, Kernel, Grub bool }
+
+var (
+	// anyHost are the findings that hold on a host without Proxmox VE too.
+	anyHost = regexp.MustCompile(`^(kernel:|fstab:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	// reinstalled are the findings that an installation makes or removes.
+	reinstalled = regexp.MustCompile(`^(dpkg$|boot:(menu|grub)$|dkms:|crypttab:|initramfs:)`)
+	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
+	unchanged = regexp.MustCompile(`^(boot:(loader|esp|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
+
+	headersPackage = regexp.MustCompile(`^(proxmox-default-headers|pve-headers|(proxmox|pve)-headers-\d+\.\d+)$`)
+)
+
+// Restart judges an ordinary restart. It has the proofs of the major upgrade, but only what will be different at this
+// boot stands against it, and everything can be decided.
+func (s State) Restart(ahead Ahead) []Proof {
+	proofs := s.Proofs()
+	for i, p := range proofs {
+		proofs[i].Findings = nil
+		for _, f := range p.Findings {
+			switch {
+			case !s.has("pve-manager") && !anyHost.MatchString(f.Name):
+				continue
+			case ahead.Packages && reinstalled.MatchString(f.Name):
+				continue
+			case ahead.Packages && strings.HasPrefix(f.Name, "kernel:") && s.Pin+s.OneShotPin == "":
+				continue
+			case s.bootsAnyway(f.Name):
+				f.Kind = major.Note
+				if f.Repair != nil {
+					f.Advice, f.Repair = "the module boot_ready can "+f.Repair.Summary, nil
+				}
+			}
+			f.Kind = min(f.Kind, major.Decision)
+			proofs[i].Findings = append(proofs[i].Findings, f)
+		}
+	}
+	return append(proofs,
+		Proof{"updates", "the updates leave a node that boots", "dkms status; efibootmgr -v; findmnt /boot/efi", s.foresee(ahead)},
+		Proof{"Ceph", "no unfinished upgrade of Ceph", "ceph versions; dpkg-query -W ceph-base", s.proveCeph()})
+}
+
+// bootsAnyway reports whether the node comes back in spite of a finding.
+func (s State) bootsAnyway(finding string) bool {
+	switch l := s.loader; finding {
+	case "boot:mount", "boot:grub":
+		return !slices.Contains(s.system["edited"], "grub") || finding == "boot:grub" && l.startsCurrentGrub()
+	case "boot:menu": // it starts the kernel that runs now
+		half := slices.Contains(l.facts["menu"], "vmlinuz-"+s.Next())
+		return !half && slices.Contains(s.Kernels, s.Running) && l.lists(s.Running)
+	}
+	return unchanged.MatchString(finding)
+}
+
+// foresee finds, under the same names, what the proofs would find only after the installation.
+func (s State) foresee(ahead Ahead) (f findings) {
+	headers := slices.ContainsFunc(slices.Collect(maps.Keys(s.installed)), headersPackage.MatchString)
+	if ahead.Kernel && !headers && s.Pin+s.OneShotPin == "" {
+		for _, d := range s.drivers {
+			f.repair("dkms:"+d.name+":missing", "nothing installs the new kernel's headers, so it would lack the DKMS module "+d.name,
+				install("proxmox-default-headers"))
+		}
+	}
+	if !ahead.Grub || !s.has("pve-manager") {
+		return f
+	}
+	for _, one := range s.surveyLoader() {
+		switch {
+		case one.Name == "boot:mount":
+		case one.Name == "boot:grub-efi", one.Name == "boot:disks", one.Name == "boot:removable" && s.loader.startsRemovable():
+			one.Name = "boot:grub"
+		default:
+			continue
+		}
+		one.Kind = min(one.Kind, major.Decision)
+		f = append(f, one)
+	}
+	return f
+}
+
+// startsRemovable reports whether the firmware has started EFI/BOOT. An entry for a whole disk names no file.
+func (l loader) startsRemovable() bool { return l.current == "" || path.Dir(l.current) == "boot" }
+
+// startsCurrentGrub reports whether the copy of GRUB that the firmware starts is the installed one.
+func (l loader) startsCurrentGrub() bool {
+	if l.startsRemovable() {
+		return l.imageCurrent(removableFile) || l.imageCurrent("boot/grubx64.efi")
+	}
+	return l.imageCurrent(l.grubFolder() + "/grubx64.efi")
+}
+
+// lists reports whether the loader can start a kernel.
+func (l loader) lists(kernel string) bool {
+	if l.has("esp") {
+		return len(l.proveESPs(kernel)) == 0
+	}
+	return slices.Contains(l.facts["menu"], "vmlinuz-"+kernel) && slices.Contains(l.facts["menu"], "initrd.img-"+kernel)
+}
+
+// cephRead asks the monitors from a node that has daemons. If they are silent, the gates of Ceph refuse.
+var cephRead = script("boot_ceph", ceph.IfDaemons+ceph.VersionsQuestion)
+
+func (s State) proveCeph() (f findings) {
+	installed := s.installed["ceph-base"]
+	if half := s.cephVersions.Unfinished(installed); half.To != "" && half.From != ceph.ReleaseOf(installed) {
+		f.add(major.Decision, "ceph:release", half.String()+": a restart would start daemons out of order", half.Remedy())
+	}
+	return f
+}
+
+// PendingReads are the reads of Pending. What costs time is read only if its files have changed since the boot.
+func PendingReads() []frame.Read {
+	const ifEdited = editedFunc + "edited " + interfaceFiles + " /etc/systemd/network /etc/systemd/network/* " +
+		"/usr/local/lib/systemd/network /usr/local/lib/systemd/network/* /var/lib/dpkg/info/udev.list || exit 0\n"
+	return []frame.Read{
+		script("boot_staged", stagedScript), sharedRead,
+		script("boot_network", ifEdited+networkScript), script("boot_cards", ifEdited+cardsScript),
+	}
+}
+
+// Pending finds what stands against a restart, but for boot loader, drivers and hooks: those are too slow to poll.
+func Pending(answers map[string]frame.Answer, kernels packages.Boot) ([]major.Finding, error) {
+	s, err := parse(answers, PendingReads())
+	if err != nil {
+		return nil, err
+	}
+	s.Boot = kernels
+	found := slices.Concat(s.proveKernel(), s.cardFindings(false), s.network.findings(), s.network.sdn(s.network.has("commits")),
+		s.proveSystem())
+	return slices.DeleteFunc(found, func(f major.Finding) bool { return f.Kind == major.Note || s.bootsAnyway(f.Name) }), nil
+}

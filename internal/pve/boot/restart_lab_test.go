@@ -1,0 +1,82 @@
+package boot_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/stretchr/testify/require"
+)
+
+func TestEditsThatWaitForTheNextBoot(t *testing.T) {
+	const (
+		hook  = "printf '#!/bin/sh\\nsystemctl restart frr\\n' >$f; chmod +x $f; "
+		moved = "s/192.0.2.11/192.0.2.99/"
+	)
+	for _, c := range []struct {
+		edit, want string
+		// inStatus says that status names it, lost that the lab's node cannot be reached after the boot.
+		inStatus, lost bool
+	}{
+		{"cp $i $i.new; echo '# a comment' | tee -a $i >>$i.new", "", false, false},
+		{"sed " + moved + " $i >$i.new", "network:pending", true, true},
+		{"sed -i " + moved + " $i", "network:unapplied", true, true},
+		{"sed -i '/^auto vmbr0/d; /192.0.2.11/d' $i", "network:unapplied", true, true},
+		{"systemctl disable networking", "network:service", true, true},
+		{"touch /etc/pve/local/host.fw.new", "firewall:pending", true, false},
+		{"mkdir -p /etc/pve/sdn /lib/systemd/system; echo 'simple: a' >/etc/pve/sdn/zones.cfg; " +
+			"touch /lib/systemd/system/pve-sdn-commit.service", "sdn:pending", true, false},
+		{"echo 'UUID=12ab /mnt/a xfs defaults 0 2' >>/etc/fstab", "fstab:/mnt/a", true, true},
+		{"echo '/dev/sdz1 /mnt/b ext4 ro' >>/etc/fstab", "fstab:/mnt/b", true, true},
+		{"printf '/dev/sdz1 /b ext4 ro,nofail\\n#/dev/sdz2 /c ext4 ro\\nnas:/d /d nfs ro\\n' >>/etc/fstab", "", false, false},
+		{"echo other >/etc/hostname", "hostname", true, false},
+		{"systemctl disable ssh", "ssh:service", true, true},
+		{"echo 6.1.1-1-pve >/etc/kernel/proxmox-boot-pin", "kernel:missing", true, false},
+		{"mkdir -p /etc/systemd/network; printf '[Match]\\nOriginalName=*\\n[Link]\\nName=lan\\n' >/etc/systemd/network/1.link",
+			"nic:nic0:renamed", true, true},
+		{"f=/etc/network/if-up.d/mesh; mkdir -p ${f%/*}; " + hook, "network:frr:/etc/network/if-up.d/mesh", false, true},
+		{"f=/usr/local/bin/a; " + hook + "echo ' post-up /usr/local/bin/a' >>$i", "network:frr:/usr/local/bin/a", false, true},
+		{"f=/root/b; " + hook + "printf '#!/bin/sh\\n/root/b\\n' >/usr/local/bin/a; echo ' pre-up a lo' >$i.d/mesh",
+			"network:frr:/root/b", false, false},
+		{"f=/usr/local/bin/a; " + hook + "echo ' post-down /usr/local/bin/a' >>$i", "", false, false},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				node := labkit.New(t, 1, nil)
+				node.Must("pve1", "set -e; sleep 2; i=/etc/network/interfaces; "+c.edit)
+				s, err := boot.Ask(t.Context(), node.Conns["pve1"])
+				require.NoError(t, err)
+				var names, polled []string
+				for _, p := range s.Restart(boot.Ahead{Packages: true}) {
+					for _, f := range p.Findings {
+						if f.Name != "initramfs:links" {
+							names = append(names, f.Name)
+						}
+					}
+				}
+				require.Contains(t, append(names, ""), c.want, c.edit)
+				require.Equal(t, c.want == "", len(names) == 0, names)
+
+				_, upkeep := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, node.Conn, health.UpdateCache{})
+				for _, f := range upkeep.Findings {
+					if f.Check == "next_boot" {
+						polled = append(polled, f.Saw)
+					}
+				}
+				require.Equal(t, c.inStatus, len(polled) > 0, polled)
+				require.Equal(t, c.inStatus, strings.Contains(strings.Join(polled, "\n"), "("+c.want+")"), polled)
+
+				m := node.Lab.Machine("pve1")
+				addresses := m.Addresses()
+				m.Reboot()
+				require.NoError(t, node.Sleep(t.Context(), 3*time.Minute))
+				require.Equal(t, c.lost, !m.Accepting() || !m.Owns(addresses[0]), c.edit)
+			})
+		})
+	}
+}

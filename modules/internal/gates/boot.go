@@ -1,0 +1,106 @@
+package gates
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/major"
+)
+
+// BootRules say what may pass at a node's next boot.
+type BootRules struct {
+	// Decided are accepted findings by name, each with its reason.
+	Decided map[string]string
+	// Repair says that the caller repairs what is safe to repair.
+	Repair bool
+}
+
+// BootVerdict is what follows from the proofs of a node's next boot.
+type BootVerdict struct {
+	host     string
+	readings []module.Reading
+	warnings []string
+	Repairs  []major.Finding
+	Refusals module.Refusals
+}
+
+// Judge sorts the findings. tried says, by name, what came of the repairs that were made already.
+func (a BootRules) Judge(host string, proofs []boot.Proof, tried map[string]string) BootVerdict {
+	v := BootVerdict{host: host}
+	for _, p := range proofs {
+		gate, holds := "next boot: "+p.Subject, true
+		for _, f := range p.Findings {
+			if f.Kind == major.Note {
+				v.warnings = append(v.warnings, strings.TrimSuffix(f.Text+"; "+f.Advice, "; "))
+				continue
+			}
+			holds = false
+			reading := module.Reading{Gate: gate, Saw: strings.TrimSuffix(f.Text+"; "+tried[f.Name], "; "), Want: p.Claim}
+			switch reason := strings.TrimSpace(a.Decided[f.Name]); {
+			case reason != "" && f.Kind != major.Blocker:
+				reading.Override = fmt.Sprintf("decided = { %q = %q }", f.Name, reason)
+			case f.Kind == major.Fixable && a.Repair && tried[f.Name] == "":
+				v.Repairs = append(v.Repairs, f)
+			default:
+				r := v.Refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: reading.Saw, Want: p.Claim, Look: p.Look, Fix: f.Remedy()})
+				if f.Kind != major.Blocker {
+					r.Override = fmt.Sprintf(`decided = { %q = "your reason" }`, f.Name)
+				}
+			}
+			v.readings = append(v.readings, reading)
+		}
+		if holds {
+			v.readings = append(v.readings, module.Reading{Gate: gate, Saw: p.Claim, OK: true})
+		}
+	}
+	return v
+}
+
+// Report records a final verdict and returns its refusals.
+func (v BootVerdict) Report(t module.Target) error {
+	for _, r := range v.readings {
+		t.Record(v.host, r)
+	}
+	for _, text := range v.warnings {
+		t.Warn(v.host, text)
+	}
+	if len(v.Refusals) > 0 {
+		return v.Refusals
+	}
+	return nil
+}
+
+// NextBoot reads what will change at a host's next boot, and refuses what nobody has decided.
+func NextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, ahead boot.Ahead) module.Refusals {
+	var s boot.State
+	conn, err := t.Conn(ctx, host)
+	if err == nil {
+		s, err = boot.Ask(ctx, conn)
+	}
+	return JudgeBoot(t, host, s, err, decided, ahead)
+}
+
+// JudgeBoot is NextBoot for a state that was read, or failed to be read with err, along with other things.
+func JudgeBoot(t module.Target, host string, s boot.State, err error, decided map[string]string, ahead boot.Ahead) module.Refusals {
+	var proofs []boot.Proof
+	if err != nil {
+		proofs = []boot.Proof{{Subject: "setup", Claim: "a boot setup that can be read", Findings: []major.Finding{
+			{Name: "boot:unreadable", Kind: major.Decision, Text: err.Error()},
+		}}}
+	} else {
+		proofs = s.Restart(ahead)
+	}
+	v := BootRules{Decided: decided}.Judge(host, proofs, nil)
+	for _, text := range v.warnings {
+		t.Warn(host, text)
+	}
+	for _, r := range v.readings {
+		if !r.OK { // a proof without findings may have been left out, so its claim is not recorded
+			t.Record(host, r)
+		}
+	}
+	return v.Refusals
+}
