@@ -251,57 +251,6 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	return errors.New(b.String())
 }
 
-// outsideScript pings the addresses of a node and asks whether its port 22 is open, from another node; then what that one's
-// cluster says.
-const outsideScript = `node=$1; shift
-for a in "$@"; do
-	if ping -c 1 -W 2 "$a" >/dev/null 2>&1; then p="answers pings"; else p="answers no ping"; fi
-	if timeout 5 ssh-keyscan -T 3 "$a" 2>/dev/null | grep -q .; then s="its SSH server talks"; else s="no SSH server talks"; fi
-	echo "$a $p, $s"
-done
-tr -d '\n' </etc/pve/.members | grep -o "\"$node\": *{[^}]*}" | grep -o '"online": *[01]'`
-
-// seenByOthers asks the first other node that answers. online says that the cluster sees the host.
-func seenByOthers(ctx context.Context, t module.Target, host string) (seen []string, online bool) {
-	h, ok := t.Site().Host(host)
-	c, clustered := t.Site().Cluster(h.Cluster)
-	if !ok || !clustered {
-		return nil, false
-	}
-	args := []string{host, h.Address}
-	if h.Node != nil {
-		for _, l := range h.Node.Links {
-			if a := l.Address.String(); !slices.Contains(args, a) {
-				args = append(args, a)
-			}
-		}
-	}
-	for _, other := range c.Nodes {
-		if other == host {
-			continue
-		}
-		conn, err := t.Conn(ctx, other)
-		if err != nil {
-			continue
-		}
-		r, err := conn.Run(ctx, transport.Command{Script: outsideScript, Argv: args, Timeout: time.Minute})
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(r.Out()) {
-			switch line = strings.TrimSpace(line); {
-			case strings.HasPrefix(line, `"online"`) && strings.HasSuffix(line, "1"):
-				line, online = "the cluster sees it online", true
-			case strings.HasPrefix(line, `"online"`):
-				line = "the cluster does not see it"
-			}
-			seen = append(seen, "from "+other+": "+line)
-		}
-		return seen, online
-	}
-	return nil, false
-}
-
 // guestsOn are the guests that run on a node, those that go down with it. It is for the report only.
 func guestsOn(ctx context.Context, t module.Target, host string) map[int]guest.Kind {
 	conn, err := t.Conn(ctx, host)

@@ -171,7 +171,7 @@ func TestRebootFaults(t *testing.T) {
 		after string   // holds on pve2 afterwards
 	}{
 		"comes late":            {fault: lab.Fault{Kind: "slow", Value: "8m", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
-		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m0s", "saw: SSH from here: ", "from pve1: 192.0.2.12 answers no ping, no SSH server talks", "from pve1: the cluster does not see it", "pxrun release pve2"}},
+		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m0s", "saw: SSH from here: ", "from pve1: 192.0.2.12: no answer to ping, TCP or ARP", "from pve1: the cluster does not see it", "pxrun release pve2"}},
 		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 came back, and runs kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
 		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 was told to restart and has not gone down within 4m0s", "systemctl list-jobs"}},
 		"pmxcfs does not mount": {fault: lab.Fault{Kind: "unit-fails", Value: "pve-cluster", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
