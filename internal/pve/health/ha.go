@@ -115,8 +115,12 @@ func (r *Report) haLeftovers(s *ha.State) {
 		return
 	}
 	for _, node := range s.Manager.Maintenance {
+		follows := "service " + node
+		if slices.ContainsFunc(r.Lost, func(l pve.Lost) bool { return l.ReservedBy != "" && l.Names[0] == node }) {
+			follows = pve.CauseOf(r.Lost, node)
+		}
 		r.add(pve.Finding{
-			Severity: pve.Warning, Node: node, Check: "maintenance", Follows: "service " + node, Saw: node + " is in maintenance: no HA guest runs there", Look: "ha-manager status",
+			Severity: pve.Warning, Node: node, Check: "maintenance", Follows: follows, Saw: node + " is in maintenance: no HA guest runs there", Look: "ha-manager status",
 			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on it",
 		})
 	}
