@@ -36,6 +36,9 @@ func (f durationFlag) Set(text string) error {
 	if err != nil {
 		return err
 	}
+	if d < 0 {
+		return errors.New("a duration must not be negative")
+	}
 	return f.Value.Set(d.String())
 }
 

@@ -17,5 +17,6 @@ func TestFlagsUseTheInputParsers(t *testing.T) {
 	require.Equal(t, []string{"web", "db", "a", "b"}, *tags)
 	require.Equal(t, 26*time.Hour, *timeout)
 	require.ErrorContains(t, cmd.ParseFlags([]string{"--tags", " , "}), "no items")
+	require.ErrorContains(t, cmd.ParseFlags([]string{"--timeout", "-5s"}), "negative")
 	require.NotContains(t, cmd.Flags().FlagUsages(), "default")
 }

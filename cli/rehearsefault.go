@@ -77,7 +77,9 @@ func setFault(f *lab.Fault, key, value string) (err error) {
 	case "chance":
 		f.Chance, err = strconv.ParseFloat(value, 64)
 	case "after":
-		f.After, err = input.Duration(value)
+		if f.After, err = input.Duration(value); f.After < 0 {
+			return fmt.Errorf("%s=%s must not be negative", key, value)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s=%s is not understood", key, value)

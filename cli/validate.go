@@ -3,8 +3,10 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
 
@@ -13,7 +15,7 @@ func newValidateCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate [PATH...]", Short: "Check the files of a site without connecting", GroupID: groupFiles,
 		Long: long(`Reads all files and reports everything that can be found wrong without a connection: syntax, names, types, references, arguments
-of modules, addresses. Secrets are not read. A PATH is a file or a folder; without one, those of -i are read, else the current
+of modules, addresses. Secrets are not read. It shows the next firing of each schedule. A PATH is a file or a folder; without one, those of -i are read, else the current
 folder.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
@@ -37,13 +39,15 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). Unless another machine has one, run: pxrun schedule install%s",
 			report.Count(len(idle), "schedule"), list(idle), a.controller(networkOptions{}).Hint(o.request(a))))
 	}
+	firings := outlooks(doc.Schedules, a.Now())
 	if a.global.json {
 		return report.WriteObject(a.Out, struct {
-			Type     string   `json:"type"`
-			Files    []string `json:"files"`
-			Runbooks []string `json:"runbooks"`
-			Idle     []string `json:"schedules_not_installed,omitempty"`
-		}{"valid", doc.Names, names, idle})
+			Type     string    `json:"type"`
+			Files    []string  `json:"files"`
+			Runbooks []string  `json:"runbooks"`
+			Idle     []string  `json:"schedules_not_installed,omitempty"`
+			Next     []outlook `json:"next_firings,omitempty"`
+		}{"valid", doc.Names, names, idle, firings})
 	}
 	if a.global.quiet {
 		return nil
@@ -52,6 +56,25 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	if len(names) > 0 {
 		text += " and " + report.Count(len(names), "runbook") + " (" + list(names) + ")"
 	}
-	_, err = fmt.Fprintf(a.Out, "Valid: %s.\n", text)
+	text = "Valid: " + text + ".\n"
+	for _, f := range firings {
+		text += report.Clean(fmt.Sprintf("Schedule %q %s.", f.Schedule, f.Text)) + "\n"
+	}
+	_, err = fmt.Fprint(a.Out, text)
 	return err
+}
+
+// outlook is the next firing of a schedule that no blackout skips.
+type outlook struct {
+	Schedule string    `json:"schedule"`
+	Due      time.Time `json:"due,omitzero"`
+	Text     string    `json:"text"`
+}
+
+func outlooks(schedules []runbooks.Schedule, now time.Time) (all []outlook) {
+	for _, s := range schedules {
+		due, text := s.Outlook(now)
+		all = append(all, outlook{s.Name, due, text})
+	}
+	return all
 }

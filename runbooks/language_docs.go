@@ -116,7 +116,7 @@ var languageDocs = map[string]string{
 	"schedule":                     "When a runbook runs by itself.",
 	"schedule.runbook":             "The runbook: runbook.NAME.",
 	"schedule.cluster":             "The cluster that it is for; otherwise the runbook's own.",
-	"schedule.cron":                "When it begins: minute, hour, day, month, weekday.",
+	"schedule.cron":                "When it begins: a cron line (minute, hour, day, month, weekday), or a calendar event such as sat 02:00.",
 	"schedule.timezone":            "The time zone of cron, such as Europe/Berlin.",
 	"schedule.window":              "Length of the maintenance window. A node that would not finish within it is not started.",
 	"schedule.arguments":           "The arguments of the runbook: { name = value }.",

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/adhocore/gronx"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
@@ -86,12 +86,12 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 }
 
 func (l scheduleLoader) timing(s *Schedule, a attributes) {
-	if at, ok := a.text("cron", &s.Cron); ok && !gronx.IsValid(s.Cron) {
-		l.report(diag.Error("Invalid cron expression", fmt.Sprintf("%q is not a valid cron expression such as \"0 2 * * SUN\": minute, hour, day of month, month, day of week.", s.Cron), at))
+	if at, ok := a.text("cron", &s.Cron); ok {
+		l.checkCron(s.Cron, at)
 	}
 	at, _ := a.text("timezone", &s.Timezone)
 	if s.Location = l.zones[s.Timezone]; s.Location == nil {
-		zone, err := time.LoadLocation(s.Timezone)
+		zone, err := input.Zone(s.Timezone)
 		if err != nil {
 			l.report(diag.Error("Unknown time zone", fmt.Sprintf("%q is not a known time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
 		}
@@ -102,6 +102,18 @@ func (l scheduleLoader) timing(s *Schedule, a attributes) {
 	missed := ""
 	a.oneOf("missed", &missed, languageWords["schedule.missed"]...)
 	s.CatchUp = missed == "run"
+}
+
+func (l scheduleLoader) checkCron(text string, at hcl.Range) {
+	cron, err := schedule.ParseCron(text)
+	if err != nil {
+		l.report(diag.Error("Invalid cron expression",
+			fmt.Sprintf(`%q: %v. Use a cron line such as "0 2 * * SUN", or a calendar event such as "sun 02:00".`, text, err), at))
+		return
+	}
+	for _, warning := range cron.Warnings {
+		l.report(diag.Warning("Ambiguous cron expression", fmt.Sprintf("%q: %s.", text, warning), at))
+	}
 }
 
 // nameReference reads KIND.NAME as a name; "" if it is wrong. usage says how it is written.

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/schedule"
-	"github.com/zclconf/go-cty/cty"
 )
 
 func (l scheduleLoader) blackout(b *hcl.Block, zone *time.Location) (all schedule.Blackout) {
@@ -39,12 +38,15 @@ func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range)
 	if known {
 		return events
 	}
-	text, err := l.functions(at.Filename)["file"].Call([]cty.Value{cty.StringVal(file)})
+	files := fileReader{dir: filepath.Dir(l.src.open(at.Filename)), home: l.around.home, seen: l.around.seen}
+	text, err := files.read(file, func(raw []byte) ([]byte, error) { return raw, nil }) // it is UTF-8 only once it is unfolded
 	if err == nil {
-		events, err = schedule.ParseCalendar(Normalize([]byte(text.AsString())), zone)
+		events, err = schedule.ParseCalendar([]byte(text), zone)
 	}
 	if err != nil {
 		l.report(diag.Error("Invalid calendar", fmt.Sprintf("%s: %v.", file, err), at))
+	} else if len(events) == 0 {
+		l.report(diag.Warning("Empty calendar", file+" has no events, so it blocks nothing. Check its export.", at))
 	}
 	l.calendars[key] = events
 	return events

@@ -60,13 +60,23 @@ func TestReadFileStopsAtTheLimit(t *testing.T) {
 func TestValues(t *testing.T) {
 	assert.Equal(t, []string{"a", "b c", "d"}, List(" a,\u00a0b c ,,\r\nd\r\n"))
 	check(t, Duration, map[string]string{
-		"90s": "1m30s", " 1h 30 m\r": "1h30m0s", "2d12h": "60h0m0s", "0": "0s", "-1s": "-1s", "5": "!a unit", "1 5m": "!invalid", "1,5h": "!invalid", "1.5d": "!invalid", "5m s": "!invalid",
+		"90s": "1m30s", " 1h 30 m\r": "1h30m0s", "2d12h": "60h0m0s", "0": "0s", "-1s": "-1s", "5": "!a unit", "1 5m": "!invalid", "1,5h": "!invalid", "5m s": "!invalid",
+		"1.5d": "36h0m0s", "1h 30min": "1h30m0s", "2 Days": "48h0m0s", "1w 1d": "192h0m0s", "4H": "4h0m0s", "1M": "!invalid", "1 month": "!invalid",
+		"99999999d": "!invalid", "1:30": "!invalid",
+	})
+	check(t, func(text string) (time.Time, error) { t, err := Time(text, time.UTC); return t.UTC(), err }, map[string]string{
+		" 2027-01-06 ": "2027-01-06 00:00:00 +0000 UTC", "2027-01-06 8:00 europe/berlin": "2027-01-06 07:00:00 +0000 UTC",
+		"2027-01-06T18:00:30": "2027-01-06 18:00:30 +0000 UTC", "2027-01-06 18:00:00+01:00": "2027-01-06 17:00:00 +0000 UTC",
+		"06.01.2027": "!invalid time", "2027-01-06 Mars": "!time zone",
 	})
 	check(t, Size, map[string]string{"7": "7", "1.5 KiB": "1536", "2g": "2147483648", "1,5G": "!invalid size", "99999999T": "!too large"})
 	check(t, Window, map[string]string{
 		"22:00-24:00": "{[] 22h0m0s 0s " + time.Local.String() + "}", "Saturday, sun 1:00 – 06:00 UTC": "{[Saturday Sunday] 1h0m0s 6h0m0s UTC}",
-		"sat-mon 01:00-02:00 UTC": "{[Saturday Sunday Monday] 1h0m0s 2h0m0s UTC}",
-		"22:00":                   "!missing end", ", 01:00-02:00": "!invalid", "sa 01:00-02:00": "!day of the week", "01:00-02:00 Mars": "!time zone", "": "!range",
+		"mon .. tue 22:00..05:00 utc": "{[Monday Tuesday] 22h0m0s 5h0m0s UTC}", "01:00-02:00 03:00-04:00": "!one range",
+		"sat sun 01:00:00—02:00:00 america/new_york": "{[Saturday Sunday] 1h0m0s 2h0m0s America/New_York}",
+		"01:00-02:00 W. Europe Standard Time":        "{[] 1h0m0s 2h0m0s Europe/Berlin}",
+		"sat-mon 01:00-02:00 UTC":                    "{[Saturday Sunday Monday] 1h0m0s 2h0m0s UTC}",
+		"22:00":                                      "!missing end", ", 01:00-02:00": "!invalid", "sa 01:00-02:00": "!day of the week", "01:00-02:00 Mars": "!time zone", "": "!range",
 	})
 	check(t, Address, map[string]string{
 		"192.0.2.1 ": "192.0.2.1", "[2001:db8::1]": "2001:db8::1", "pve1.example.": "pve1.example.", "root@pve1": `!user = "root"`, "pve1:2222": "!port = 2222",
@@ -118,4 +128,11 @@ func FuzzParsers(f *testing.F) {
 			check(t, Duration, map[string]string{text: want.String()})
 		}
 	})
+}
+
+func TestEveryWindowsZoneIsKnown(t *testing.T) {
+	for name := range windowsZones {
+		_, err := Zone(name + " Standard Time")
+		assert.NoError(t, err)
+	}
 }

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -23,19 +24,30 @@ func List(text string) []string {
 }
 
 var (
-	unitSpace   = regexp.MustCompile(`([0-9]) +([a-z])`)
-	partSpace   = regexp.MustCompile(`([a-z]) +([0-9])`)
-	leadingDays = regexp.MustCompile(`^([0-9]{1,5})d`)
+	durationPart = regexp.MustCompile(`([0-9.]+)\s*([a-zA-Zµμ]+)`)
+	partSpace    = regexp.MustCompile(`([a-zA-Z])\s+([0-9])`)
+	// durationUnits has Go's unit for each spelling, as systemd and Proxmox VE know them.
+	durationUnits = map[string]string{
+		"sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m",
+		"hr": "h", "hrs": "h", "hour": "h", "hours": "h", "msec": "ms",
+	}
+	hoursIn = map[string]float64{"d": 24, "day": 24, "days": 24, "w": 168, "week": 168, "weeks": 168}
 )
 
-// Duration reads "90s", "1h30m", "1h 30m" or "2d"; a day has 24 hours. The result may be negative.
+// Duration reads "90s", "1h30m", "1h 30min", "2 days" or "1w"; a day has 24 hours. The result may be negative.
 func Duration(text string) (time.Duration, error) {
-	compact := partSpace.ReplaceAllString(unitSpace.ReplaceAllString(strings.TrimSpace(text), "$1$2"), "$1$2")
-	compact = leadingDays.ReplaceAllStringFunc(compact, func(days string) string {
-		n, _ := strconv.Atoi(strings.TrimSuffix(days, "d")) // up to five digits
-		return strconv.Itoa(24*n) + "h"
-	})
-	d, err := time.ParseDuration(compact)
+	compact := partSpace.ReplaceAllString(strings.TrimSpace(text), "$1$2")
+	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(compact, func(part string) string {
+		m := durationPart.FindStringSubmatch(part)
+		number, unit := m[1], strings.ToLower(m[2])
+		if n, err := strconv.ParseFloat(number, 64); err == nil && hoursIn[unit] > 0 {
+			return strconv.FormatFloat(n*hoursIn[unit], 'f', -1, 64) + "h"
+		}
+		if m[2] == "M" { // a month for systemd
+			return part
+		}
+		return number + cmp.Or(durationUnits[unit], unit)
+	}))
 	if err != nil {
 		return 0, fmt.Errorf(`invalid duration %q: use a number and a unit, such as "90s", "5m", "1h30m" or "2d"`,
 			humanize.Shorten(text, 60))

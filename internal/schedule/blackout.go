@@ -2,10 +2,10 @@ package schedule
 
 import (
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/teambition/rrule-go"
 )
 
 // Blackout is the times in which nothing starts.
@@ -15,35 +15,75 @@ type Blackout []Period
 type Period struct {
 	Name     string
 	From, To time.Time // of the first occurrence; To is excluded
-	repeat   *rrule.Set
+	repeat   *series
+}
+
+// series has the repetitions of an event. Its times are on the wall clock of loc.
+type series struct {
+	loc                *time.Location
+	length             length
+	dates              []time.Time
+	rules, exceptRules []*rule
+	except             map[int64]bool // by Unix time
+	// after and before limit a part of a series, if they are set; shift moves that part.
+	after, before time.Time
+	shift         time.Duration
+}
+
+func (s *series) excludes(wall time.Time) bool {
+	if s.except[wall.Unix()] || wall.Before(s.after) || !s.before.IsZero() && !wall.Before(s.before) {
+		return true
+	}
+	return slices.ContainsFunc(s.exceptRules, func(r *rule) bool { return slices.Collect(r.between(wall, wall)) != nil })
+}
+
+// near yields the start and end of each occurrence that touches the time from from to to, and of some others, in any order.
+func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
+	return func(yield func(begins, ends time.Time) bool) {
+		s := p.repeat
+		if s == nil {
+			yield(p.From, p.To)
+			return
+		}
+		// No wall clock is more than a day from UTC.
+		first := from.UTC().AddDate(0, 0, -s.length.days-1).Add(-s.length.exact).Add(-s.shift)
+		last := to.UTC().Add(oneDay).Add(-s.shift)
+		sources := []iter.Seq[time.Time]{slices.Values(s.dates)}
+		for _, r := range s.rules {
+			sources = append(sources, r.between(first, last))
+		}
+		for _, source := range sources {
+			for wall := range source {
+				if wall.Before(first) || wall.After(last) || s.excludes(wall) {
+					continue
+				}
+				if wall = wall.Add(s.shift); !yield(instant(wall, s.loc), s.length.after(wall, s.loc)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Covers names the period that t lies in.
 func (b Blackout) Covers(t time.Time) (name string, ok bool) {
 	for _, p := range b {
-		from, to := p.From, p.To
-		if p.repeat != nil {
-			if from = p.repeat.Before(t, true); from.IsZero() {
-				continue
+		for begins, ends := range p.near(t, t) {
+			if !t.Before(begins) && t.Before(ends) {
+				return p.Name, true
 			}
-			to = firstInstant(wallClock(from).Add(wallClock(p.To).Sub(wallClock(p.From))), from.Location())
-		}
-		if !t.Before(from) && t.Before(to) {
-			return p.Name, true
 		}
 	}
 	return "", false
 }
 
-// Next is when the first period after t begins; the zero time if none does.
-func (b Blackout) Next(t time.Time) (first time.Time) {
+// Next is when the first period between t and limit begins; the zero time if none does.
+func (b Blackout) Next(t, limit time.Time) (first time.Time) {
 	for _, p := range b {
-		from := p.From
-		if p.repeat != nil {
-			from = p.repeat.After(t, false)
-		}
-		if from.After(t) && (first.IsZero() || from.Before(first)) {
-			first = from
+		for begins := range p.near(t, limit) {
+			if begins.After(t) && begins.Before(limit) {
+				first, limit = begins, begins
+			}
 		}
 	}
 	return first

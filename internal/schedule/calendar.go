@@ -1,126 +1,232 @@
 package schedule
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
-
-	"github.com/emersion/go-ical"
-	"github.com/sourcegraph/conc/panics"
-	"github.com/teambition/rrule-go"
 )
 
-// trailingSpace is white space at the end of a line that is not continued. With it, "VEVENT " would be an unknown component, and skipped.
-var trailingSpace = regexp.MustCompile(`\s*(?:\n(\S)|\z)`)
+type calendarReader struct {
+	loc         *time.Location        // of dates, and of times without a zone
+	definitions map[string]*component // VTIMEZONE, by its TZID in lower case
+	zones       map[string]*time.Location
+	work        int
+}
 
-// ParseCalendar reads the events of an iCalendar file. Dates, and times without a zone, are in loc. An event that cannot be read
-// is an error: skipping it would let a run start on a holiday.
-func ParseCalendar(text []byte, loc *time.Location) (Blackout, error) {
-	var all Blackout
-	decoder := ical.NewDecoder(bytes.NewReader(trailingSpace.ReplaceAll(text, []byte("\n$1"))))
-	for range max(1, bytes.Count(bytes.ToUpper(text), []byte("BEGIN:VCALENDAR"))) {
-		var calendar *ical.Calendar
-		var err error
-		if panics.Try(func() { calendar, err = decoder.Decode() }) != nil { // the decoder panics on a line that ends inside a parameter
-			err = errors.New("a line is cut off")
+// ParseCalendar reads the events of an iCalendar file (RFC 5545). Dates, and times without a zone, are in loc. An event that
+// cannot be read is an error: skipping it would let a run start on a holiday.
+func ParseCalendar(raw []byte, loc *time.Location) (all Blackout, _ error) {
+	components, err := parseComponents(raw)
+	if err != nil {
+		return nil, err
+	}
+	c := &calendarReader{loc: loc, definitions: map[string]*component{}, zones: map[string]*time.Location{}}
+	var events []*component
+	for _, part := range components {
+		if part.name == "VEVENT" {
+			events = append(events, part)
+		} else if part.name == "VTIMEZONE" {
+			c.definitions[strings.ToLower(strings.Trim(part.text("TZID"), `"`))] = part
 		}
+	}
+	events = latestRevisions(events)
+	changed := map[string][]*component{} // repetitions that were moved or cancelled, by UID
+	for _, e := range events {
+		if uid := e.text("UID"); uid != "" && isChange(e) {
+			changed[uid] = append(changed[uid], e)
+		}
+	}
+	for _, e := range events {
+		if cancelled(e) {
+			continue
+		}
+		periods, err := c.periods(e, changed[e.text("UID")])
 		if err != nil {
-			return nil, fmt.Errorf("it is not a complete iCalendar file in UTF-8: %w", err)
+			return nil, fmt.Errorf("event %q in line %d: %w", summary(e), e.line, err)
 		}
-		for _, e := range calendar.Events() {
-			if strings.EqualFold(property(e, ical.PropStatus), string(ical.EventCancelled)) {
-				continue
-			}
-			p, err := periodOf(e, loc)
-			if err != nil {
-				return nil, fmt.Errorf("event %q: %w", p.Name, err)
-			}
-			all = append(all, p)
-		}
+		all = append(all, periods...)
 	}
 	return all, nil
 }
 
-func property(e ical.Event, name string) string {
-	if p := e.Props.Get(name); p != nil {
-		return strings.ReplaceAll(p.Value, `\`, "")
+func summary(e *component) string { return cmp.Or(e.text("SUMMARY"), "calendar event") }
+func cancelled(e *component) bool { return strings.EqualFold(e.text("STATUS"), "CANCELLED") }
+func isChange(e *component) bool  { return e.text("RECURRENCE-ID") != "" }
+
+// latestRevisions drops the events that the file also has with a higher SEQUENCE.
+func latestRevisions(events []*component) []*component {
+	key := func(e *component) [2]string { return [2]string{e.text("UID"), e.text("RECURRENCE-ID")} }
+	sequence := func(e *component) int { n, _ := strconv.Atoi(e.text("SEQUENCE")); return n } // 0 if it has none
+	latest := map[[2]string]int{}
+	for _, e := range events {
+		latest[key(e)] = max(latest[key(e)], sequence(e))
 	}
-	return ""
+	return slices.DeleteFunc(events, func(e *component) bool { return e.text("UID") != "" && max(0, sequence(e)) < latest[key(e)] })
 }
 
-func periodOf(e ical.Event, loc *time.Location) (p Period, err error) {
-	p.Name = cmp.Or(property(e, ical.PropSummary), "calendar event")
-	starts, startErr := timesOf(e, ical.PropDateTimeStart, loc)
-	ends, endErr := timesOf(e, ical.PropDateTimeEnd, loc)
-	if err := errors.Join(startErr, endErr); err != nil {
-		return p, err
-	}
-	if len(starts) == 0 {
-		return p, errors.New("it has no DTSTART")
-	}
-	p.From, loc = starts[0], starts[0].Location()
-	if len(ends) > 0 {
-		p.To = ends[0].In(loc)
-	} else if length := e.Props.Get(ical.PropDuration); length != nil {
-		d, err := length.Duration()
-		if err != nil {
-			return p, err
-		}
-		p.To = firstInstant(wallClock(p.From).Add(d), loc)
-	}
-	if !p.To.After(p.From) { // holiday feeds leave the end out, or repeat the start
-		p.To = firstInstant(wallClock(p.From).Truncate(24*time.Hour).AddDate(0, 0, 1), loc)
-	}
-	p.repeat, err = repetitionOf(e, p.From)
-	return p, err
-}
+// maxRepeated is the longest event that may repeat, in days.
+const maxRepeated = 3660
 
-// repetitionOf is nil for an event that happens once. The library's own function for this ignores RDATE and lists of dates.
-func repetitionOf(e ical.Event, start time.Time) (*rrule.Set, error) {
-	rule, ruleErr := e.Props.RecurrenceRule()
-	extra, extraErr := timesOf(e, ical.PropRecurrenceDates, start.Location())
-	except, exceptErr := timesOf(e, ical.PropExceptionDates, start.Location())
-	if err := errors.Join(ruleErr, extraErr, exceptErr); err != nil || rule == nil && len(extra) == 0 {
-		return nil, err
-	}
-	set := &rrule.Set{}
-	set.SetRDates(append(extra, start))
-	set.SetExDates(except)
-	if rule == nil {
-		return set, nil
-	}
-	if rule.Freq > rrule.DAILY {
-		return nil, errors.New("it repeats more often than daily")
-	}
-	rule.Dtstart = start
-	r, err := rrule.NewRRule(*rule)
+func (c *calendarReader) periods(e *component, changes []*component) ([]Period, error) {
+	start, lasts, err := c.span(e)
 	if err != nil {
 		return nil, err
 	}
-	set.RRule(r)
-	return set, nil
+	p := Period{Name: summary(e), From: start.instant(), To: lasts.after(start.wall, start.loc)}
+	if isChange(e) || changes == nil && slices.Concat(e.all("RRULE"), e.all("RDATE"), e.all("EXDATE")) == nil {
+		return []Period{p}, nil
+	}
+	p.repeat = &series{loc: start.loc, length: lasts, dates: []time.Time{start.wall}, except: map[int64]bool{}}
+	extra, err := c.repetitions(e, start, p.repeat)
+	if err != nil {
+		return nil, err
+	}
+	if p.repeat.rules != nil && daysBetween(p.From, p.To) > maxRepeated {
+		return nil, errors.New("it repeats, and lasts more than ten years each time; the end of a series is UNTIL, not DTEND")
+	}
+	all, err := c.applyChanges(p, start, changes)
+	return append(all, extra...), err
 }
 
-// timesOf reads all dates and times of a property.
-func timesOf(e ical.Event, name string, loc *time.Location) ([]time.Time, error) {
-	var all []time.Time
-	for _, p := range e.Props[name] {
-		for value := range strings.SplitSeq(p.Value, ",") {
-			if day, err := time.Parse("20060102", value); err == nil {
-				all = append(all, firstInstant(day, loc))
-				continue
-			}
-			p.Value = value
-			t, err := p.DateTime(loc)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			all = append(all, t)
+// span reads when an event begins, and how long it lasts.
+func (c *calendarReader) span(e *component) (start moment, l length, err error) {
+	if start, err = c.single(e, "DTSTART", c.loc); err != nil {
+		return start, l, err
+	}
+	if e.text("DTEND") != "" {
+		var end moment
+		if end, err = c.single(e, "DTEND", start.loc); err == nil {
+			l, err = lengthUntil(start, end)
 		}
+	} else if text := e.text("DURATION"); text != "" {
+		l, err = parseLength(text)
+	}
+	if l == (length{}) { // holiday feeds leave the end out, or repeat the start: it lasts until midnight
+		l = length{days: 1, exact: midnight(start.wall).Sub(start.wall)}
+	}
+	return start, l, err
+}
+
+func lengthUntil(start, end moment) (length, error) {
+	from, to := start.instant(), end.instant()
+	switch days := daysBetween(start.wall, end.wall); {
+	case end.date && days == 0:
+		return length{}, nil
+	case to.Before(from):
+		return length{}, fmt.Errorf("it ends (DTEND %s) before it begins (DTSTART %s)",
+			end.wall.Format(time.DateTime), start.wall.Format(time.DateTime))
+	case start.date && end.date, days > maxRepeated:
+		return length{days, end.wall.Sub(start.wall.AddDate(0, 0, days))}, nil
+	}
+	return length{exact: to.Sub(from)}, nil
+}
+
+func (c *calendarReader) single(e *component, name string, loc *time.Location) (moment, error) {
+	all := e.all(name)
+	if all == nil {
+		return moment{}, fmt.Errorf("it has no %s", name)
+	}
+	if slices.ContainsFunc(all, func(p property) bool { return p.value != all[0].value }) {
+		return moment{}, fmt.Errorf("it has more than one %s", name)
+	}
+	return c.moment(all[0], all[0].value, loc)
+}
+
+// moment reads one value of a property; loc applies if that names no zone.
+func (c *calendarReader) moment(p property, value string, loc *time.Location) (moment, error) {
+	m, err := parseMoment(value, loc)
+	if id := p.parameters["TZID"]; err == nil && id != "" && !m.date && !m.utc {
+		m.loc, err = c.zone(id)
+	}
+	if err != nil {
+		return m, fmt.Errorf("%s: %w", p.name, err)
+	}
+	return m, nil
+}
+
+// repetitions fills s. It returns the repetitions that have a length of their own.
+func (c *calendarReader) repetitions(e *component, start moment, s *series) (extra []Period, _ error) {
+	for _, p := range slices.Concat(e.all("RRULE"), e.all("EXRULE")) {
+		r, err := c.rule(p, start)
+		if err != nil {
+			return nil, err
+		}
+		if p.name == "RRULE" {
+			s.rules = append(s.rules, r)
+		} else {
+			s.exceptRules = append(s.exceptRules, r)
+		}
+	}
+	for _, p := range slices.Concat(e.all("EXDATE"), e.all("RDATE")) {
+		for value := range strings.FieldsFuncSeq(p.value, func(r rune) bool { return r == ',' }) {
+			value, end, isPeriod := strings.Cut(value, "/")
+			m, err := c.moment(p, value, start.loc)
+			switch {
+			case err != nil:
+				return nil, err
+			case p.name == "EXDATE":
+				s.except[m.on(start).Unix()] = true
+			case !isPeriod:
+				s.dates = append(s.dates, m.on(start))
+			case !s.except[m.on(start).Unix()]:
+				l, err := periodLength(m, end)
+				if err != nil {
+					return nil, fmt.Errorf("RDATE: %w", err)
+				}
+				extra = append(extra, Period{Name: summary(e), From: m.instant(), To: l.after(m.wall, m.loc)})
+			}
+		}
+	}
+	return extra, nil
+}
+
+func periodLength(start moment, text string) (length, error) {
+	if strings.ContainsAny(text, "Pp") {
+		return parseLength(text)
+	}
+	end, err := parseMoment(text, start.loc)
+	if err != nil {
+		return length{}, err
+	}
+	return lengthUntil(start, end)
+}
+
+// applyChanges takes the changed repetitions out of a series; they are events of their own. A change that also applies to
+// all later repetitions splits the series.
+func (c *calendarReader) applyChanges(p Period, start moment, changes []*component) ([]Period, error) {
+	type split struct {
+		at time.Time
+		by *component
+	}
+	var splits []split
+	for _, e := range changes {
+		id, err := c.single(e, "RECURRENCE-ID", start.loc)
+		if err != nil {
+			return nil, fmt.Errorf("its change in line %d: %w", e.line, err)
+		}
+		p.repeat.except[id.on(start).Unix()] = true
+		if strings.EqualFold(e.all("RECURRENCE-ID")[0].parameters["RANGE"], "THISANDFUTURE") {
+			splits = append(splits, split{id.on(start), e})
+		}
+	}
+	slices.SortFunc(splits, func(a, b split) int { return a.at.Compare(b.at) })
+	all, whole, previous := []Period{p}, *p.repeat, p.repeat
+	for _, s := range splits {
+		rest := whole
+		previous.before, rest.after, previous = s.at, s.at, &rest
+		if cancelled(s.by) {
+			continue
+		}
+		moved, l, err := c.span(s.by)
+		if err != nil {
+			return nil, fmt.Errorf("its change in line %d: %w", s.by.line, err)
+		}
+		rest.shift, rest.length = moved.on(start).Sub(s.at), l
+		all = append(all, Period{Name: summary(s.by), From: moved.instant(), To: l.after(moved.wall, moved.loc), repeat: &rest})
 	}
 	return all, nil
 }

@@ -5,8 +5,6 @@ package schedule
 import (
 	"cmp"
 	"time"
-
-	"github.com/adhocore/gronx"
 )
 
 // Schedule runs a runbook at certain times. Each of those times is a firing.
@@ -50,34 +48,20 @@ const lateStart = time.Hour
 // Next is the first firing after t; the zero time if there is none. It counts on the wall clock: a time that a clock change
 // repeats fires the first time only, and one that is skipped fires at the change.
 func (s Schedule) Next(t time.Time) time.Time {
-	for wall := wallClock(t.In(s.Location)); ; {
-		next, err := gronx.NextTickAfter(s.Cron, wall, false)
-		if err != nil || !next.After(wall) {
-			return time.Time{}
-		}
-		if due := firstInstant(next, s.Location); due.After(t) {
-			return due
-		}
-		wall = next
+	cron, err := parseCron(s.Cron)
+	if err != nil { // reported when the site was loaded
+		return time.Time{}
 	}
-}
-
-// wallClock is what a clock shows at t, as a time in UTC.
-func wallClock(t time.Time) time.Time {
-	_, offset := t.Zone()
-	return t.UTC().Add(time.Duration(offset) * time.Second)
-}
-
-// firstInstant is the first moment at which a clock in loc shows wall or later.
-func firstInstant(wall time.Time, loc *time.Location) time.Time {
-	for from := wall.Add(-24 * time.Hour).In(loc); ; {
-		at := from.Add(max(0, wall.Sub(wallClock(from))))
-		_, change := from.ZoneBounds()
-		if !change.After(from) || at.Before(change) {
-			return at
-		}
-		from = change
+	loc := s.Location
+	if cron.utc {
+		loc = time.UTC
 	}
+	for wall := cron.next(wallClock(t.In(loc))); !wall.IsZero(); wall = cron.next(wall) {
+		if due := firstInstant(wall, loc); due.After(t) {
+			return due.In(s.Location)
+		}
+	}
+	return time.Time{}
 }
 
 // Pending is the firing that needs attention at now, given the last one that is settled. Of many that have passed only the last
@@ -128,7 +112,7 @@ func (s Schedule) Deadline(due, now time.Time) (end time.Time) {
 		end = due.Add(s.Window)
 		limit = end
 	}
-	if begins := s.Blackout.Next(now); !begins.IsZero() && begins.Before(limit) {
+	if begins := s.Blackout.Next(now, limit); !begins.IsZero() {
 		end = begins
 	}
 	return end.In(s.Location)

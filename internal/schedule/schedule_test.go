@@ -1,13 +1,11 @@
 package schedule
 
 import (
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
 
-	"github.com/adhocore/gronx"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,23 +42,6 @@ func TestBothNightsOfAClockChangeFireOnce(t *testing.T) {
 		}
 		require.Equal(t, tt.want, strings.Join(fired, ", "), "%+v", tt)
 	}
-}
-
-func TestNextPassesOverNoFiring(t *testing.T) {
-	r, cron := rand.New(rand.NewPCG(1, 2)), gronx.New()
-	pick := func(words string) string { all := strings.Fields(words); return all[r.IntN(len(all))] }
-	for range 300 {
-		s := Schedule{Location: time.UTC, Cron: "30 2 " + pick("* * 1 15 31 L 1-7 */5") + " " + pick("* * 1,7 */3 DEC") + " " + pick("* * SUN 1-5 6#2 0L")}
-		from := utc(t, "2027-01-01 00:00").Add(time.Duration(r.IntN(365*86400)) * time.Second)
-		want := from.Truncate(24 * time.Hour).Add(150 * time.Minute)
-		for ; want.Year() < 2035; want = want.AddDate(0, 0, 1) {
-			if due, _ := cron.IsDue(s.Cron, want); due && want.After(from) {
-				require.Equal(t, want, s.Next(from), "%s after %s", s.Cron, from)
-				break
-			}
-		}
-	}
-	require.Zero(t, Schedule{Location: time.UTC, Cron: "0 2 30 2 *"}.Next(utc(t, "2027-01-01 00:00")))
 }
 
 func TestOfManyPastFiringsTwoArePending(t *testing.T) {

@@ -41,11 +41,7 @@ func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Stat
 }
 
 func parseUntil(text string, now time.Time) (until time.Time, _ error) {
-	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", "2006-01-02T15:04", time.RFC3339} {
-		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			until = t
-		}
-	}
+	until, _ = input.Time(text, now.Location()) // zero if it is none
 	if d, err := input.Duration(text); err == nil {
 		until = now.Add(d)
 	}

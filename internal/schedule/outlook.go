@@ -1,0 +1,45 @@
+package schedule
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	wordsLayout = "Monday, 2 January 2006 at 15:04 MST"
+	// maxSkipped is how many firings in blackouts Outlook passes over.
+	maxSkipped = 1000
+)
+
+// Outlook is the next firing that no blackout skips, or the zero time, and words that follow the schedule's name. They
+// name the firing after it too, which shows a schedule that fires more often than was meant.
+func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
+	if !s.Enabled {
+		return due, "is disabled"
+	}
+	due, skipped := s.nextFree(now)
+	switch {
+	case due.IsZero() && skipped > 0:
+		return due, fmt.Sprintf("has no firing in sight: blackouts skip the next %d", skipped)
+	case due.IsZero():
+		return due, "has no firing left: its dates have passed"
+	}
+	words = "fires next on " + due.Format(wordsLayout)
+	if then, _ := s.nextFree(due); !then.IsZero() {
+		words += ", then on " + then.Format(wordsLayout)
+	}
+	if skipped > 0 {
+		words += fmt.Sprintf("; blackouts skip %d before that", skipped)
+	}
+	return due, words
+}
+
+func (s Schedule) nextFree(t time.Time) (due time.Time, skipped int) {
+	for due = s.Next(t); !due.IsZero() && skipped < maxSkipped; due = s.Next(due) {
+		if _, covered := s.Blackout.Covers(due); !covered {
+			return due, skipped
+		}
+		skipped++
+	}
+	return time.Time{}, skipped
+}

@@ -1,0 +1,127 @@
+package schedule
+
+import (
+	"iter"
+	"slices"
+	"time"
+)
+
+// rule is a recurrence rule (RFC 5545, 3.3.10) on the wall clock. It is evaluated only for the days that are asked for,
+// so neither an early start nor a rule that matches nothing costs time.
+type rule struct {
+	start, until time.Time // until is included
+	frequency    string
+	interval     int
+	weekStart    time.Weekday
+	weekdays     []ordinalDay
+	times        []time.Duration // of the day, sorted
+
+	months, weeks, yearDays, monthDays, positions []int
+}
+
+// between yields the repetitions from one time to another, both included, in order.
+func (r *rule) between(from, to time.Time) iter.Seq[time.Time] {
+	if from.Before(r.start) {
+		from = r.start
+	}
+	if to.After(r.until) {
+		to = r.until
+	}
+	return func(yield func(time.Time) bool) {
+		step := r.interval
+		if r.frequency == "HOURLY" {
+			step = 1
+		}
+		for n := r.periodOf(from) / step * step; !from.After(to); n += step {
+			first := r.period(n)
+			if first.After(to) {
+				return
+			}
+			for _, at := range r.within(first, r.period(n+1)) {
+				if !at.Before(from) && !at.After(to) && !yield(at) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// period is the first day of the nth year, month, week or day; that of start is number 0.
+func (r *rule) period(n int) time.Time {
+	switch r.frequency {
+	case "YEARLY":
+		return time.Date(r.start.Year()+n, 1, 1, 0, 0, 0, 0, time.UTC)
+	case "MONTHLY":
+		return time.Date(r.start.Year(), r.start.Month()+time.Month(n), 1, 0, 0, 0, 0, time.UTC)
+	case "WEEKLY":
+		return r.weekOf(r.start).AddDate(0, 0, 7*n)
+	}
+	return midnight(r.start).AddDate(0, 0, n)
+}
+
+func (r *rule) periodOf(t time.Time) int {
+	switch years := t.Year() - r.start.Year(); r.frequency {
+	case "YEARLY":
+		return years
+	case "MONTHLY":
+		return 12*years + int(t.Month()-r.start.Month())
+	case "WEEKLY":
+		return daysBetween(r.weekOf(r.start), t) / 7
+	}
+	return daysBetween(r.start, t)
+}
+
+// weekOf is the first day of the week.
+func (r *rule) weekOf(t time.Time) time.Time {
+	return midnight(t).AddDate(0, 0, -int(t.Weekday()-r.weekStart+7)%7)
+}
+
+// within lists the repetitions of one period.
+func (r *rule) within(first, end time.Time) (all []time.Time) {
+	for day := first; day.Before(end); day = day.Add(oneDay) {
+		if !r.matches(day) {
+			continue
+		}
+		for _, t := range r.times {
+			if r.frequency != "HOURLY" || (24*daysBetween(r.start, day)+int(t.Hours())-r.start.Hour())%r.interval == 0 {
+				all = append(all, day.Add(t))
+			}
+		}
+	}
+	if r.positions == nil {
+		return all
+	}
+	var chosen []time.Time
+	for i, at := range all {
+		if selects(r.positions, i+1, len(all)) {
+			chosen = append(chosen, at)
+		}
+	}
+	return chosen
+}
+
+func (r *rule) matches(day time.Time) bool {
+	if !selects(r.months, int(day.Month()), 12) ||
+		r.monthDays != nil && !selects(r.monthDays, day.Day(), daysInMonth(day)) ||
+		r.yearDays != nil && !selects(r.yearDays, day.YearDay(), daysInYear(day)) {
+		return false
+	}
+	if r.weeks != nil {
+		middle := r.weekOf(day).AddDate(0, 0, 3) // a week belongs to the year that has four of its days
+		week := (middle.YearDay()-1)/7 + 1
+		if !selects(r.weeks, week, week+(daysInYear(middle)-middle.YearDay())/7) {
+			return false
+		}
+	}
+	return r.weekdays == nil || slices.ContainsFunc(r.weekdays, func(o ordinalDay) bool {
+		if r.frequency == "YEARLY" && r.months == nil {
+			return o.inYear(day)
+		}
+		return o.inMonth(day)
+	})
+}
+
+// selects reports whether a list names the nth of count things, from the start or from the end. No list names all.
+func selects(list []int, n, count int) bool {
+	return list == nil || slices.Contains(list, n) || slices.Contains(list, n-count-1)
+}
