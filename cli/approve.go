@@ -55,7 +55,7 @@ func effectOfAnswer(q journal.Question, yes bool) string {
 	case q.Handover:
 		return "ends; " + q.Host + " stays out of service"
 	case yes:
-		return "goes on with " + q.Hosts()
+		return "goes on before " + q.Hosts()
 	}
 	return "ends before " + q.Host
 }
