@@ -66,6 +66,9 @@ func DatacenterOptions() []string { return slices.Sorted(maps.Keys(datacenterOpt
 // CheckPart says what is wrong with a part of an option.
 func (o DatacenterOption) CheckPart(part, value string) error {
 	words, known := o.Parts[part]
+	if slices.Equal(words, onOff) {
+		value = config.Flag(value)
+	}
 	switch {
 	case !known:
 		return fmt.Errorf("there is no part %q; there are %s", part, strings.Join(slices.Sorted(maps.Keys(o.Parts)), ", "))

@@ -17,6 +17,11 @@ import (
 
 const defaultMACPrefix = "BC:24:11"
 
+var numericParts = []string{
+	"clone", "default", "migration", "move", "restore", "lower", "upper", "latitude", "longitude",
+	"ha-auto-rebalance-threshold", "ha-auto-rebalance-hold-duration", "ha-auto-rebalance-margin",
+}
+
 // canonicalOption is the form in which values of a plain option are compared: Proxmox does not store all as they are given.
 func canonicalOption(name, value string) string {
 	switch {
@@ -24,6 +29,8 @@ func canonicalOption(name, value string) string {
 		return strings.TrimRight(value, "\n")
 	case name == "mac_prefix" && strings.EqualFold(value, defaultMACPrefix):
 		return ""
+	case name == "max_workers":
+		return config.Number(value)
 	case name == "registered-tags":
 		return sortedTags(value)
 	}
@@ -33,22 +40,24 @@ func canonicalOption(name, value string) string {
 // CanonicalParts returns the parts of an option in the form in which they are compared.
 func (o DatacenterOption) CanonicalParts(parts map[string]string) map[string]string {
 	out := maps.Clone(parts)
+	if _, typed := o.Parts["type"]; typed && parts["type"] == "" && len(parts) > 0 {
+		out["type"] = "secure"
+	}
 	for part, value := range parts {
 		switch {
 		case part == "user-allow-list":
 			out[part] = sortedTags(value)
-		case !slices.Equal(o.Parts[part], onOff):
-		case slices.Contains([]string{"on", "yes", "true"}, strings.ToLower(value)):
-			out[part] = "1"
-		case slices.Contains([]string{"off", "no", "false"}, strings.ToLower(value)):
-			out[part] = "0"
+		case slices.Equal(o.Parts[part], onOff):
+			out[part] = config.Flag(value)
+		case slices.Contains(numericParts, part):
+			out[part] = config.Number(value)
 		}
 	}
 	return out
 }
 
 func sortedTags(tags string) string {
-	return strings.Join(slices.Sorted(strings.SplitSeq(tags, ";")), ";")
+	return strings.Join(config.SplitList(tags), ";")
 }
 
 // EncodeConsent returns a consent text as it must be stored: pveproxy puts the value unescaped into a JavaScript string, and

@@ -80,8 +80,10 @@ func (a *backupJobArgs) Validate() error {
 		return schema.At("guests", errors.New("guests, pool and all exclude each other"))
 	case len(a.Exclude) > 0 && len(a.Guests) > 0:
 		return schema.At("exclude", errors.New("exclude has no effect with a list of guests"))
-	case strings.ContainsAny(a.Notes+a.Comment, "\n\r"):
-		return schema.At("notes", errors.New(`notes and comment must be a single line; write \\n for a break in notes`))
+	case strings.ContainsAny(a.Comment, "\n\r"):
+		return schema.At("comment", errors.New("a comment must be a single line"))
+	case strings.ContainsAny(a.Notes, "\n\r"):
+		return schema.At("notes", errors.New(`notes must be a single line; write \\n for a break`))
 	}
 	wanted := a.wanted()
 	if wanted["pool"] != "" && wanted["exclude"] != "" {

@@ -15,6 +15,8 @@ type Section struct {
 	Type, ID string
 	// Values are the keys as they are written. A key without a value is a flag that is set and has the value "".
 	Values map[string]string
+	// Repeated are the keys that stand more than once. Values has the first value of each.
+	Repeated []string
 }
 
 var (
@@ -56,6 +58,7 @@ func ParseSections(text []byte) (sections []Section, ignored []string) {
 				continue
 			}
 			if _, twice := open.Values[pair[1]]; twice {
+				open.Repeated = append(open.Repeated, pair[1])
 				ignored = append(ignored, fmt.Sprintf("line %d gives %s of %s %q a second time", number, pair[1], open.Type, open.ID))
 				continue
 			}

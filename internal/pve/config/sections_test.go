@@ -35,21 +35,21 @@ func TestSections(t *testing.T) {
 		ignored    []string
 	}{
 		{"as Proxmox writes them", storages, []Section{
-			{"dir", "local", map[string]string{"path": "/var/lib/vz", "content": "iso,vztmpl,backup"}},
-			{"rbd", "ceph-vm", map[string]string{"content": "images,rootdir", "krbd": "0", "pool": "vm"}},
-			{"nfs", "backup", map[string]string{
+			{Type: "dir", ID: "local", Values: map[string]string{"path": "/var/lib/vz", "content": "iso,vztmpl,backup"}},
+			{Type: "rbd", ID: "ceph-vm", Values: map[string]string{"content": "images,rootdir", "krbd": "0", "pool": "vm"}},
+			{Type: "nfs", ID: "backup", Values: map[string]string{
 				"disable": "", "export": "/export/pve", "server": "10.0.0.9", "nodes": "pve2,pve1", "prune-backups": "keep-last=3",
 			}},
 		}, nil},
 		{"a value keeps its spaces", "vm: 100\n\tcomment two  words \n\tstate started\n", []Section{
-			{"vm", "100", map[string]string{"comment": "two  words", "state": "started"}},
+			{Type: "vm", ID: "100", Values: map[string]string{"comment": "two  words", "state": "started"}},
 		}, nil},
 		{"only an empty line ends a section", "dir: a\n\tpath /a\n\t \ndir: b\n\tshared 1\n", []Section{
-			{"dir", "a", map[string]string{"path": "/a", "shared": "1"}},
+			{Type: "dir", ID: "a", Values: map[string]string{"path": "/a", "shared": "1"}},
 		}, []string{`line 3 is not a valid option of dir "a": `, `line 4 is not a valid option of dir "a": dir: b`}},
 		{"the first value counts, and the last section", "dir: a\n\tpath /1\n\tpath /2\n\ndir: b\n\ndir: a\n\tpath /3\n", []Section{
-			{"dir", "b", map[string]string{}},
-			{"dir", "a", map[string]string{"path": "/3"}},
+			{Type: "dir", ID: "b", Values: map[string]string{}},
+			{Type: "dir", ID: "a", Values: map[string]string{"path": "/3"}},
 		}, []string{`line 3 gives path of dir "a" a second time`}},
 		{"a lost line", "\tpath /a\n", nil, []string{"line 1 is outside any section: path /a"}},
 		{"nothing", "", nil, nil},
@@ -79,7 +79,7 @@ func TestSectionValues(t *testing.T) {
 }
 
 func TestFormatSectionsPutsCommentAndDisableFirst(t *testing.T) {
-	text := FormatSections([]Section{{"nfs", "b", map[string]string{"server": "192.0.2.9", "disable": "1", "comment": "of the night", "shared": ""}}})
+	text := FormatSections([]Section{{Type: "nfs", ID: "b", Values: map[string]string{"server": "192.0.2.9", "disable": "1", "comment": "of the night", "shared": ""}}})
 	require.Equal(t, "nfs: b\n\tcomment of the night\n\tdisable\n\tserver 192.0.2.9\n\tshared\n\n", text)
 }
 

@@ -3,7 +3,6 @@ package storage
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,9 +62,9 @@ func ParseBackupJobs(text []byte) []config.Section {
 	return jobs
 }
 
-// backupBooleans are options of backup jobs whose value has many spellings, with what they are when they are not set.
-var backupBooleans = map[string]bool{
-	"enabled": true, "all": false, "protected": false, "remove": true, "repeat-missed": false, "stdexcludes": true, "quiet": false,
+// backupFlags are the boolean options of backup jobs, with the value that they have when they are not set.
+var backupFlags = map[string]string{
+	"enabled": "1", "remove": "1", "stdexcludes": "1", "all": "0", "protected": "0", "repeat-missed": "0", "quiet": "0", "stop": "0",
 }
 
 // backupNormal is what options are when a job does not name them.
@@ -73,40 +72,17 @@ var backupNormal = map[string]string{"mode": "snapshot", "compress": "0"}
 
 // CompareBackup says in which of the wanted options a backup job differs. remove names options that should not be there.
 func CompareBackup(have config.Section, want map[string]string, remove []string) []Difference {
-	var out []Difference
-	for _, option := range slices.Sorted(maps.Keys(want)) {
-		if !sameBackupOption(have, option, want[option]) {
-			out = append(out, Difference{Option: option, Have: shown(have, option), Want: want[option]})
-		}
+	if !have.Is("all") { // "all 0" selects nothing, so it need not go
+		remove = slices.DeleteFunc(slices.Clone(remove), func(option string) bool { return option == "all" })
 	}
-	for _, option := range slices.Sorted(slices.Values(remove)) {
-		if _, there := have.Values[option]; there {
-			out = append(out, Difference{Option: option, Have: shown(have, option)})
-		}
-	}
-	return out
+	return differences(have, want, remove, sameBackupOption)
 }
 
 func sameBackupOption(have config.Section, option, want string) bool {
-	value, given := have.Values[option]
-	if normal, is := backupBooleans[option]; is {
-		on := have.Is(option)
-		if !given {
-			on = normal
-		}
-		return on == config.Bool(want)
+	if normal, known := backupNormal[option]; known && have.Value(option) == "" {
+		return want == normal
 	}
-	switch option {
-	case "vmid", "exclude", "mailto":
-		return slices.Equal(have.List(option), config.SplitList(want))
-	case "prune-backups", "fleecing", "performance":
-		bare := map[string]string{"fleecing": "enabled"}[option]
-		return maps.Equal(config.ParseProperties(value, bare), config.ParseProperties(want, bare))
-	}
-	if !given {
-		value = backupNormal[option]
-	}
-	return value == strings.Trim(want, " ") // spaces around a value are lost in the file
+	return sameValue(have, option, want, backupFlags)
 }
 
 // Covered lists the guests that a backup job backs up, sorted. Guests that the job names and that are not there are not in
