@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/ansible"
@@ -39,10 +41,11 @@ func newImportCommand(a *app) *cobra.Command {
 the inventory with links, ids and votes, and a runbook with the cluster's configuration: QDevice, datacenter options, storages,
 Ceph, HA, replication and backup jobs.
 
-The cluster is not changed, and a plan of the file shows no changes. Settings that cannot be imported are listed on standard
-error. With --lab the node belongs to the lab of the site in -i.
+The cluster is not changed. The file is loaded and planned before it is written: what would fail or change something becomes a
+comment. All that is left out is listed on standard error. With --lab the node belongs to the lab of the site in -i.
 
-With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it and the login
+settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan site.hcl\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.host = args[0]
@@ -73,7 +76,7 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 		}
 	}
 	if o.ansible {
-		return importAnsible(a, o)
+		return importAnsible(ctx, a, o)
 	}
 	if len(o.clusters) > 0 {
 		return invalid("--cluster needs --ansible")
@@ -106,18 +109,26 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	login := siteimport.Login{User: first.SSH.User, IdentityFile: o.identity, HostKeys: o.hostKeys}
-	text, more := siteimport.Write(found, login)
+	login := siteimport.Login{User: first.SSH.User, Port: first.SSH.Port, IdentityFile: o.identity, HostKeys: o.hostKeys}
+	if o.identity != "" && !strings.HasPrefix(o.identity, "~") { // a site's relative paths start at its own folder
+		if login.IdentityFile, err = filepath.Abs(o.identity); err != nil {
+			return err
+		}
+	}
+	text, more, err := siteimport.Write(ctx, found, login, a.importPlanner(o, net))
+	if err != nil {
+		return err
+	}
 	result := importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...)}
 	return writeImported(a, o.out, result, fmt.Sprintf("%d nodes. Check it with: pxrun plan", len(found.Nodes)))
 }
 
-func importAnsible(a *app, o importOptions) error {
-	inv, err := ansible.Load(o.host)
+func importAnsible(ctx context.Context, a *app, o importOptions) error {
+	inv, err := ansible.Load(o.host, ansible.Env{Config: a.Env("ANSIBLE_CONFIG"), Home: a.Home})
 	if err != nil {
 		return invalid("%w", err)
 	}
-	site, err := inv.Site(o.clusters)
+	site, err := inv.Site(ctx, o.clusters)
 	if err != nil {
 		return invalid("%s: %w", o.host, err)
 	}

@@ -12,7 +12,7 @@ import (
 
 var sectionLine = regexp.MustCompile(`^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:#.*)?$`)
 
-func (inv *Inventory) readINI(text string) error {
+func (inv *Inventory) readINI(path, text string) error {
 	g, kind := inv.group(ungroupedGroup), ""
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
@@ -21,7 +21,13 @@ func (inv *Inventory) readINI(text string) error {
 		}
 		if m := sectionLine.FindStringSubmatch(line); m != nil {
 			g, kind = inv.group(m[1]), m[2]
-		} else if err := inv.readLine(g, kind, line); err != nil {
+			continue
+		}
+		switch err := inv.readLine(g, kind, line); {
+		case err == nil:
+		case (kind == "" || kind == "hosts") && line[0] != '[': // after a broken header, hosts would land in the wrong group
+			inv.skipHosts(g, strings.Fields(line)[0], fmt.Errorf("%s: line %d: %w", path, i+1, err))
+		default:
 			return fmt.Errorf("line %d: %w", i+1, err)
 		}
 	}
@@ -36,6 +42,9 @@ func (inv *Inventory) readLine(g *group, kind, line string) error {
 	words, err := splitWords(line)
 	if err != nil {
 		return err
+	}
+	if len(words) == 0 {
+		return nil
 	}
 	switch kind {
 	case "children":

@@ -21,7 +21,11 @@ type member struct {
 	inline, filed variables
 }
 
-type host struct{ member }
+type host struct {
+	member
+	// unread says why a part of its definition could not be read; nil if all was.
+	unread error
+}
 
 type group struct {
 	member
@@ -43,10 +47,16 @@ type Inventory struct {
 	hostBy  map[string]*host
 	groupBy map[string]*group
 	notes   []string
+	// folder holds the inventory, and project its ansible.cfg, if it has one.
+	folder, project string
+	// defaults are the variables that ansible.cfg stands for.
+	defaults variables
+	// mergeHashes is hash_behaviour = merge. encrypted says that a file was not read for that reason.
+	mergeHashes, encrypted bool
 }
 
 func newInventory() *Inventory {
-	inv := &Inventory{hostBy: map[string]*host{}, groupBy: map[string]*group{}}
+	inv := &Inventory{hostBy: map[string]*host{}, groupBy: map[string]*group{}, defaults: variables{}}
 	inv.group(allGroup)
 	inv.group(ungroupedGroup)
 	return inv
@@ -91,7 +101,7 @@ func (inv *Inventory) addHosts(g *group, pattern string, vars variables) error {
 	for _, name := range names {
 		h := inv.hostBy[name]
 		if h == nil {
-			h = &host{newMember(name)}
+			h = &host{member: newMember(name)}
 			inv.hosts, inv.hostBy[name] = append(inv.hosts, h), h
 			if port != "" {
 				h.inline["ansible_port"] = port
@@ -103,6 +113,31 @@ func (inv *Inventory) addHosts(g *group, pattern string, vars variables) error {
 		}
 	}
 	return nil
+}
+
+// skipHosts leaves out the hosts of a pattern whose definition cannot be read, wherever else they are listed.
+func (inv *Inventory) skipHosts(g *group, pattern string, why error) {
+	names, _, err := expand(pattern, maxHosts-len(inv.hosts))
+	if err != nil || inv.addHosts(g, pattern, nil) != nil {
+		inv.notes = append(inv.notes, "a host is left out: "+why.Error())
+		return
+	}
+	for _, name := range names {
+		inv.hostBy[name].unread = why
+	}
+}
+
+// merge sets variables over those that are there.
+func (inv *Inventory) merge(into, from variables) {
+	for name, value := range from {
+		old, wasObject := into[name].(variables)
+		if object, ok := value.(variables); ok && wasObject && inv.mergeHashes {
+			old = maps.Clone(old)
+			inv.merge(old, object)
+			value = old
+		}
+		into[name] = value
+	}
 }
 
 // finish fills the implicit groups, and orders the groups.
@@ -163,14 +198,15 @@ func (m *member) own() variables {
 }
 
 // effective are the variables that Ansible gives a host. Any file in group_vars, even that of all, wins over every inline group variable.
-func (h *host) effective() variables {
+func (inv *Inventory) effective(h *host) variables {
 	vars, groups := variables{}, h.ancestors()
 	for _, g := range groups {
-		maps.Copy(vars, g.inline)
+		inv.merge(vars, g.inline)
 	}
 	for _, g := range groups {
-		maps.Copy(vars, g.filed)
+		inv.merge(vars, g.filed)
 	}
-	maps.Copy(vars, h.own())
+	inv.merge(vars, h.inline)
+	inv.merge(vars, h.filed)
 	return vars
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,30 +25,50 @@ var (
 	yamlStart = regexp.MustCompile(`\A(?:\s|#.*\n)*(?:---|\{|[^\s=#;]+:\s)`)
 )
 
-// Load reads an inventory file, or a folder of them, with the group_vars and host_vars beside it.
-func Load(path string) (*Inventory, error) {
-	inv := newInventory()
+// Load reads an inventory file, or a folder of them, with the group_vars and host_vars beside it, and ansible.cfg.
+func Load(path string, env Env) (*Inventory, error) {
+	inv, folder, read := newInventory(), filepath.Dir(path), (*Inventory).readSource
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		folder, read = path, (*Inventory).readSourceOfFolder
+	}
+	var err error
+	if inv.folder, err = filepath.Abs(folder); err != nil {
+		return nil, err
+	}
+	if config := env.find(folder); config != "" {
+		if err := inv.readConfig(config, folder); err != nil {
+			return nil, err
+		}
+	}
 	isSource := func(name string) bool {
 		return name != "group_vars" && name != "host_vars" && !slices.Contains(ignoredExtensions, filepath.Ext(name))
 	}
-	if err := inv.eachFile(path, isSource, inv.readSource); err != nil {
+	if err := inv.eachFile(path, isSource, func(path string, text []byte) error { return read(inv, path, text) }); err != nil {
 		return nil, err
 	}
 	if len(inv.hosts) == 0 {
 		return nil, errors.New(strings.Join(append(inv.notes, path+" has no hosts"), "\n"))
 	}
 	inv.finish()
-	if info, err := os.Stat(path); err == nil && !info.IsDir() {
-		path = filepath.Dir(path)
-	}
 	var errs []error
 	for _, g := range inv.groups {
-		errs = append(errs, inv.readVars(filepath.Join(path, "group_vars"), &g.member))
+		errs = append(errs, inv.readVars(filepath.Join(folder, "group_vars"), &g.member))
 	}
 	for _, h := range inv.hosts {
-		errs = append(errs, inv.readVars(filepath.Join(path, "host_vars"), &h.member))
+		if err := inv.readVars(filepath.Join(folder, "host_vars"), &h.member); err != nil {
+			h.unread = err
+		}
 	}
 	return inv, errors.Join(errs...)
+}
+
+// readSourceOfFolder skips a file that is no static inventory, as Ansible skips one that it cannot parse.
+func (inv *Inventory) readSourceOfFolder(path string, text []byte) error {
+	if err := newInventory().readSource(path, text); err != nil {
+		inv.notes = append(inv.notes, fmt.Sprintf("%s is left out: %v", path, err))
+		return nil
+	}
+	return inv.readSource(path, text)
 }
 
 // eachFile reads path, or the wanted files below it in the order of their names.
@@ -68,7 +87,7 @@ func (inv *Inventory) eachFile(path string, wanted func(name string) bool, read 
 		return err
 	}
 	if bytes.HasPrefix(text, []byte(vaultHeader)) {
-		inv.notes = append(inv.notes, path+" is encrypted and was not read")
+		inv.notes, inv.encrypted = append(inv.notes, path+" is encrypted and was not read"), true
 	} else if err := read(path, text); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -80,9 +99,9 @@ func (inv *Inventory) readSource(path string, text []byte) error {
 	case bytes.HasPrefix(text, []byte("#!")):
 		return errDynamic
 	case slices.Contains(yamlExtensions, filepath.Ext(path)), yamlStart.Match(text):
-		return inv.readYAML(text)
+		return inv.readYAML(path, text)
 	}
-	return inv.readINI(string(text))
+	return inv.readINI(path, string(text))
 }
 
 // readVars takes the first of NAME, NAME.yml, NAME.yaml and NAME.json, as Ansible does.
@@ -103,7 +122,7 @@ func (inv *Inventory) readVars(folder string, m *member) error {
 				return err
 			}
 			vars, err := variablesOf(root)
-			maps.Copy(m.filed, vars)
+			inv.merge(m.filed, vars)
 			return err
 		})
 	}

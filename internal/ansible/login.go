@@ -2,8 +2,10 @@ package ansible
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -27,91 +29,182 @@ const settingPrefix = "ansible_"
 
 // settings hands out a host's ansible_* variables, and remembers which ones nobody asked for.
 type settings struct {
-	scope, unused variables
-	err           error
+	scope            scope
+	defaults, unused variables
 }
 
-// raw gives the first of the names that is set. Ansible lets the ssh_ forms win.
+// raw gives the first of the names that is set. Ansible lets the ssh_ forms win, and any variable over ansible.cfg.
 func (s *settings) raw(names ...string) (name string, value any) {
-	for _, n := range slices.Backward(names) {
-		if v := s.scope[settingPrefix+n]; v != nil {
-			name, value = settingPrefix+n, v
+	for _, vars := range []variables{s.defaults, s.scope.vars} {
+		for _, n := range slices.Backward(names) {
+			if v := vars[settingPrefix+n]; v != nil {
+				name, value = settingPrefix+n, v
+			}
+			delete(s.unused, settingPrefix+n)
 		}
-		delete(s.unused, settingPrefix+n)
 	}
 	return name, value
 }
 
-func (s *settings) text(names ...string) string {
+func (s *settings) text(names ...string) (string, error) {
 	name, value := s.raw(names...)
-	value, err := resolve(name, value, s.scope)
-	if err != nil { // a default in its place could reach another machine
-		s.err = fmt.Errorf("%s is a template or a secret; give it a plain value for the import", name)
-	}
-	if value == nil {
-		return ""
-	}
-	return fmt.Sprint(value)
-}
-
-var proxyJump = regexp.MustCompile(`(?:^|\s)(?:-J\s*|-o\s*["']?(?i:ProxyJump)[= ])["']?([^\s"']+)["']?`)
-
-// connection reads where and how to log in. The address is "" for a host that is not reached over SSH.
-func (w *writer) connection(h *host, scope variables) (address string, l login, err error) {
-	s := settings{scope: scope, unused: maps.Clone(scope)}
-	s.raw("group_priority", "python_interpreter", "pipelining", "ssh_pipelining") // nothing is lost with these
-	if kind := s.text("connection"); !slices.Contains([]string{"", "ssh", "smart", "paramiko", "paramiko_ssh"}, strings.TrimPrefix(kind, "ansible.builtin.")) {
-		w.note("%s is left out: its connection is %s, not SSH", h.name, kind)
-		return "", l, nil
-	}
-	if address, err = input.Address(cmp.Or(s.text("ssh_host", "host"), h.name)); err != nil {
-		return "", l, err
-	}
-	if port := s.text("ssh_port", "port"); port != "" {
-		if l.port, err = strconv.Atoi(port); err != nil || l.port < 1 || l.port > 65535 {
-			return "", l, fmt.Errorf("invalid port %q", port)
+	if text, ok := value.(string); ok {
+		value = homeFirst.ReplaceAllString(s.scope.follow(text), "~/")
+		if !strings.HasPrefix(textOf(value), "~/") {
+			value = text // with the names on the way, which may be those of secrets
 		}
 	}
-	l.user, l.identity = s.text("ssh_user", "user"), s.text("ssh_private_key_file", "private_key_file")
+	value, err := s.scope.resolve("", value)
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("%s is a template or a secret; give it a plain value for the import", name)
+	case value == nil:
+		return "", nil
+	}
+	return fmt.Sprint(value), nil
+}
+
+// connection reads where and how to log in. It fails if the machine is in doubt: a default could reach another one.
+func (w *writer) connection(h *host, sc scope) (address string, l login, err error) {
+	sc.secrets = nil // a user is no secret because a password is the same word
+	s := &settings{scope: sc, defaults: w.inv.defaults, unused: maps.Clone(sc.vars)}
+	s.raw("group_priority", "python_interpreter", "pipelining", "ssh_pipelining") // nothing is lost with these
+	if address, l, err = w.destination(h, s); err != nil {
+		return "", l, err
+	}
+	optional := func(names ...string) string {
+		text, err := s.text(names...)
+		if err != nil {
+			w.noteHost(h, "a setting is left out: %v", err)
+		}
+		return text
+	}
+	l.user = cmp.Or(optional("ssh_user", "user"), l.user)
+	if l.identity = optional("ssh_private_key_file", "private_key_file"); filepath.IsLocal(l.identity) || strings.HasPrefix(l.identity, "../") {
+		if l.identity[0] != '~' { // Ansible runs in the project's folder, and the site may lie elsewhere
+			l.identity = filepath.Join(cmp.Or(w.inv.project, w.inv.folder), l.identity)
+		}
+	}
 	_, password := s.raw("ssh_password", "ssh_pass", "password")
-	l.password = w.secret("ssh_password", password, h, scope)
+	l.password = w.secret("ssh_password", password, h, sc)
 
-	options := s.text("ssh_args") + " " + s.text("ssh_common_args") + " " + s.text("ssh_extra_args")
-	if m := proxyJump.FindStringSubmatch(options); m != nil && m[1] != "none" {
-		l.jump = m[1]
+	become := isTrue(optional("become"))
+	method, user := cmp.Or(optional("become_method"), "sudo"), cmp.Or(optional("become_user"), "root")
+	_, password = s.raw("sudo_pass", "become_pass", "become_password")
+	switch {
+	case l.user == "" && become:
+		w.noteHost(h, "become is left out: without a user, pxrun logs in as root, unless ~/.ssh/config names another")
+	case l.user == "":
+		w.noteHost(h, "no user is set: pxrun logs in as root, unless ~/.ssh/config names another")
+	case !become && l.user != "root":
+		w.noteHost(h, "become is not set in the inventory: where tasks need root, add become to the ssh block")
+	case !become, l.user == user: // Ansible does not become the user that it is, and Proxmox VE comes without sudo
+	case strings.HasSuffix(method, "sudo") && user == "root":
+		l.sudo, l.becomePassword = true, w.secret("sudo_password", password, h, sc)
+	default:
+		w.noteHost(h, "becoming %s by %s is left out: pxrun becomes only root, by sudo", user, method)
 	}
-	if strings.TrimSpace(proxyJump.ReplaceAllString(options, "")) != "" {
-		w.note("SSH options other than ProxyJump are left out: put them into ~/.ssh/config")
-	}
-
-	become := slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(s.text("become")))
-	method, user := cmp.Or(s.text("become_method"), "sudo"), cmp.Or(s.text("become_user"), "root")
-	if l.sudo = become && strings.HasSuffix(method, "sudo") && user == "root"; l.sudo {
-		_, password = s.raw("sudo_pass", "become_pass", "become_password")
-		l.becomePassword = w.secret("sudo_password", password, h, scope)
-	} else if become {
-		w.note("becoming %s by %s is left out: pxrun becomes only root, by sudo", user, method)
+	if password != nil && !l.sudo {
+		w.noteHost(h, "the password for become is left out")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.unused)) {
 		if strings.HasPrefix(name, settingPrefix) {
 			w.note("the setting %s is left out", name)
 		}
 	}
-	return address, l, s.err
+	return address, l, nil
+}
+
+// destination reads the settings that decide which machine is reached.
+func (w *writer) destination(h *host, s *settings) (address string, l login, err error) {
+	kind, err := s.text("connection")
+	if err != nil {
+		return "", l, err
+	}
+	if !slices.Contains([]string{"", "ssh", "smart", "paramiko", "paramiko_ssh"}, strings.TrimPrefix(kind, "ansible.builtin.")) {
+		return "", l, fmt.Errorf("its connection is %s, not SSH", kind)
+	}
+	if address, err = s.text("ssh_host", "host"); err != nil {
+		return "", l, err
+	}
+	address = cmp.Or(address, h.name)
+	if user, rest, ok := strings.Cut(address, "@"); ok && !strings.Contains(user, ":") {
+		l.user, address = user, rest
+	} else if ok {
+		return "", l, errors.New("its address contains a password")
+	}
+	if address, err = input.Address(address); err != nil {
+		return "", l, err
+	}
+	if err := w.sshOptions(h, s, &l); err != nil {
+		return "", l, err
+	}
+	port, err := s.text("ssh_port", "port")
+	if port != "" {
+		l.port, err = parsePort(port)
+	}
+	return address, l, err
+}
+
+func parsePort(text string) (int, error) {
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || port == 0 {
+		return 0, fmt.Errorf("invalid port %q", text)
+	}
+	return int(port), nil
+}
+
+var (
+	proxyJump = regexp.MustCompile(`(?:^|\s)(?:-J\s*|-o\s*["']?(?i:ProxyJump)[= ])["']?([^\s"']+)["']?`)
+	// proxyByCommand matches the older way to write a jump host.
+	proxyByCommand = regexp.MustCompile(`-o\s*["']?(?i:ProxyCommand)[= ]["']?ssh(?: -q| -W %h:%p)* (\w[\w.@-]*)(?: -q| -W %h:%p)*["']`)
+	portOption     = regexp.MustCompile(`(?:^|\s)(?:-p\s*|-o\s*(?i:Port)=)(\d+)(?:\s|$)`)
+	needlessOption = regexp.MustCompile(`(?:^|\s)(?:-C\b|-o\s*(?i:Control(?:Master|Persist|Path))=\S+)`)
+	routeOption    = regexp.MustCompile(`(?i:Proxy)|-J`)
+)
+
+// sshOptions takes the jump host and the port from the arguments of ssh, and notes the others.
+func (w *writer) sshOptions(h *host, s *settings, l *login) (err error) {
+	options := ""
+	for _, name := range []string{"ssh_args", "ssh_common_args", "ssh_extra_args"} {
+		text, err := s.text(name)
+		if _, raw := s.raw(name); err != nil && routeOption.MatchString(s.scope.follow(textOf(raw))) {
+			return err
+		} else if err != nil {
+			w.noteHost(h, "a setting is left out: %v", err)
+		}
+		options += " " + text
+	}
+	options = proxyByCommand.ReplaceAllString(options, " -J $1")
+	if m := proxyJump.FindStringSubmatch(options); m != nil && m[1] != "none" {
+		l.jump = m[1]
+	}
+	options = needlessOption.ReplaceAllString(proxyJump.ReplaceAllString(options, ""), "")
+	if routeOption.MatchString(options) {
+		w.noteHost(h, "ProxyCommand is left out: put it into ~/.ssh/config before you connect")
+		return nil
+	}
+	if m := portOption.FindStringSubmatch(options); m != nil {
+		l.port, err = parsePort(m[1])
+	}
+	if strings.TrimSpace(portOption.ReplaceAllString(options, "")) != "" {
+		w.noteHost(h, "SSH options other than ProxyJump are left out: put them into ~/.ssh/config")
+	}
+	return err
 }
 
 // secret declares a block for a password, and returns its name. Hosts with the same password share one.
-func (w *writer) secret(kind string, password any, h *host, scope variables) string {
+func (w *writer) secret(kind string, password any, h *host, sc scope) string {
 	if password == nil {
 		return ""
 	}
-	key := kind + reference.ReplaceAllStringFunc(fmt.Sprint(password), func(ref string) string {
-		return fmt.Sprint(ref, scope[reference.FindStringSubmatch(ref)[1]])
-	})
+	key := kind + jinja.ReplaceAllStringFunc(fmt.Sprint(password), sc.follow)
+	if strings.Contains(key, "inventory_hostname") { // a lookup that gives each host its own
+		key += h.name
+	}
 	if w.secrets[key] == "" {
 		name := w.unique(kind)
 		w.secrets[key] = name
-		appendBlock(w.file.Body(), "secret", name).SetAttributeValue("env", cty.StringVal(strings.ToUpper(name)))
 		w.note("set %s to the %s of %s; passwords are not copied", strings.ToUpper(name), strings.ReplaceAll(kind, "_", " "), h.name)
 	}
 	return w.secrets[key]

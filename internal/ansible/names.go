@@ -38,6 +38,13 @@ func (w *writer) nameCluster(spec string) error {
 	if g == nil {
 		return fmt.Errorf("there is no group %q.%s", source, diag.DidYouMean(source, slices.Sorted(maps.Keys(w.inv.groupBy))))
 	}
+	isNode := func(e *entry) bool {
+		return strings.HasPrefix(e.name+".", name+".") && slices.Contains(e.ancestors(), g)
+	}
+	if !renamed && slices.ContainsFunc(w.entries, isNode) {
+		name = fmt.Sprintf("%.7s-cluster", name)
+		w.note("the cluster %s is named %s, because a node has its name", source, name)
+	}
 	if !runbooks.ValidName("cluster", name) || w.unique(name) != name {
 		return fmt.Errorf("%q cannot be the name of a cluster: use %s=NAME, with up to 15 letters, digits and hyphens", name, source)
 	}
@@ -48,16 +55,18 @@ func (w *writer) nameCluster(spec string) error {
 		}
 		short, _, _ := strings.Cut(e.name, ".")
 		if _, err := netip.ParseAddr(e.name); err == nil || !runbooks.ValidName("node", short) {
-			return fmt.Errorf("%s is not the name of a node: list it by its host name, with ansible_host=%s", e.name, e.address)
+			w.note("%s is not a node of %s: list it by its host name, with ansible_host=%s", e.name, name, e.address)
+			continue
 		}
-		if w.unique(short) != short {
-			return fmt.Errorf("%s: the name %s is taken; import each cluster into a site of its own", e.name, short)
+		if w.taken[short] {
+			w.note("%s is not a node of %s: the name %s is taken; import each cluster into a site of its own", e.name, name, short)
+			continue
 		}
-		e.cluster, w.names[&e.member] = name, short
+		e.cluster, w.names[&e.member] = name, w.unique(short)
 		nodes++
 	}
 	if nodes == 0 {
-		return fmt.Errorf("the group %q has no hosts", source)
+		return fmt.Errorf("the group %q has no hosts that can be nodes", source)
 	}
 	return nil
 }

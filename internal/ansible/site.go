@@ -1,6 +1,8 @@
 package ansible
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -39,34 +41,83 @@ type writer struct {
 	taken     map[string]bool
 	secrets   map[string]string
 	notes     []string
+	// hostNotes are the hosts that each note of noteHost is about.
+	hostNotes map[string][]string
+	// secretValues are scope.secrets of all hosts.
+	secretValues map[string]bool
 }
 
 // Site converts the inventory, so that each host has the variables that Ansible gives it. clusters are the groups that are Proxmox VE
-// clusters, each as GROUP or GROUP=NAME.
-func (inv *Inventory) Site(clusters []string) (Site, error) {
-	w := writer{
-		inv: inv, file: hclwrite.NewEmptyFile(), notes: slices.Clone(inv.notes),
+// clusters, each as GROUP or GROUP=NAME. The result loads: a host that would keep it from loading is left out, with a note.
+func (inv *Inventory) Site(ctx context.Context, clusters []string) (Site, error) {
+	invalid := map[*host]error{}
+	for {
+		w, err := inv.collect(clusters, invalid)
+		if err != nil {
+			return Site{}, errors.New(strings.Join(append(w.allNotes(), err.Error()), "\n"))
+		}
+		site := w.write(true)
+		problems := load(ctx, site.HCL)
+		if len(problems) == 0 {
+			return site, nil
+		}
+		text := w.write(false).HCL // each error now lies in the block of a host
+		causes, before := blame(text, load(ctx, text)), len(invalid)
+		for _, e := range w.entries {
+			if why := causes[w.names[&e.member]]; why != "" {
+				invalid[e.host] = errors.New(why)
+			}
+		}
+		if len(invalid) == before {
+			return Site{}, fmt.Errorf("the imported site does not load, so nothing was written: %w", problems)
+		}
+	}
+}
+
+// collect decides what goes into the site, and under which names.
+func (inv *Inventory) collect(clusters []string, invalid map[*host]error) (*writer, error) {
+	w := &writer{
+		inv: inv, notes: slices.Clone(inv.notes), hostNotes: map[string][]string{}, secretValues: map[string]bool{},
 		groupVars: map[*group]variables{}, names: map[*member]string{}, taken: map[string]bool{allGroup: true}, secrets: map[string]string{},
+	}
+	scopes := map[*host]scope{}
+	for _, h := range inv.hosts {
+		scopes[h] = w.scopeOf(h)
+		scopes[h].collectSecrets("", scopes[h].vars)
 	}
 	w.collectGroups()
 	for _, h := range inv.hosts {
-		if err := w.collectHost(h); err != nil {
-			return Site{}, fmt.Errorf("host %s: %w", h.name, err)
+		err := cmp.Or(h.unread, invalid[h])
+		if err == nil {
+			err = w.collectHost(h, scopes[h])
+		}
+		if err != nil {
+			w.note("%s is left out: %v", h.name, err)
 		}
 	}
+	w.dropSecondNames(clusters)
 	if len(w.entries) == 0 {
-		return Site{}, errors.New("no host is reached over SSH")
+		return w, errors.New("no host is reached over SSH")
 	}
 	for _, spec := range clusters {
 		if err := w.nameCluster(spec); err != nil {
-			return Site{}, err
+			return w, err
 		}
 	}
 	w.nameOthers()
-	nodes := w.writeHosts()
+	return w, nil
+}
+
+// write makes the file. With share, what all logins have in common is written once.
+func (w *writer) write(share bool) Site {
+	w.file = hclwrite.NewEmptyFile()
+	for _, name := range slices.Sorted(maps.Values(w.secrets)) {
+		appendBlock(w.file.Body(), "secret", name).SetAttributeValue("env", cty.StringVal(strings.ToUpper(name)))
+	}
+	nodes := w.writeHosts(share)
 	w.writeGroups()
 	const head = "# Imported from an Ansible inventory. Where groups set the same variable, the later group wins.\n"
-	return Site{HCL: format(head, w.file), Hosts: len(w.entries), Nodes: nodes, Notes: w.notes}, nil
+	return Site{HCL: format(head, w.file), Hosts: len(w.entries), Nodes: nodes, Notes: w.allNotes()}
 }
 
 func (w *writer) note(format string, args ...any) {
@@ -75,14 +126,47 @@ func (w *writer) note(format string, args ...any) {
 	}
 }
 
+// noteHost notes what may hold for many hosts. It is told once, with their names.
+func (w *writer) noteHost(h *host, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	w.hostNotes[text] = append(w.hostNotes[text], h.name)
+}
+
+func (w *writer) allNotes() []string {
+	const few = 8
+	notes := slices.Clone(w.notes)
+	for _, text := range slices.Sorted(maps.Keys(w.hostNotes)) {
+		names := slices.Clone(w.hostNotes[text])
+		if len(names) > few {
+			names = append(names[:few], fmt.Sprintf("%d more", len(names)-few))
+		}
+		notes = append(notes, fmt.Sprintf("%s (%s)", text, strings.Join(names, ", ")))
+	}
+	return notes
+}
+
+func (w *writer) scopeOf(h *host) scope {
+	short, _, _ := strings.Cut(h.name, ".")
+	vars := variables{
+		"inventory_hostname": h.name, "inventory_hostname_short": short, "ansible_host": h.name, "inventory_dir": w.inv.folder,
+	}
+	maps.Copy(vars, w.inv.effective(h))
+	return scope{vars: vars, complete: !w.inv.encrypted, secrets: w.secretValues}
+}
+
 // collectGroups keeps the variables that are the same for all hosts of a group: those without references.
 func (w *writer) collectGroups() {
 	for _, g := range w.inv.groups {
-		vars := g.own()
-		maps.DeleteFunc(vars, func(name string, value any) bool {
-			_, err := resolve(name, value, nil)
-			return err != nil || strings.HasPrefix(name, settingPrefix)
-		})
+		vars, own := variables{}, g.own()
+		for _, name := range slices.Sorted(maps.Keys(own)) {
+			switch value, why := (scope{secrets: w.secretValues}).resolve(name, own[name]); {
+			case strings.HasPrefix(name, settingPrefix):
+			case why == nil:
+				vars[name] = value
+			case len(g.hosts)+len(g.children) == 0: // else its hosts decide
+				w.note("the variable %s is left out: %v", name, why)
+			}
+		}
 		if len(vars) > 0 || !g.implicit() || len(g.parents) > 0 {
 			w.groups, w.groupVars[g] = append(w.groups, g), vars
 		}
@@ -90,12 +174,9 @@ func (w *writer) collectGroups() {
 }
 
 // collectHost gives a host its own variables, and those for which its groups in the site would give it another value than Ansible.
-func (w *writer) collectHost(h *host) (err error) {
-	e, own, effective := &entry{host: h, vars: variables{}}, h.own(), h.effective()
-	short, _, _ := strings.Cut(h.name, ".")
-	scope := variables{"inventory_hostname": h.name, "inventory_hostname_short": short, "ansible_host": h.name}
-	maps.Copy(scope, effective)
-	if e.address, e.login, err = w.connection(h, scope); err != nil || e.address == "" {
+func (w *writer) collectHost(h *host, sc scope) (err error) {
+	e, own, effective := &entry{host: h, vars: variables{}}, h.own(), w.inv.effective(h)
+	if e.address, e.login, err = w.connection(h, sc); err != nil {
 		return err
 	}
 	inherited := variables{}
@@ -106,7 +187,7 @@ func (w *writer) collectHost(h *host) (err error) {
 		if strings.HasPrefix(name, settingPrefix) {
 			continue
 		}
-		value, why := resolve(name, effective[name], scope)
+		value, why := sc.resolve(name, effective[name])
 		if why != nil {
 			w.note("the variable %s is left out: %v", name, why)
 		}
@@ -119,8 +200,35 @@ func (w *writer) collectHost(h *host) (err error) {
 	return nil
 }
 
-func (w *writer) writeHosts() (nodes int) {
-	root, common := w.file.Body(), w.entries[0].login
+// dropSecondNames keeps one name of each machine: that of a node, or else the first.
+func (w *writer) dropSecondNames(clusters []string) {
+	isNode := func(e *entry) bool {
+		return slices.ContainsFunc(e.ancestors(), func(g *group) bool {
+			return slices.ContainsFunc(clusters, func(spec string) bool { return strings.HasPrefix(spec+"=", g.name+"=") })
+		})
+	}
+	machine := func(e *entry) string { return fmt.Sprint(strings.ToLower(e.address), " ", cmp.Or(e.login.port, 22)) }
+	kept := map[string]*entry{}
+	for _, e := range w.entries {
+		if first := kept[machine(e)]; first == nil || isNode(e) && !isNode(first) {
+			kept[machine(e)] = e
+		}
+	}
+	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool {
+		other := kept[machine(e)]
+		if other != e {
+			w.note("%s is left out, also from its groups: it has the address of %s, %s, and a site has one name for a machine",
+				e.name, other.name, e.address)
+		}
+		return other != e
+	})
+}
+
+func (w *writer) writeHosts(share bool) (nodes int) {
+	root, common := w.file.Body(), login{}
+	if share {
+		common = w.entries[0].login
+	}
 	for _, e := range w.entries {
 		common = common.shared(e.login)
 	}

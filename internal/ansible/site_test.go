@@ -28,11 +28,11 @@ func (f files) write(t *testing.T) string {
 
 func (f files) convert(t *testing.T, clusters ...string) (ansible.Site, error) {
 	t.Helper()
-	inv, err := ansible.Load(f.write(t))
+	inv, err := ansible.Load(f.write(t), ansible.Env{})
 	if err != nil {
 		return ansible.Site{}, err
 	}
-	return inv.Site(clusters)
+	return inv.Site(t.Context(), clusters)
 }
 
 // site converts the files, and reads the result as pxrun would.
@@ -40,9 +40,14 @@ func (f files) site(t *testing.T, clusters ...string) (*inventory.Site, ansible.
 	t.Helper()
 	s, err := f.convert(t, clusters...)
 	require.NoError(t, err)
+	return loaded(t, s), s
+}
+
+func loaded(t *testing.T, s ansible.Site) *inventory.Site {
+	t.Helper()
 	doc, problems := runbooks.Load(t.Context(), []string{files{"site.hcl": string(s.HCL)}.write(t)}, runbooks.Options{})
 	require.False(t, problems.HasErrors(), "%v\n%s", problems, s.HCL)
-	return doc.Site, s
+	return doc.Site
 }
 
 func varsOf(t *testing.T, h inventory.Host) string {
@@ -155,7 +160,7 @@ func TestSecretsAndTemplatesAreLeftOutAndNamed(t *testing.T) {
 }
 
 func TestNamesThatASiteCannotHaveAreReplaced(t *testing.T) {
-	site, s := files{"hosts": "[db]\ndb\n[2001:db8::1]:22\n[1.rack]\nnodes\n"}.site(t)
+	site, s := files{"hosts": "[db]\ndb\n[2001:db8::1]:22\n[1.rack]\nnodes\n[all:vars]\nansible_user=root\n"}.site(t)
 	require.Equal(t, "2001:db8::1", site.Hosts[1].Address)
 	require.Equal(t, []string{
 		"the host 2001:db8::1 is named 2001-db8-1", "the host nodes is named host-nodes", "the group 1.rack is named group_1_rack", "the group db is named db_group",
@@ -172,7 +177,7 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"plugin: community.proxmox.proxmox\n":  "dynamic inventory",
 		"pve:\n  hosts:\n    - a\n":            "line 3: expected names with a colon",
 		"pve: &a\n  children: {b: *a}\n":       "nested",
-		"h ansible_host='{{ lookup(\"x\") }}'": "host h: ansible_host is a template",
+		"h ansible_host='{{ lookup(\"x\") }}'": "h is left out: ansible_host is a template",
 		"[pve]\n192.0.2.1":                     "list it by its host name",
 		"[pvee]\nh":                            `Did you mean "pvee"`,
 	} {
@@ -185,8 +190,7 @@ func FuzzImportGivesValidHCL(f *testing.F) {
 	f.Add(asINI)
 	f.Add(asYAML)
 	f.Fuzz(func(t *testing.T, text string) {
-		// What a login may be is for validate to say.
-		if s, err := (files{"hosts": text}).convert(t); err == nil && s.Hosts < 100 && !strings.Contains(string(s.HCL), "jump") {
+		if s, err := (files{"hosts": text}).convert(t); err == nil && s.Hosts < 100 {
 			site, _ := files{"hosts": text}.site(t)
 			require.Len(t, site.Hosts, s.Hosts)
 		}

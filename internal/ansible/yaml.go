@@ -1,38 +1,64 @@
 package ansible
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/input"
 	"go.yaml.in/yaml/v3"
 )
 
+var indentingTab = regexp.MustCompile(`(?m)^ *\t`)
+
 // parseYAML keeps the nodes, because the order of hosts matters. The document is finite once its aliases are expanded.
 func parseYAML(text []byte) (*yaml.Node, error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal(text, &document); err != nil {
+		if at := indentingTab.FindIndex(text); at != nil {
+			line := 1 + bytes.Count(text[:at[0]], []byte("\n"))
+			return nil, fmt.Errorf("%w; line %d is indented with a tab, and YAML takes only spaces", err, line)
+		}
 		return nil, err
 	}
 	if len(document.Content) == 0 {
 		return &yaml.Node{Kind: yaml.MappingNode}, nil
 	}
 	root := document.Content[0]
-	untag(root)
+	normalize(root, false)
 	_, err := variablesOf(root)
 	return root, err
 }
 
-// untag makes strings of dates and of Ansible's own tags. A vaulted value is still known by its header.
-func untag(n *yaml.Node) {
-	if n.Tag == "!vault" || n.Tag == "!unsafe" || n.Tag == "!!timestamp" {
+// normalize makes plain YAML of what Ansible reads. Dates and its own tags become strings; a vaulted value is still
+// known by its header. What is !unsafe is no template. Of two equal keys the last counts.
+func normalize(n *yaml.Node, unsafe bool) {
+	tagged := n.Tag == "!unsafe"
+	if unsafe = unsafe || tagged; unsafe && n.Kind == yaml.ScalarNode {
+		n.Value = escape(n.Value)
+	}
+	if tagged || n.Tag == "!vault" || n.Tag == "!vault-encrypted" || n.Tag == "!!timestamp" {
 		n.Tag = "!!str"
 	}
-	for _, child := range n.Content {
-		untag(child)
+	for i, child := range n.Content {
+		normalize(child, unsafe && (n.Kind != yaml.MappingNode || i%2 == 1))
 	}
+	if n.Kind != yaml.MappingNode {
+		return
+	}
+	var kept []*yaml.Node
+	at := map[string]int{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		if i, twice := at[pair[0].Value]; twice && pair[0].Kind == yaml.ScalarNode && pair[0].Tag != "!!merge" {
+			kept[i+1] = pair[1]
+			continue
+		}
+		at[pair[0].Value], kept = len(kept), append(kept, pair...)
+	}
+	n.Content = kept
 }
 
 func variablesOf(n *yaml.Node) (variables, error) {
@@ -79,7 +105,7 @@ func atLine(n *yaml.Node, err error) error {
 	return nil
 }
 
-func (inv *Inventory) readYAML(text []byte) error {
+func (inv *Inventory) readYAML(path string, text []byte) error {
 	root, err := parseYAML(text)
 	if err != nil {
 		return err
@@ -88,11 +114,11 @@ func (inv *Inventory) readYAML(text []byte) error {
 		if name.Value == "_meta" || name.Value == "plugin" && body.Kind == yaml.ScalarNode {
 			return errDynamic
 		}
-		return inv.readGroup(inv.group(name.Value), body)
+		return inv.readGroup(path, inv.group(name.Value), body)
 	})
 }
 
-func (inv *Inventory) readGroup(g *group, body *yaml.Node) error {
+func (inv *Inventory) readGroup(path string, g *group, body *yaml.Node) error {
 	return eachEntry(body, func(key, value *yaml.Node) error {
 		switch key.Value {
 		case "vars":
@@ -102,10 +128,13 @@ func (inv *Inventory) readGroup(g *group, body *yaml.Node) error {
 		case "hosts":
 			return eachEntry(value, func(pattern, body *yaml.Node) error {
 				vars, err := variablesOf(body)
-				if err != nil {
-					return err
+				if err == nil {
+					err = atLine(pattern, inv.addHosts(g, pattern.Value, vars))
 				}
-				return atLine(pattern, inv.addHosts(g, pattern.Value, vars))
+				if err != nil {
+					inv.skipHosts(g, pattern.Value, fmt.Errorf("%s: %w", path, err))
+				}
+				return nil
 			})
 		case "children":
 			return eachEntry(value, func(name, body *yaml.Node) error {
@@ -113,9 +142,11 @@ func (inv *Inventory) readGroup(g *group, body *yaml.Node) error {
 				if err := g.addChild(child); err != nil {
 					return atLine(name, err)
 				}
-				return inv.readGroup(child, body)
+				return inv.readGroup(path, child, body)
 			})
 		}
-		return atLine(key, fmt.Errorf("the group %q can have only hosts, children and vars", g.name))
+		inv.notes = append(inv.notes, fmt.Sprintf("%s: line %d is left out, as in Ansible: the group %q can have only hosts, children and vars",
+			path, key.Line, g.name))
+		return nil
 	})
 }

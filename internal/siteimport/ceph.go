@@ -54,6 +54,9 @@ func osdsOf(n *ceph.Node) []int {
 
 // ceph writes the cluster as one task: networks, daemons, pools and file systems.
 func (w *writer) ceph() {
+	if w.CephProblem != "" {
+		w.note("Ceph is left out: %s", w.CephProblem)
+	}
 	if w.Ceph == nil {
 		return
 	}

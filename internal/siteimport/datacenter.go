@@ -48,6 +48,7 @@ func (w *writer) datacenter() {
 			w.note("console of the datacenter is applet, which Proxmox VE reads as html5; it is left alone")
 		case name == "http_proxy" && secret.MaskURL(value) != value:
 			const variable = "PVE_HTTP_PROXY"
+			w.env = append(w.env, variable+"="+value)
 			w.root.AppendNewline()
 			set(w.root.AppendNewBlock("secret", []string{name}).Body(), "env", variable)
 			b.SetAttributeTraversal(attribute, traversal("secret", name))
@@ -57,6 +58,8 @@ func (w *writer) datacenter() {
 		case name == "max_workers":
 			if n, err := strconv.Atoi(value); err == nil {
 				setInt(b, attribute, n)
+			} else {
+				w.note("max_workers of the datacenter is not a number; it is left alone")
 			}
 		default:
 			set(b, attribute, value)

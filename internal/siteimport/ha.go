@@ -3,8 +3,10 @@ package siteimport
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -19,6 +21,10 @@ func (w *writer) highAvailability() {
 	alike := map[likeness][]string{}
 	var order []likeness
 	for _, r := range w.HA.Resources {
+		if why := w.unusable(r); why != "" { // it would take all others of its task with it
+			w.note("HA resource %s is left out: %s", r.SID, why)
+			continue
+		}
 		k := likeness{r.State, r.Comment, r.MaxRestart, r.MaxRelocate, r.Failback}
 		if alike[k] == nil {
 			order = append(order, k)
@@ -54,6 +60,18 @@ func (w *writer) highAvailability() {
 	for _, r := range w.HA.Rules {
 		w.rule(r)
 	}
+}
+
+// unusable says why no task can declare a resource; "" if one can.
+func (w *writer) unusable(r ha.Resource) string {
+	_, id, _ := strings.Cut(r.SID, ":")
+	switch {
+	case !slices.ContainsFunc(w.Storage.Guests, func(g pve.Guest) bool { return g.ID == id }):
+		return "there is no such guest"
+	case w.HA.Manager != nil && w.HA.Manager.Services[r.SID].State == "error":
+		return "it is in the state error"
+	}
+	return ""
 }
 
 func (w *writer) group(name string, nodes ha.Nodes, members []string, restricted, failback bool, comment string) {

@@ -4,13 +4,13 @@ package siteimport
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -28,8 +28,12 @@ type Found struct {
 	Storage *storage.Site
 	Options []byte        // datacenter.cfg
 	Ceph    *ceph.Cluster // nil without Ceph
+	// CephProblem says why Ceph is nil although it is set up.
+	CephProblem string
 	// CephNodes are what each node says of its disks, by name; only with Ceph.
 	CephNodes map[string]*ceph.Node
+	// Rest is what readRest has read.
+	Rest map[string]frame.Answer
 }
 
 // Connect dials a node by its name and the address that the cluster knows it by.
@@ -54,6 +58,9 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		return nil, nil, err
 	}
 	if f.Conf == nil {
+		if f.Ceph != nil {
+			f.Ceph, f.CephProblem = nil, "the node is in no cluster"
+		}
 		return f, nil, nil
 	}
 	notes = f.others(ctx, s, connect)
@@ -78,7 +85,7 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 			return fmt.Errorf("%s: reading HA's %s failed: %s (look: ls -l /etc/pve/ha; systemctl status pve-cluster)", node, name, why)
 		}
 	}
-	if why := f.Storage.Missing("storages", "replication", "jobs"); why != "" {
+	if why := f.Storage.Missing("storages", "replication", "jobs", "guests"); why != "" {
 		return fmt.Errorf("%s: %s (look: ls -l /etc/pve; systemctl status pve-cluster)", node, why)
 	}
 	options := transport.Command{Argv: []string{"timeout", "10", "cat", "/etc/pve/datacenter.cfg"}, Timeout: 30 * time.Second}
@@ -92,15 +99,17 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	case !strings.Contains(string(r.Stderr), "No such file or directory"):
 		return fmt.Errorf("%s: read the options of the datacenter: %w", node, r.Err(options))
 	}
+	if f.Rest, err = readRest(ctx, conn); err != nil {
+		return fmt.Errorf("%s: list the files of /etc/pve: %w", node, err)
+	}
 	cluster, err := ceph.ReadCluster(ctx, node, conn)
 	if err != nil {
 		return err
 	}
-	if cluster.Conf.Inited() {
-		if !cluster.Answers {
-			return errors.New("Ceph is set up but does not answer, so its pools cannot be imported: " + cluster.Silence) //nolint:staticcheck // a name
-		}
+	if cluster.Conf.Inited() && cluster.Answers {
 		f.Ceph = cluster
+	} else if cluster.Conf.Inited() {
+		f.CephProblem = "it is set up but does not answer: " + cluster.Silence
 	}
 	return nil
 }
@@ -160,7 +169,11 @@ func (f *Found) address(name string) string {
 		return m.IP
 	}
 	if n, ok := f.Conf.Node(name); ok {
-		return n.Links[0]
+		for _, number := range f.Conf.LinkNumbers() {
+			if n.Links[number] != "" {
+				return n.Links[number]
+			}
+		}
 	}
 	return name
 }

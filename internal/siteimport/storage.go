@@ -36,9 +36,11 @@ func (w *writer) storage(s config.Section) {
 	set(b, "id", s.ID)
 	set(b, "type", s.Type)
 	more := map[string]cty.Value{}
-	for _, key := range sorted(s, "shared", "disable", "content", "nodes", "monhost", "password", "keyring", "encryption-key") {
-		value := s.Values[key]
+	for _, key := range sorted(s, "shared", "disable", "content", "nodes", "monhost") {
+		value := s.Value(key)
 		switch {
+		case slices.Contains([]string{"password", "keyring", "encryption-key", "master-pubkey"}, key):
+			w.note("%s of storage %s is left out: keys and passwords are not copied, and stay as they are", key, s.ID)
 		case attributes[key] != "":
 			set(b, attributes[key], value)
 		case slices.Contains(plain, key):
@@ -55,6 +57,7 @@ func (w *writer) storage(s config.Section) {
 	}
 	if hosts := s.List("monhost"); len(hosts) > 0 {
 		setList(b, "monhost", hosts)
+		w.note("keyring of storage %s is left out: keys and passwords are not copied, and stay as they are", s.ID)
 	}
 	for _, key := range []string{"shared", "disable"} {
 		if _, there := s.Values[key]; there {
@@ -113,7 +116,11 @@ func (w *writer) backup(s config.Section) {
 	set(b, "id", s.ID)
 	more := map[string]cty.Value{}
 	for _, key := range sorted(s) {
-		value := s.Values[key]
+		value := s.Value(key)
+		if slices.Contains(s.Repeated, key) && key == "exclude-path" {
+			w.note("exclude-path of backup job %s is left out: a task takes only one path", s.ID)
+			continue
+		}
 		switch key {
 		case "schedule", "storage", "pool", "mode", "compress", "node":
 			set(b, key, value)
@@ -123,6 +130,7 @@ func (w *writer) backup(s config.Section) {
 			set(b, "notes", value)
 		case "comment":
 			set(b, "comment", value)
+		case "id": // the section's name
 		case "vmid":
 			setNumbers(b, "guests", value)
 		case "exclude":

@@ -1,6 +1,7 @@
 package siteimport
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,12 +11,14 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
 
 // Login is how the nodes are reached, as far as it is not the default.
 type Login struct {
 	User         string
+	Port         int
 	IdentityFile string
 	HostKeys     string
 }
@@ -27,16 +30,15 @@ type writer struct {
 	root    *hclwrite.Body
 	book    *hclwrite.Body // the runbook
 	notes   []string
+	env     []string       // NAME=VALUE for the secrets that the site declares
 	tasks   map[string]int // labels that are taken
 }
 
-// Write makes one HCL file of what was found, and notes about what could not be written down.
-func Write(f *Found, l Login) (text []byte, notes []string) {
+// Write makes one HCL file of what was found, and checks it with try. The notes name all that is left out.
+func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, notes []string, err error) {
 	file := hclwrite.NewEmptyFile()
-	w := &writer{Found: f, cluster: "cluster", root: file.Body(), tasks: map[string]int{}}
-	if f.Conf != nil {
-		w.cluster = f.Conf.ClusterName
-	}
+	w := &writer{Found: f, root: file.Body(), tasks: map[string]int{}}
+	w.nameCluster()
 	w.comment(w.root, "Written by pxrun import. Planning it changes nothing; from here on it is yours.")
 	w.inventory(l)
 	w.arbiter()
@@ -51,11 +53,42 @@ func Write(f *Found, l Login) (text []byte, notes []string) {
 	w.highAvailability()
 	w.replication()
 	w.backups()
-	return hclwrite.Format(file.Bytes()), w.notes
+	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
+	w.rest()
+	return text, w.notes, err
+}
+
+// nameCluster keeps the cluster's own name if a site can have it.
+func (w *writer) nameCluster() {
+	own := "cluster"
+	if w.Conf != nil {
+		own = w.Conf.ClusterName
+	}
+	if w.cluster = own; !runbooks.ValidName("cluster", own) {
+		w.cluster = "cluster"
+	}
+	if w.cluster = w.unused(w.cluster); w.cluster != own && w.Conf != nil {
+		w.note("the cluster %s is named %s in the site, where its own name is invalid or is that of a node", own, w.cluster)
+	}
+}
+
+// unused returns a name that no node has.
+func (w *writer) unused(wanted string) string {
+	nodes := []string{w.First}
+	if w.Conf != nil {
+		nodes = w.Conf.Names()
+	}
+	name := wanted
+	for n := 2; slices.Contains(nodes, name); n++ {
+		name = fmt.Sprintf("%.11s-c%d", wanted, n)
+	}
+	return name
 }
 
 func (w *writer) note(format string, args ...any) {
-	w.notes = append(w.notes, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(w.notes, text) {
+		w.notes = append(w.notes, text)
+	}
 }
 
 // comment writes a line of comment.
@@ -66,18 +99,23 @@ func (w *writer) comment(b *hclwrite.Body, text string) {
 func traversal(names ...string) hcl.Traversal {
 	t := hcl.Traversal{hcl.TraverseRoot{Name: names[0]}}
 	for _, name := range names[1:] {
-		t = append(t, hcl.TraverseAttr{Name: name})
+		if hclsyntax.ValidIdentifier(name) {
+			t = append(t, hcl.TraverseAttr{Name: name})
+		} else {
+			t = append(t, hcl.TraverseIndex{Key: cty.StringVal(name)})
+		}
 	}
 	return t
 }
 
 // task begins a task. Its name is unique in the runbook.
 func (w *writer) task(module, name string) *hclwrite.Body {
-	name = word(name)
-	w.tasks[name]++
-	if n := w.tasks[name]; n > 1 {
-		name = fmt.Sprintf("%s_%d", name, n)
+	wanted := word(name)
+	name = wanted
+	for n := 2; w.tasks[name] > 0; n++ {
+		name = fmt.Sprintf("%s_%d", wanted, n)
 	}
+	w.tasks[name]++
 	w.book.AppendNewline()
 	return w.book.AppendNewBlock("task", []string{module, name}).Body()
 }
@@ -118,6 +156,9 @@ func (w *writer) inventory(l Login) {
 	cluster := w.root.AppendNewBlock("cluster", []string{w.cluster}).Body()
 	ssh := cluster.AppendNewBlock("ssh", nil).Body()
 	set(ssh, "user", l.User)
+	if l.Port != 0 {
+		setInt(ssh, "port", l.Port)
+	}
 	if l.IdentityFile != "" {
 		set(ssh, "identity_file", l.IdentityFile)
 	}
@@ -167,13 +208,20 @@ func (w *writer) links(node *hclwrite.Body, links map[int]string) {
 	node.SetAttributeValue("links", cty.TupleVal(list))
 }
 
+func (w *writer) arbiterName() string {
+	if w.cluster == "arbiter" {
+		return w.unused("qdevice")
+	}
+	return w.unused("arbiter")
+}
+
 // arbiter writes the host of a QDevice.
 func (w *writer) arbiter() {
 	if w.Conf == nil || w.Conf.Device == nil {
 		return
 	}
 	w.root.AppendNewline()
-	host := w.root.AppendNewBlock("host", []string{"arbiter"}).Body()
+	host := w.root.AppendNewBlock("host", []string{w.arbiterName()}).Body()
 	set(host, "address", w.Conf.Device.Host)
 }
 
@@ -188,7 +236,7 @@ func (w *writer) forming() {
 	set(w.task("cluster_create", "form"), "name", w.Conf.ClusterName)
 	w.task("node_join", "members").SetAttributeTraversal("nodes", traversal("cluster", w.cluster, "nodes"))
 	if w.Conf.Device != nil {
-		w.task("qdevice", "arbiter_votes").SetAttributeTraversal("arbiter", traversal("host", "arbiter"))
+		w.task("qdevice", "arbiter_votes").SetAttributeTraversal("arbiter", traversal("host", w.arbiterName()))
 	}
 }
 

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/siteimport"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// importPlanner plans a site that is not written yet, over the network of the import, and shows nothing.
+func (a *app) importPlanner(o importOptions, net *network) siteimport.Planner {
+	return func(ctx context.Context, text []byte, env []string) (*engine.Plan, diag.List, error) {
+		file, err := filepath.Abs("imported site.hcl")
+		if err != nil {
+			return nil, nil, err
+		}
+		c := a.controller(o.network)
+		c.View, c.Environ = silentView{}, slices.Concat(c.Environ, env)
+		c.Connect = func(context.Context, *runbooks.Document, controller.Request, func(string)) (controller.Network, error) {
+			return borrowedNetwork{net}, nil
+		}
+		request := controller.Request{Files: []string{file}, Unsaved: map[string][]byte{file: text}}
+		plan, err := c.Plan(ctx, request, "", controller.NewInterrupts())
+		if invalid := (*controller.ProblemsError)(nil); errors.As(err, &invalid) {
+			return nil, invalid.List, nil
+		}
+		return plan, nil, err
+	}
+}
+
+// borrowedNetwork leaves closing to the network's owner.
+type borrowedNetwork struct{ *network }
+
+func (borrowedNetwork) Close() error { return nil }
+
+type silentView struct{}
+
+func (silentView) Report(*journal.Run) event.Sink            { return silentView{} }
+func (silentView) Handle(context.Context, event.Event) error { return nil }
+func (silentView) Close() error                              { return nil }
+func (silentView) Suspend(f func() error) error              { return f() }
+func (silentView) Plan(*engine.Plan) error                   { return nil }
+func (silentView) Problems(diag.List) error                  { return nil }
+func (silentView) Info(string)                               {}
+func (silentView) Warn(string)                               {}

@@ -1,0 +1,40 @@
+package ansible
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// load reads a text as every command would, and returns its errors.
+func load(ctx context.Context, text []byte) diag.List {
+	file, err := filepath.Abs("imported site.hcl")
+	if err != nil {
+		return diag.Error("No working directory", err.Error(), diag.Range{})
+	}
+	_, problems := runbooks.Load(ctx, []string{file}, runbooks.Options{Unsaved: map[string][]byte{file: text}})
+	return slices.DeleteFunc(problems, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
+}
+
+// blame returns the first error in each host or node of a text, by the name of its block.
+func blame(text []byte, problems diag.List) map[string]string {
+	file, _ := hclsyntax.ParseConfig(text, "", hcl.InitialPos) // problems has what is wrong
+	causes := map[string]string{}
+	for _, d := range problems {
+		if d.Subject == nil {
+			continue
+		}
+		for _, b := range file.BlocksAtPos(d.Subject.Start) {
+			if b.Type == "host" || b.Type == "node" {
+				causes[b.Labels[0]] = cmp.Or(causes[b.Labels[0]], d.Detail, d.Summary)
+			}
+		}
+	}
+	return causes
+}

@@ -1,0 +1,146 @@
+package siteimport
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// otherFiles say what the files of /etc/pve hold that have no task. The first pattern that matches counts. "" stands
+// for a file that is imported, or that Proxmox VE keeps for itself. A file that is not listed is named by its path.
+var otherFiles = []struct{ patterns, holds string }{
+	{"firewall/* nodes/*/host.fw", "the firewall"},
+	{"domains.cfg priv/realm/*", "authentication realms"},
+	{"priv/tfa.cfg", "second factors"},
+	{"notifications.cfg priv/notifications.cfg", "notification targets"},
+	{"status.cfg", "metric servers"},
+	{"sdn/*", "SDN"},
+	{"mapping/*", "resource mappings"},
+	{"virtual-guest/*", "custom CPU models"},
+	{"ha/fence.cfg", "fence devices"},
+	{"priv/acme/*", "ACME accounts and plugins"},
+	{"nodes/*/config", "options of nodes"},
+	{"nodes/*/pveproxy-ssl.*", "custom certificates"},
+	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
+	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
+}
+
+// sectionKeys are the keys that are imported from each section config; nil stands for all.
+var sectionKeys = map[string][]string{
+	"storage.cfg":      nil,
+	"jobs.cfg":         nil,
+	"replication.cfg":  {"target", "schedule", "rate", "comment", "disable", "source", "remove_job"},
+	"ha/resources.cfg": {"state", "max_restart", "max_relocate", "failback", "group", "comment"},
+	"ha/groups.cfg":    {"nodes", "restricted", "nofailback", "comment"},
+	"ha/rules.cfg":     {"resources", "nodes", "strict", "affinity", "disable", "comment"},
+}
+
+// fileList is the read that names the files with content.
+const fileList = "files"
+
+// readRest reads what is needed to name the configuration that an import leaves out.
+func readRest(ctx context.Context, conn transport.Conn) (map[string]frame.Answer, error) {
+	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
+	reads := []frame.Read{{Name: fileList, Seconds: 10, Command: list, Pmxcfs: true}}
+	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "user.cfg", "vzdump.cron") {
+		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
+	}
+	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	if err != nil {
+		return nil, err
+	}
+	return frame.Parse(r.Stdout)
+}
+
+// rest notes the configuration that no task stands for.
+func (w *writer) rest() {
+	text := map[string][]byte{}
+	for _, name := range slices.Sorted(maps.Keys(w.Rest)) {
+		var why string
+		if text[name], why = w.Rest[name].Found(); why != "" {
+			w.note("reading %s in /etc/pve failed, so more may be left out than is named here: %s", name, why)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(sectionKeys)) {
+		w.restOfSections(name, text[name])
+	}
+	w.restOfAccess(string(text["user.cfg"]))
+	for line := range strings.Lines(string(text["vzdump.cron"])) {
+		if strings.Contains(line, " vzdump ") && !strings.HasPrefix(line, "# ") {
+			w.note("not imported: the backup jobs in /etc/pve/vzdump.cron")
+		}
+	}
+	w.restOfFiles(string(text[fileList]))
+	if n := len(w.Storage.Guests); n > 0 {
+		w.note("not imported: guests (%d)", n)
+	}
+	if w.Ceph != nil {
+		w.note("not imported: Ceph's CRUSH rules, users and further options")
+	}
+	w.note("not imported: the nodes' own settings, such as network, repositories and packages, and tuning in corosync.conf")
+}
+
+func (w *writer) restOfSections(file string, text []byte) {
+	sections, ignored := config.ParseSections(text)
+	for _, why := range ignored {
+		why, _, _ = strings.Cut(why, ": ") // the line itself may be a password
+		w.note("not imported from /etc/pve/%s: %s", file, why)
+	}
+	for _, s := range sections {
+		for _, key := range sorted(s, sectionKeys[file]...) {
+			if sectionKeys[file] != nil {
+				w.note("not imported from /etc/pve/%s: %s of %s:%s", file, key, s.Type, s.ID)
+			}
+		}
+	}
+}
+
+func (w *writer) restOfAccess(users string) {
+	var found []string
+	for _, kind := range [][2]string{
+		{"user", "users"}, {"token", "API tokens"}, {"group", "groups"}, {"role", "roles"}, {"acl", "ACLs"}, {"pool", "pools"},
+	} {
+		if n := strings.Count("\n"+users, "\n"+kind[0]+":"); n > 0 {
+			found = append(found, fmt.Sprintf("%s (%d)", kind[1], n))
+		}
+	}
+	if len(found) > 0 {
+		w.note("not imported: %s in /etc/pve/user.cfg", strings.Join(found, ", "))
+	}
+}
+
+func (w *writer) restOfFiles(list string) {
+	files := map[string][]string{}
+	for line := range strings.Lines(list) {
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "/etc/pve/"); ok && holds(name) != "" {
+			files[holds(name)] = append(files[holds(name)], name)
+		}
+	}
+	const few = 5
+	for _, what := range slices.Sorted(maps.Keys(files)) {
+		names := slices.Compact(slices.Sorted(slices.Values(files[what])))
+		if len(names) > few {
+			names = append(names[:few], fmt.Sprintf("%d more", len(names)-few))
+		}
+		w.note("not imported: %s (in /etc/pve: %s)", what, strings.Join(names, ", "))
+	}
+}
+
+func holds(file string) string {
+	for _, kind := range otherFiles {
+		for pattern := range strings.FieldsSeq(kind.patterns) {
+			if ok, _ := path.Match(pattern, file); ok { // the patterns are valid
+				return kind.holds
+			}
+		}
+	}
+	return "other files"
+}
