@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -55,15 +56,28 @@ func (e *Engine) pin(ctx context.Context, sets map[event.TaskHost][]module.Versi
 
 // installing finds the task whose set this one works on. Without one, the set is the asking task's own.
 func (t *target) installing(installer, host string) event.TaskHost {
+	return event.TaskHost{Task: cmp.Or(t.nextOf(host, installer), t.n).task.Path, Host: host}
+}
+
+// nextOf finds the first task on a host, from this one on, that has one of the modules. It is nil if there is none.
+func (t *target) nextOf(host string, modules ...string) *node {
 	for _, n := range t.b.nodes[t.n.index:] {
 		n.mu.Lock()
 		on := n.hosts == nil || slices.Contains(n.hosts, host)
 		n.mu.Unlock()
-		if on && n.spec.Name == installer && n.left == "" {
-			return event.TaskHost{Task: n.task.Path, Host: host}
+		if on && slices.Contains(modules, n.spec.Name) && n.left == "" {
+			return n
 		}
 	}
-	return event.TaskHost{Task: t.n.task.Path, Host: host}
+	return nil
+}
+
+// NextModule implements module.PackageKeeper.
+func (t *target) NextModule(host string, among ...string) string {
+	if n := t.nextOf(host, among...); n != nil {
+		return n.spec.Name
+	}
+	return ""
 }
 
 // PinnedPackages implements module.PackageKeeper.

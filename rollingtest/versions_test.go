@@ -109,6 +109,41 @@ func TestASitesOwnRunbookGivesAllNodesTheVersionsOfTheFirst(t *testing.T) {
 	})
 }
 
+func TestADownloadFixesTheVersionsIfNoCheckFollows(t *testing.T) {
+	const runbook = `
+runbook "own" {
+  cluster = cluster.lab
+  task "packages_download" "fetch" { hosts = cluster.lab.nodes }
+  task "command" "pause" {
+    hosts = [cluster.lab.pve1]
+    run   = "touch /root/through; until [ -e /root/go ]; do sleep 1; done"
+  }
+  rolling "nodes" {
+    over = cluster.lab.nodes
+    task "upgrade" "packages" {}
+  }
+}
+`
+	for name, early := range map[string]bool{"all fetch the same": false, "one fetched before a publication": true} {
+		t.Run(name, func(t *testing.T) {
+			behindWithLibc(t, bare(runbook), false, func(t *testing.T, w *world) {
+				if early {
+					w.must("pve2", "apt-get -qq update")
+					require.NoError(t, w.lab.AddUpdates(nil, "pve-manager=9.2.50"))
+					w.must("pve2", "touch /var/lib/apt/lists") // the lab ages the lists when it publishes
+				}
+				wait := w.controller().start("apply", "own")
+				w.until(w.has("pve1", "/root/through"))
+				w.publishMore("pve1", "pve2", "pve3")
+				w.must("pve1", "touch /root/go")
+				code, out := wait()
+				require.Equal(t, done, code, out)
+				w.requireShownVersions("pve1", "pve2", "pve3")
+			})
+		})
+	}
+}
+
 func TestAVersionThatIsGoneIsRefusedBeforeTheFirstDrain(t *testing.T) {
 	behindWithLibc(t, shape{nodes: 2, pve: nine, arbiter: true, out: 1}, true, func(t *testing.T, w *world) {
 		w.publishMore()

@@ -35,6 +35,8 @@ type PackageKeeper interface {
 	PinnedPackages(installer, host string) ([]Version, bool)
 	// PinPackages records the sets of some hosts at once. While the plan is being made, they count from its approval on.
 	PinPackages(installer string, byHost map[string][]Version)
+	// NextModule returns which of some modules comes first on a host, from the asking task on; "" if none does.
+	NextModule(host string, among ...string) string
 	// TestedPackages is nil if the run is not bound to another cluster.
 	TestedPackages() *TestedPackages
 }

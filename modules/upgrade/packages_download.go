@@ -133,19 +133,31 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
 		return rs
 	}
-	if s.Terms.Tested != nil && !s.Terms.Pinned {
+	open := s.Terms.Tested == nil && !upgradeIsNext(t, host)
+	switch {
+	case open || s.Terms.Pinned:
+	case s.Terms.Tested != nil:
 		warnOfNotOffered(t, host, s, a.Hold)
-		if s.Upgrade.Nothing() {
-			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
-		}
+	default:
+		s = minorUpgrade.Follow(t, host, s)
 	}
 	if s.Upgrade.Nothing() || s.Stocked() {
+		if !open {
+			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
+		}
 		return nil
 	}
 	stock := minorStock(t, host, gate, a.Hold, a.Other, judge)
-	stock.Open = true
+	stock.Open = open
 	_, err = stock.Fill(ctx, t, host, s)
 	return err
+}
+
+// upgradeIsNext reports whether a host is upgraded before any task compares the nodes or changes the repositories. Its
+// download then fixes the versions.
+func upgradeIsNext(t module.Target, host string) bool {
+	keeper, ok := t.(module.PackageKeeper)
+	return ok && keeper.NextModule(host, string(minorUpgrade), checkModule, "repository") == string(minorUpgrade)
 }
 
 // warnOfNotOffered names packages that stay older than the tested ones, because the host's lists have no update at all.
