@@ -106,7 +106,7 @@ func TestScenarioMessagesOfANodeThatReturnsTooLate(t *testing.T) {
 		(&mix{t: t, w: c.w, ctx: t.Context()}).fault(lab.Fault{Kind: "slow", Value: "10m", Phase: "boot:start", Target: "pve1"})
 		paged := next()["to://pager"]
 		require.Len(t, paged, 1)
-		require.Regexp(t, `at pve1: pve1 is in maintenance.*\n.*pxrun resume \w+ -i \S+site.hcl\n`, paged[0])
+		require.Regexp(t, `at pve1: node down: pve1.*\n.*pxrun resume \w+ -i \S+site.hcl\n`, paged[0])
 
 		// A colleague types the suggested command on a machine that has never seen the run.
 		require.NoError(t, c.w.lab.Clock().Sleep(t.Context(), 10*time.Minute))
