@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errInvalidURL = errors.New("the url is none that shoutrrr understands")
+	errInvalidURL = errors.New("the URL cannot be used")
 	errNoURL      = errors.New("the secret with its address cannot be read")
 )
 
@@ -67,7 +67,13 @@ func Deliver(ctx context.Context, send Sender, to []Target, m Message) error {
 }
 
 // Deliver sends a message, and retries a quick failure. It keeps the pause that the service asks for, if there is time.
+// A recipient that has the message does not get it again.
 func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
+	ctx, _ = withProgress(ctx, "")
+	return t.attempt(ctx, send, m)
+}
+
+func (t Target) attempt(ctx context.Context, send Sender, m Message) error {
 	if t.URL.Empty() {
 		return errNoURL
 	}
@@ -75,7 +81,7 @@ func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
 	defer cancel()
 	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 4*pause {
 		err := send(ctx, t.URL, m.Subject, m.Body)
-		if err == nil || attempt == attempts || errors.Is(err, errInvalidURL) {
+		if err == nil || attempt == attempts || refused(err) {
 			return err
 		}
 		wait := max(pause, retryAfter(err))

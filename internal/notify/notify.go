@@ -1,18 +1,15 @@
-// Package notify tells people about runs: over the services that shoutrrr knows, at the moments that a site asks for. It is a sink of
-// events; what it sends was redacted before.
+// Package notify tells people about runs, at the moments that a site asks for. It is a sink of events; what it sends was
+// redacted before.
 package notify
 
 import (
 	"context"
 	"errors"
-	"regexp"
-	"strings"
+	"fmt"
+	"net/http"
 	"time"
 
-	"github.com/nicholas-fedor/shoutrrr"
-	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/sourcegraph/conc"
 )
 
 // Target is where to tell, and of what.
@@ -22,36 +19,44 @@ type Target struct {
 	On   []string
 }
 
-// Sender sends one message. Send is shoutrrr's.
+// Sender sends one message.
 type Sender func(ctx context.Context, url secret.String, title, body string) error
 
 // sendWithin bounds one message.
 const sendWithin = 15 * time.Second
 
-// Send sends a message with shoutrrr. The URL is not in the error: it mostly holds a token.
+// Send makes one attempt to send a message, and succeeds only if the service has accepted it. The URL is not in the
+// error: it mostly holds a token.
 func Send(ctx context.Context, url secret.String, title, body string) error {
-	router, err := shoutrrr.CreateSender(url.Reveal())
-	if err != nil {
-		return errInvalidURL
-	}
-	router.Timeout = sendWithin
-	if at := url.Reveal(); strings.HasPrefix(at, "generic") && !strings.Contains(strings.ToLower(at), "template=") {
-		body = title + "\n" + body // a webhook without a template gets the text alone
-	}
-	done := make(chan error, 1)
-	var sending conc.WaitGroup
-	sending.Go(func() { done <- errors.Join(router.Send(body, &types.Params{"title": title})...) })
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
-	sending.Wait() // it ends by the router's own limit
-	if err == nil {
-		return nil
-	}
-	return errors.New(address.ReplaceAllString(strings.ReplaceAll(err.Error(), url.Reveal(), "(url)"), "(url)"))
+	return sendThrough(ctx, http.DefaultTransport.(*http.Transport), url, title, body)
 }
 
-// address is the address that a service makes of its URL: it holds the same token, in its path or behind it.
-var address = regexp.MustCompile(`https?://[^\s"]+`)
+// sendThrough takes the proxy, the dialer and the trusted certificates from network.
+func sendThrough(ctx context.Context, network *http.Transport, url secret.String, title, body string) (err error) {
+	defer survive(&err)
+	to, err := resolve(url.Reveal())
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendWithin)
+	defer cancel()
+	c := &call{network: network.Clone(), secrets: secretsOf(to.url), progress: progressOf(ctx), whole: body}
+	c.network.DisableKeepAlives = true // the next message comes hours later
+	c.subject, c.body = to.limit.apply(title, body)
+	return to.send(ctx, c)
+}
+
+// Validate reports whether the target has an address that can be used. It connects to nothing.
+func (t Target) Validate() error {
+	_, err := resolve(t.URL.Reveal())
+	return err
+}
+
+var errCrashed = errors.New("the code for this service has crashed on it")
+
+// survive turns a panic into an error. The panic's value is left out, since it may quote the URL.
+func survive(err *error) {
+	if recover() != nil {
+		*err = fmt.Errorf("%w: %w", errInvalidURL, errCrashed)
+	}
+}

@@ -108,10 +108,6 @@ func TestSend(t *testing.T) {
 		n, _ := r.Body.Read(text)
 		got = string(text[:n])
 	}))
-	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	})
 	url := "generic+" + server.URL + "/hook?template=json"
 	require.NoError(t, notify.Send(t.Context(), secret.New(url), "a title", "a body"))
 	require.Contains(t, got, "a body")
@@ -122,7 +118,7 @@ func TestSend(t *testing.T) {
 	require.Error(t, err)
 	require.NotContains(t, err.Error(), url)
 	require.NotContains(t, err.Error(), "/hook", "the path may be a token")
-	require.ErrorContains(t, notify.Send(t.Context(), secret.New("nonsense"), "a", "b"), "none that shoutrrr understands")
+	require.ErrorContains(t, notify.Send(t.Context(), secret.New("nonsense"), "a", "b"), "does not begin with the scheme of a service")
 }
 
 func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {

@@ -60,7 +60,8 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 	var items []outbox.Item
 	for _, t := range to {
 		items = append(items, outbox.Item{
-			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject), Body: o.redact(m.Body),
+			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject),
+			Body:    characters.fit(o.redact(m.Body), outbox.MaxBody),
 			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
 		})
 	}
@@ -155,7 +156,12 @@ func (o *Outbox) drain(ctx context.Context, t Target, share bool) (notices bool)
 		if o.Now().Sub(sent.Created) > lateAfter {
 			m.Body += "\nDelayed: this message is from " + sent.Created.Format("Mon 2 Jan 15:04 MST") + "."
 		}
-		err := t.Deliver(ctx, o.Send, m)
+		sending, progress := withProgress(ctx, sent.Reached)
+		err := t.attempt(sending, o.Send, m)
+		if sent.Reached = progress.reached; errors.Is(err, errPartly) {
+			o.Trouble(fmt.Sprintf("notify %q: %s was not told %s", t.Name, sent.Moment, o.redact(err.Error())))
+			err = nil
+		}
 		if err == nil {
 			note, inARow = func(b *outbox.Box, now time.Time) { b.Delivered(sent, now) }, 0
 			continue

@@ -27,6 +27,8 @@ type Item struct {
 
 	Tries int    `json:"tries,omitempty"`
 	Error string `json:"error,omitempty"` // of the last try
+	// Reached has digests of the recipients that have the message already, if the block has several.
+	Reached string `json:"reached,omitempty"`
 	// Held keeps all controllers off the block: one is sending, or the service has asked for a pause.
 	Held time.Time `json:"held,omitzero"`
 	// By is the controller that failed last. It waits until Retry; others may have a better network, and do not.
@@ -52,6 +54,8 @@ type Box struct {
 const (
 	// KeepFor is how long a message waits, and how long its delivery is remembered.
 	KeepFor = 7 * 24 * time.Hour
+	// MaxBody is how many characters of a body are stored.
+	MaxBody = 16 << 10
 	// sendingFor is how long a controller that dies while sending keeps the others waiting.
 	sendingFor = time.Minute
 	// The pause after a failure grows with the age of the message, between these two.
@@ -62,7 +66,6 @@ const (
 	// Limits that keep a box far below the size of a file in /etc/pve.
 	maxPerBlock = 30
 	maxBytes    = 192 << 10
-	maxBody     = 16 << 10
 	maxError    = 300
 	maxReceipts = 500
 )
@@ -82,7 +85,7 @@ func (b *Box) Add(items ...Item) {
 			b.Waiting[i].Expires = item.Expires
 			continue
 		}
-		item.Body = fmt.Sprintf("%.*s", maxBody, item.Body)
+		item.Body = fmt.Sprintf("%.*s", MaxBody, item.Body)
 		b.Waiting = append(b.Waiting, item)
 	}
 	slices.SortStableFunc(b.Waiting, func(x, y Item) int { return x.Created.Compare(y.Created) })
@@ -251,7 +254,7 @@ func (b *Box) Failed(item Item, controller, cause string, hold time.Duration, no
 			other.By, other.Retry, other.Error = controller, retry, fmt.Sprintf("%.*s", maxError, cause)
 		}
 		if other.Key() == item.Key() {
-			other.Held = now.Add(min(hold, MaxHold))
+			other.Held, other.Reached = now.Add(min(hold, MaxHold)), item.Reached
 		}
 	}
 }

@@ -108,7 +108,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 	for _, n := range s.doc.Notifies {
 		f := passed("notify "+n.Name, "the URL is valid; pxrun notify test sends a message")
 		if err := (notify.Target{URL: n.URL}).Validate(); err != nil {
-			f = Finding{CheckFailed, f.Subject, err.Error(), "write it like smtp://… or generic+https://…"}
+			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/notifications.md shows the URL of each service"}
 		}
 		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
 	}

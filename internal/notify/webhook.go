@@ -1,0 +1,74 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"unicode"
+
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/specialized/generic"
+	"github.com/nicholas-fedor/shoutrrr/pkg/types"
+)
+
+func openWebhook(u *url.URL) (sendFunc, error) {
+	var s generic.Service
+	at, err := u, error(nil)
+	if u.Scheme != generic.Scheme {
+		at, err = s.GetConfigURLFromCustom(u)
+	}
+	if err == nil {
+		err = s.Initialize(at, nil)
+	}
+	if err != nil {
+		return nil, rootCause(err, u)
+	}
+	o := s.Config
+	header := map[string]string{"Content-Type": o.ContentType, "Accept": o.ContentType}
+	switch {
+	case u.Host == "":
+		return nil, errNoHost
+	case o.Template == "":
+		header = map[string]string{"Content-Type": "text/plain", "Accept": "text/plain"}
+	case o.Template != "json" && o.Template != generic.JSONTemplate:
+		return nil, errors.New(`the option "template" is json, or left out`)
+	}
+	for key, values := range u.Query() {
+		if name, ok := strings.CutPrefix(key, "@"); ok && name != "" {
+			// Both spellings: @contentType means Content-Type, and @X-API-Key means itself.
+			header[http.CanonicalHeaderKey(name)], header[http.CanonicalHeaderKey(dashed(name))] = values[0], values[0]
+		}
+	}
+	return func(ctx context.Context, c *call) error {
+		params := types.Params{o.TitleKey: c.subject}
+		if params[o.MessageKey] = c.body; o.Template == "" || o.TitleKey == o.MessageKey {
+			params[o.MessageKey] = c.text()
+		}
+		payload, err := s.GetPayload(o, params)
+		if err != nil {
+			return err
+		}
+		body, err := io.ReadAll(payload)
+		if err != nil {
+			return err
+		}
+		return c.post(ctx, request{
+			method: o.RequestMethod, url: o.WebhookURL().String(), header: header, body: string(body),
+			accepted: func(answer) bool { return true }, seeOther: true,
+		})
+	}, nil
+}
+
+// dashed puts a dash before each capital that begins no word yet.
+func dashed(name string) string {
+	var out strings.Builder
+	for i, r := range name {
+		if i > 0 && unicode.IsUpper(r) && name[i-1] != '-' {
+			out.WriteByte('-')
+		}
+		out.WriteRune(r)
+	}
+	return out.String()
+}
