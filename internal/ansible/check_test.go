@@ -42,6 +42,11 @@ func TestAClusterKeepsTheNodesThatItCanHave(t *testing.T) {
 	}
 }
 
+func TestAnEmptyStringIsAnEmptyDefinition(t *testing.T) {
+	site, _ := files{"hosts.yml": "all:\n  vars: ''\n  children: ''\n  hosts:\n    a: ''\n"}.site(t)
+	require.Len(t, site.Hosts, 1)
+}
+
 func TestTemplates(t *testing.T) {
 	for value, want := range map[string]string{
 		`!unsafe "{{ name }} {% x"`:               `"{{ name }} {% x"`,

@@ -64,7 +64,7 @@ func normalize(n *yaml.Node, unsafe bool) {
 func variablesOf(n *yaml.Node) (variables, error) {
 	v, err := input.YAMLNode(n)
 	vars, ok := v.(variables)
-	if err == nil && !ok && v != nil {
+	if err == nil && !ok && v != nil && v != "" {
 		return nil, fmt.Errorf("line %d: expected NAME: VALUE", n.Line)
 	}
 	return vars, err
@@ -73,7 +73,7 @@ func variablesOf(n *yaml.Node) (variables, error) {
 // eachEntry visits a mapping in order, merged entries first. A lone name counts as an entry without a value.
 func eachEntry(n *yaml.Node, visit func(key, value *yaml.Node) error) error {
 	switch n = cmp.Or(n.Alias, n); {
-	case n.Tag == "!!null":
+	case n.Tag == "!!null", n.Kind == yaml.ScalarNode && n.Value == "":
 		return nil
 	case n.Kind == yaml.ScalarNode:
 		return visit(n, &yaml.Node{Kind: yaml.MappingNode})

@@ -68,7 +68,8 @@ func (w *writer) nameCluster() {
 		w.cluster = "cluster"
 	}
 	if w.cluster = w.unused(w.cluster); w.cluster != own && w.Conf != nil {
-		w.note("the cluster %s is named %s in the site, where its own name is invalid or is that of a node", own, w.cluster)
+		w.note("a site cannot name a cluster %s, which is invalid or also a node's name; it is written as %s, "+
+			"so tasks that check the cluster's name are refused", own, w.cluster)
 	}
 }
 

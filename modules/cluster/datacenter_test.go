@@ -25,7 +25,7 @@ func TestDatacenterArguments(t *testing.T) {
 		_, problems := testkit.TryArgs(t, datacenter(), src)
 		require.Contains(t, strings.Join(problems, "\n"), want, src)
 	}
-	_, problems := testkit.TryArgs(t, datacenter(), "migration = { type = \"secure\" }\nremove = [\"migration.network\"]")
+	_, problems := testkit.TryArgs(t, datacenter(), "crs = { ha-rebalance-on-start = \"yes\" }\nmigration = { type = \"secure\" }\nremove = [\"migration.network\"]")
 	require.Empty(t, problems)
 }
 
