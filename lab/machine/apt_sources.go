@@ -148,6 +148,9 @@ func expandSources(uris, suites, components []string) (list []source, bad string
 
 var debianComponent = regexp.MustCompile(`^(main|contrib|non-free)`)
 
+// debianPath matches a mirror of Debian, and a caching proxy that has the server's name in its path.
+var debianPath = regexp.MustCompile(`://[^/]+/(debian|(HTTPS///)?[^/]+\.debian\.org(/|$)|[^/]+\.[^/]+/debian(-security)?$)`)
+
 var cephArchive = regexp.MustCompile(`ceph-[a-z]+`)
 
 // archive is what the simulated server at a source serves, as Package.Repo names it; "" for a third party's packages. Any host
@@ -156,7 +159,7 @@ func (s source) archive() string {
 	switch {
 	case strings.HasPrefix(s.components, "pve"):
 		return "pve"
-	case strings.HasSuffix(hostOf(s.uri), "debian.org"), strings.Contains(s.uri, hostOf(s.uri)+"/debian") && debianComponent.MatchString(s.components):
+	case strings.HasSuffix(hostOf(s.uri), "debian.org"), debianPath.MatchString(s.uri) && debianComponent.MatchString(s.components):
 		return cmp.Or(cephArchive.FindString(s.uri), "debian")
 	}
 	return cephArchive.FindString(s.uri)

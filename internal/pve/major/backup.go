@@ -40,6 +40,9 @@ func KeepOriginals(name string, r Repair) transport.Command {
 		from, to := shellescape.Quote(file), shellescape.Quote(keptFiles+file)
 		lines = append(lines, "if [ -e "+from+" ] && [ ! -e "+to+" ]; then mkdir -p "+shellescape.Quote(path.Dir(keptFiles+file))+"; cat "+from+" >"+to+".new; mv "+to+".new "+to+"; fi")
 	}
+	if file := shellescape.Quote(r.Appends); r.Appends != "" {
+		lines = append(lines, "if [ -s "+file+` ] && [ -n "$(tail -c 1 `+file+`)" ]; then echo >>`+file+"; fi")
+	}
 	if r.Revert != "" {
 		lines = append(lines, `printf 'set -e\n%s\n' `+shellescape.Quote(r.Revert)+" >"+shellescape.Quote(RevertPath(name)))
 	}

@@ -125,7 +125,9 @@ func moveSysctl(h ruleHit) []Finding {
 	const from, to, setting = "/etc/sysctl.conf", "/etc/sysctl.d/99-sysctl-local.conf", `^\s*[^#;[:space:]]`
 	r := sedRepair("move the settings of "+from+", which Debian 13 ignores, to sysctl.d", "/"+setting+"/d", from)
 	r.Script = "grep -aE '" + setting + "' " + from + " >>" + to + " || [ $? = 1 ]\n" + r.Script
-	r.Revert += "\nrm -f " + to
+	r.Appends = to
+	// The file may have been there, with settings of its own.
+	r.Revert += "\ngrep -avxFf " + from + " " + to + " >" + to + ".new || [ $? = 1 ]\nmv " + to + ".new " + to + "\n[ -s " + to + " ] || rm " + to
 	return h.repairedBy("sysctl", r)
 }
 

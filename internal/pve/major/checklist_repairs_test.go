@@ -52,6 +52,25 @@ func TestRepairsEditFilesAndRevert(t *testing.T) {
 	}
 }
 
+func TestMovedSysctlSettingsJoinThoseThatAreThere(t *testing.T) {
+	for _, own := range []string{"vm.swappiness=10", "vm.swappiness=10\n", "# a comment without a line end"} {
+		root, f := t.TempDir(), moveSysctl(ruleHit{})[0]
+		require.NoError(t, os.MkdirAll(root+"/etc/sysctl.d", 0o700))
+		require.NoError(t, os.WriteFile(root+"/etc/sysctl.conf", []byte("# note\nnet.ipv4.ip_forward=1"), 0o600))
+		require.NoError(t, os.WriteFile(root+f.Repair.Appends, []byte(own), 0o600))
+		contentAfter := func(script string) string {
+			cmd := exec.CommandContext(t.Context(), "sh", "-e")
+			cmd.Stdin = strings.NewReader(strings.NewReplacer("/etc", root+"/etc", "/var/", root+"/var/").Replace(script + "\ncat " + f.Repair.Appends))
+			out, err := cmd.CombinedOutput()
+			require.NoError(t, err, "%s", out)
+			return string(out)
+		}
+		own = strings.TrimSpace(own) + "\n"
+		require.Equal(t, own+"net.ipv4.ip_forward=1\n", contentAfter(KeepOriginals(f.Name, *f.Repair).Script+"\n"+f.Repair.Script))
+		require.Equal(t, own, contentAfter("sh "+RevertPath(f.Name)))
+	}
+}
+
 func TestStorageKeepsItsRetention(t *testing.T) {
 	for options, want := range map[string]string{
 		"maxfiles 3": " --prune-backups keep-last=3", "maxfiles 0": " --prune-backups keep-all=1", "maxfiles 3\n\tprune-backups keep-daily=9": "",

@@ -49,6 +49,8 @@ type Repair struct {
 	Revert string
 	// Files are those that Script edits. Copies are kept on the node first.
 	Files []string
+	// Appends is a file that Script appends to, if any. Its last line is ended first.
+	Appends string
 	// Apt says that Script runs apt: it is detached, and asks no questions.
 	Apt bool
 	// Shared says that it changes the whole cluster, so one node makes it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/textproto"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -78,8 +79,9 @@ type sourceEntry struct {
 // split takes the enabled entries of Debian and Proxmox out of the files, by family, and disables the others.
 func (c SourceChoices) split(s packages.State) (Sources, map[string][]sourceEntry) {
 	out, own := Sources{Files: maps.Clone(s.Files)}, map[string][]sourceEntry{}
-	for _, e := range slices.Backward(s.Files.Identify(s.Indexes)) {
-		family := c.familyOf(e)
+	all := s.Files.Identify(s.Indexes)
+	for _, e := range slices.Backward(all) {
+		family := c.familyOf(e, all)
 		switch suites := suitesOf9(e.Suites); {
 		case slices.ContainsFunc(c.Keep, e.At) && (family == "" || len(suites) == 0):
 		case family != "" && len(suites) > 0:
@@ -98,7 +100,7 @@ func (c SourceChoices) split(s packages.State) (Sources, map[string][]sourceEntr
 }
 
 // familyOf is debian, pve, ceph, pbs, proxmox for its other products, or "" for a third party.
-func (c SourceChoices) familyOf(e pve.Source) string {
+func (c SourceChoices) familyOf(e pve.Source, all []pve.Source) string {
 	has := func(component string) bool { return slices.Contains(e.Components, component) }
 	switch {
 	case has("pbs-enterprise"), has("pbs-no-subscription"), has("pbs-test"), has("pbstest"):
@@ -107,8 +109,8 @@ func (c SourceChoices) familyOf(e pve.Source) string {
 		return "ceph"
 	case e.Product() != "", !e.Enabled, !has("main"):
 		return e.Product()
-	case !e.Fetched() && (has("contrib") || strings.HasSuffix(e.Suites[0], "-security") || strings.HasSuffix(e.Suites[0], "-updates")):
-		return "debian" // without lists, a mirror shows only by its layout
+	case likeDebian(e) > 0 && !outranked(e, all):
+		return "debian"
 	}
 	for from, to := range c.Mirrors {
 		if e.At(from) || e.At(to) {
@@ -116,6 +118,33 @@ func (c SourceChoices) familyOf(e pve.Source) string {
 		}
 	}
 	return ""
+}
+
+// likeDebian ranks how surely an entry is Debian's; 0 is not at all. Without lists, a mirror shows only by its layout and path.
+func likeDebian(e pve.Source) int {
+	if !e.Enabled || !slices.Contains(e.Types, "deb") || !slices.Contains(e.Components, "main") {
+		return 0
+	}
+	pocket := strings.HasSuffix(e.Suites[0], "-security") || strings.HasSuffix(e.Suites[0], "-updates")
+	switch {
+	case e.Product() == "debian":
+		return 3
+	case e.Fetched() || !pocket && !slices.Contains(e.Components, "contrib"):
+		return 0
+	case strings.HasPrefix(path.Base(e.Address()), "debian"):
+		return 2
+	}
+	return 1
+}
+
+// outranked reports whether a surer entry serves all suites of 8 that this one names. Then it is a third party's with Debian's
+// layout, or a mirror that the node can do without. Entries of 9 were judged when they were written.
+func outranked(e pve.Source, all []pve.Source) bool {
+	return !slices.ContainsFunc(e.Suites, func(suite string) bool {
+		return strings.HasPrefix(suite, newSuite) || !slices.ContainsFunc(all, func(other pve.Source) bool {
+			return likeDebian(other) > likeDebian(e) && slices.Contains(other.Suites, suite)
+		})
+	})
 }
 
 var cephOf8 = regexp.MustCompile(`(/ceph[-_])(quincy|reef)`)
@@ -237,7 +266,8 @@ func (e sourceEntry) stanza(keyring string) string {
 // WithoutStrayEnterprise returns the files that change when the enterprise repositories are disabled that the packages of 9 have
 // brought to a node that gets the product elsewhere.
 func WithoutStrayEnterprise(files pve.SourceFiles) pve.SourceFiles {
-	out, all, familyOf := maps.Clone(files), files.Sources(), SourceChoices{}.familyOf
+	out, all := maps.Clone(files), files.Sources()
+	familyOf := func(e pve.Source) string { return SourceChoices{}.familyOf(e, all) }
 	for _, e := range slices.Backward(all) {
 		elsewhere := func(o pve.Source) bool { return o.Enabled && o.File != e.File && familyOf(o) == familyOf(e) }
 		if e.NeedsSubscription() && e.File == sourcesDir+familyOf(e)+"-enterprise.sources" && slices.ContainsFunc(all, elsewhere) {

@@ -37,6 +37,12 @@ func TestNewSources(t *testing.T) {
 			want: mirrorOf9 + "http://m.example/pve trixie pve-test\nhttp://m.example/ceph-squid trixie test\n",
 			has:  "u:p@m.example/pve\nSuites: trixie\nComponents: pve-test\nArchitectures: amd64\nSigned-By: /k.gpg\n",
 		},
+		"a third party with Debian's layout": {
+			list: "deb http://raid.example/tools bookworm main contrib\n" + mirrorOf8 + freeOf8, want: mirrorOf9 + freeOf9, disabled: 1,
+		},
+		"a mirror at any path": {
+			list: "deb http://m.example/os bookworm main contrib\n" + freeOf8, want: "http://m.example/os trixie main contrib\n" + freeOf9,
+		},
 		"mirror by release": {choices: SourceChoices{Mirrors: map[string]string{"file:/12": "file:/13"}}, list: freeOf8 + "deb file:///12 bookworm main\n", want: freeOf9 + "file:/13 trixie main\n"},
 		"third parties": {
 			choices: SourceChoices{Keep: []string{"http://b.example"}}, list: "deb http://a.example/debian bookworm main\n" + mirrorOf8 + "deb http://b.example any main\n" + freeOf8,
