@@ -120,6 +120,21 @@ func TestOIDCGivesRolesByGroupOrVerifiedEmail(t *testing.T) {
 	require.Equal(t, "oidc:u1", h.lastEntry().Person.Name)
 }
 
+func TestOIDCGivesTheHighestRoleOfTokenAndUserInfo(t *testing.T) {
+	h, p := withProvider(t)
+	for want, c := range map[string]struct{ token, info object }{
+		"oidc:a operate":    {object{"preferred_username": "a", "groups": "staff"}, object{"sub": "u1", "groups": "ops"}},
+		"oidc:b administer": {object{"preferred_username": "b"}, object{"sub": "u1", "email": "kim@example.org", "email_verified": true}},
+		"oidc:c look":       {object{"preferred_username": "c", "groups": "staff"}, object{"sub": "somebody else", "groups": "ops"}},
+		"oidc:d operate":    {object{"preferred_username": "d", "groups": []string{"/ops"}}, object{"sub": "u1"}},
+		"oidc:e look":       {object{"preferred_username": "e", "groups": []string{"/staff", "/guests/ops"}}, object{"sub": "u1"}},
+	} {
+		p.claims, p.userInfo = c.token, c.info
+		answer, cookie := p.authorize(h, "code")
+		require.Equal(t, want, h.expect(200, "GET /", cookieOf(h.expect(303, callback(answer), cookie))).Body.String())
+	}
+}
+
 func TestOIDCRefusesBadIDTokens(t *testing.T) {
 	h, p := withProvider(t)
 	p.userInfo = object{"sub": "u2", "groups": "ops"}

@@ -38,17 +38,31 @@ func (c claims) person(rules []RoleRule, groupsClaim string) Person {
 	}
 	// People may choose their user name, so the prefix keeps it apart from verified addresses and holders of tokens.
 	p := Person{Name: cmp.Or(email, "oidc:"+cmp.Or(c.text("preferred_username"), c.text("sub"))), Via: "oidc " + c.text("sub")}
-	groups, ok := c[groupsClaim].([]any)
-	if !ok {
-		groups = []any{c[groupsClaim]}
-	}
+	groups := c.groups(groupsClaim)
 	for _, rule := range rules {
-		if rule.email != "" && rule.email == email || rule.group != "" && slices.Contains(groups, any(rule.group)) {
+		if rule.email != "" && rule.email == email || rule.group != "" && slices.ContainsFunc(groups, rule.isGroup) {
 			p.Role = max(p.Role, rule.role)
 		}
 	}
 	return p
 }
+
+// groups reads a claim that is a name or a list of names. If no claim has the very name, dots lead into nested objects, as in
+// Keycloak's realm_access.roles.
+func (c claims) groups(name string) []any {
+	value, found := c[name]
+	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
+		object, _ := c[outer].(map[string]any)
+		return claims(object).groups(inner)
+	}
+	if list, ok := value.([]any); ok {
+		return list
+	}
+	return []any{value}
+}
+
+// isGroup also takes the group's full path, which Keycloak sends by default. A subgroup of the same name is another group.
+func (r RoleRule) isGroup(claimed any) bool { return claimed == r.group || claimed == "/"+r.group }
 
 func (c claims) text(name string) string {
 	text, _ := c[name].(string)

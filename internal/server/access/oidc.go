@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -119,16 +120,25 @@ func (p *Provider) identify(ctx context.Context, attempt, code string) (Person, 
 		return Person{}, fmt.Errorf("ID token: %w", err)
 	}
 	person := account.person(p.config.Rules, p.config.GroupsClaim)
-	if person.May(Look) || provider.UserInfoEndpoint() == "" {
+	higher := func(rule RoleRule) bool { return rule.role > person.Role }
+	if !slices.ContainsFunc(p.config.Rules, higher) || provider.UserInfoEndpoint() == "" {
 		return person, nil
 	}
 	// Providers may leave groups and addresses out of the ID token.
 	var details claims
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(token))
 	if err != nil || info.Subject != account.text("sub") || info.Claims(&details) != nil {
+		if person.May(Look) {
+			return person, nil
+		}
 		return Person{}, errors.New("the ID token gives no role, and the UserInfo endpoint does not describe the account")
 	}
-	return details.person(p.config.Rules, p.config.GroupsClaim), nil
+	more := details.person(p.config.Rules, p.config.GroupsClaim)
+	if !person.May(Look) {
+		return more, nil
+	}
+	person.Role = max(person.Role, more.Role)
+	return person, nil
 }
 
 func (p *Provider) verify(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, nonce string) (claims, error) {

@@ -24,6 +24,7 @@ func (h handlers) webhookOperations() []operation {
 	for _, name := range webhook.SignatureHeaders {
 		receive.headers[name] = "The HMAC-SHA256 of the body in hex, with or without sha256= before it. One such header is required."
 	}
+	receive.headers[webhook.TokenHeader] = "The secret itself, in place of a signature, as GitLab sends it."
 	receive.Verify = func(r *http.Request, body []byte) (access.Person, error) {
 		return h.Webhooks.Verify(r.PathValue("site"), r.Header, body)
 	}

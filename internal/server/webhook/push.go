@@ -18,6 +18,9 @@ import (
 // SignatureHeaders are those of GitHub, Gitea and Forgejo.
 var SignatureHeaders = []string{"X-Hub-Signature-256", "X-Gitea-Signature", "X-Forgejo-Signature"}
 
+// TokenHeader is GitLab's. It has the secret itself, and no signature.
+const TokenHeader = "X-Gitlab-Token" //nolint:gosec // the name of a header
+
 const minSecretLength = 16
 
 func readSecret(file string) ([]byte, error) {
@@ -33,6 +36,9 @@ func readSecret(file string) ([]byte, error) {
 
 // signed checks the signature. Of a form, GitHub signs the whole body, and Gitea and Forgejo only the JSON in it.
 func signed(secret []byte, header http.Header, body []byte) bool {
+	if hmac.Equal([]byte(header.Get(TokenHeader)), secret) {
+		return true
+	}
 	return slices.ContainsFunc([][]byte{body, payloadOf(body)}, func(text []byte) bool {
 		mac := hmac.New(sha256.New, secret)
 		mac.Write(text)

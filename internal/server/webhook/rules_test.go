@@ -38,6 +38,10 @@ func TestSignatures(t *testing.T) {
 		{"X-Gitea-Signature", jsonMAC + "z", jsonBody, false},
 		{"X-Hub-Signature-256", "sha256=", jsonBody, false},
 		{"X-Hub-Signature", jsonMAC, jsonBody, false},
+		{"X-Gitlab-Token", testSecret, jsonBody, true},
+		{"X-Gitlab-Token", testSecret[1:], jsonBody, false},
+		{"X-Gitlab-Token", "", jsonBody, false},
+		{"X-Gitea-Signature", testSecret, jsonBody, false},
 	} {
 		assert.Equal(t, c.valid, signed([]byte(testSecret), http.Header{c.header: {c.value}}, []byte(c.body)), "%v", c)
 	}
