@@ -47,6 +47,13 @@ func debTree(r release, files tree, maintainer string) (tree, error) {
 	t["usr/"+docDir+"changelog.gz"] = compress(fmt.Appendf(nil, "pxrun (%s) unstable; urgency=medium\n\n  * See the git history.\n\n -- %s  %s\n",
 		debianVersion(r.version), maintainer, r.time.Format(time.RFC1123Z)), gzip.BestCompression)
 
+	t["usr/"+docDir+"copyright"] = withCommonLicenses(t["usr/"+docDir+"copyright"])
+	overrides, err := debian.ReadFile("debian/lintian-overrides")
+	if err != nil {
+		return nil, err
+	}
+	t["usr/share/lintian/overrides/pxrun"] = overrides
+
 	var sums []byte
 	kib := 0
 	for _, name := range t.names() {

@@ -84,3 +84,12 @@ func moduleTerms(module fs.FS) (text []byte, err error) {
 	}
 	return text, err
 }
+
+// apacheTerms is the body of the Apache licence. Copyright lines before and after it are not part of the match.
+var apacheTerms = regexp.MustCompile(`(?is)Apache License\s+Version 2\.0, January 2004.*?` +
+	`accepting\s+any\s+such\s+warranty\s+or\s+additional\s+liability\.(\s+END OF TERMS AND CONDITIONS)?`)
+
+// withCommonLicenses refers to the text that every Debian system has, as Debian's policy asks (12.5).
+func withCommonLicenses(text []byte) []byte {
+	return apacheTerms.ReplaceAll(text, []byte("Apache License, Version 2.0: see /usr/share/common-licenses/Apache-2.0"))
+}

@@ -62,3 +62,10 @@ func TestGoInstallAcceptsTheModule(t *testing.T) {
 	require.Empty(t, mod.Replace)
 	require.Empty(t, mod.Exclude)
 }
+
+func TestThePackageRefersToTheApacheLicenceAndKeepsTheRest(t *testing.T) {
+	const terms = "Apache License\n  Version 2.0, January 2004\n…accepting any\n such warranty or additional liability.\n"
+	const reference = "Apache License, Version 2.0: see /usr/share/common-licenses/Apache-2.0\n"
+	text := "Copyright A\n" + terms + "\nEND OF TERMS AND CONDITIONS\nMIT for B\n" + terms + "Copyright C\n"
+	require.Equal(t, "Copyright A\n"+reference+"MIT for B\n"+reference+"Copyright C\n", string(withCommonLicenses([]byte(text))))
+}
