@@ -37,7 +37,7 @@ func (s *series) excludes(wall time.Time) bool {
 	return slices.ContainsFunc(s.exceptRules, func(r *rule) bool { return slices.Collect(r.between(wall, wall)) != nil })
 }
 
-// near yields the start and end of each occurrence that touches the time from from to to, and of some others, in any order.
+// near yields the start and end of each occurrence that begins between two times, and of some others, in any order.
 func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 	return func(yield func(begins, ends time.Time) bool) {
 		s := p.repeat
@@ -46,7 +46,7 @@ func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 			return
 		}
 		// No wall clock is more than a day from UTC.
-		first := from.UTC().AddDate(0, 0, -s.length.days-1).Add(-s.length.exact).Add(-s.shift)
+		first := from.UTC().Add(-oneDay).Add(-s.shift)
 		last := to.UTC().Add(oneDay).Add(-s.shift)
 		sources := []iter.Seq[time.Time]{slices.Values(s.dates)}
 		for _, r := range s.rules {
@@ -68,7 +68,11 @@ func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 // Covers names the period that t lies in.
 func (b Blackout) Covers(t time.Time) (name string, ok bool) {
 	for _, p := range b {
-		for begins, ends := range p.near(t, t) {
+		from := t
+		if s := p.repeat; s != nil {
+			from = t.UTC().AddDate(0, 0, -s.length.days).Add(-s.length.exact)
+		}
+		for begins, ends := range p.near(from, t) {
 			if !t.Before(begins) && t.Before(ends) {
 				return p.Name, true
 			}

@@ -94,12 +94,12 @@ func (c *calendarReader) periods(e *component, changes []*component) ([]Period, 
 
 // span reads when an event begins, and how long it lasts.
 func (c *calendarReader) span(e *component) (start moment, l length, err error) {
-	if start, err = c.single(e, "DTSTART", c.loc); err != nil {
+	if start, err = c.single(e, "DTSTART", moment{loc: c.loc}); err != nil {
 		return start, l, err
 	}
 	if e.text("DTEND") != "" {
 		var end moment
-		if end, err = c.single(e, "DTEND", start.loc); err == nil {
+		if end, err = c.single(e, "DTEND", moment{loc: start.loc}); err == nil {
 			l, err = lengthUntil(start, end)
 		}
 	} else if text := e.text("DURATION"); text != "" {
@@ -125,7 +125,7 @@ func lengthUntil(start, end moment) (length, error) {
 	return length{exact: to.Sub(from)}, nil
 }
 
-func (c *calendarReader) single(e *component, name string, loc *time.Location) (moment, error) {
+func (c *calendarReader) single(e *component, name string, series moment) (moment, error) {
 	all := e.all(name)
 	if all == nil {
 		return moment{}, fmt.Errorf("it has no %s", name)
@@ -133,13 +133,13 @@ func (c *calendarReader) single(e *component, name string, loc *time.Location) (
 	if slices.ContainsFunc(all, func(p property) bool { return p.value != all[0].value }) {
 		return moment{}, fmt.Errorf("it has more than one %s", name)
 	}
-	return c.moment(all[0], all[0].value, loc)
+	return c.moment(all[0], all[0].value, series)
 }
 
-// moment reads one value of a property; loc applies if that names no zone.
-func (c *calendarReader) moment(p property, value string, loc *time.Location) (moment, error) {
-	m, err := parseMoment(value, loc)
-	if id := p.parameters["TZID"]; err == nil && id != "" && !m.date && !m.utc {
+// moment reads one value of a property. Without a zone it has that of the series. A series of whole days needs none.
+func (c *calendarReader) moment(p property, value string, series moment) (moment, error) {
+	m, err := parseMoment(value, series.loc)
+	if id := p.parameters["TZID"]; err == nil && id != "" && !m.date && !m.utc && (!series.date || p.name == "RDATE") {
 		m.loc, err = c.zone(id)
 	}
 	if err != nil {
@@ -164,7 +164,7 @@ func (c *calendarReader) repetitions(e *component, start moment, s *series) (ext
 	for _, p := range slices.Concat(e.all("EXDATE"), e.all("RDATE")) {
 		for value := range strings.FieldsFuncSeq(p.value, func(r rune) bool { return r == ',' }) {
 			value, end, isPeriod := strings.Cut(value, "/")
-			m, err := c.moment(p, value, start.loc)
+			m, err := c.moment(p, value, start)
 			switch {
 			case err != nil:
 				return nil, err
@@ -204,7 +204,7 @@ func (c *calendarReader) applyChanges(p Period, start moment, changes []*compone
 	}
 	var splits []split
 	for _, e := range changes {
-		id, err := c.single(e, "RECURRENCE-ID", start.loc)
+		id, err := c.single(e, "RECURRENCE-ID", start)
 		if err != nil {
 			return nil, fmt.Errorf("its change in line %d: %w", e.line, err)
 		}

@@ -91,6 +91,11 @@ func TestRepetitionsFollowRFC5545(t *testing.T) {
 	for events, want := range map[string]string{
 		day + "RRULE:":                                                "1/4",
 		day + "RRULE:FREQ=DAILY;UNTIL=20270106":                       "1/4 1/5 1/6",
+		day + "RRULE:FREQ=DAILY;UNTIL=20270105T230000Z":               "1/4 1/5 1/6",
+		day + "RRULE:FREQ=DAILY;UNTIL=20270106T060000Z;COUNT=-1":      "1/4 1/5 1/6",
+		day + "RRULE:FREQ=DAILY;UNTIL=20270106;COUNT=9":               "1/4 1/5 1/6",
+		day + weekly + "|EXDATE:20270110T230000Z":                     "1/4 1/18",
+		day + weekly + "|EXDATE;TZID=UTC+01:20270111T000000":          "1/4 1/18",
 		day + "RRULE:FREQ=DAILY;UNTIL=20270106T000000Z":               "1/4 1/5 1/6",
 		day + "RRULE:FREQ=DAILY;UNTIL=20270106T235959Z":               "1/4 1/5 1/6",
 		day + "RRULE:FREQ=DAILY;UNTIL=20270107T055959Z":               "1/4 1/5 1/6",
@@ -147,7 +152,7 @@ func TestAWrongEventIsRefusedWithItsCause(t *testing.T) {
 	for event, want := range map[string]string{
 		"DTSTART:20271220|DTEND:20270106": "before it begins", "DTSTART:20270104|DURATION:-P1D": "positive",
 		"DTSTART:20270230": "not a date", "DTSTART:20270104|SUMMARY:K\xf6ln": "UTF-8", "DTSTART:20270104|BEGIN:VEVENT": "END:VEVENT",
-		rule + "FREQ=DAILY;INTERVAL=0": "INTERVAL", rule + "FREQ=DAILY;COUNT=2;UNTIL=20280101": "both", rule + "COUNT=2": "FREQ",
+		rule + "FREQ=DAILY;INTERVAL=0": "INTERVAL", rule + "COUNT=2": "FREQ",
 		rule + "FREQ=WEEKLY;BYDAY=1MO": "BYDAY", rule + "FREQ=YEARLY;RSCALE=CHINESE": "RSCALE",
 		rule + "FREQ=HOURLY;BYMINUTE=1,2,3,4,5;BYSECOND=1,2,3": "times a day",
 	} {

@@ -85,9 +85,6 @@ func (c *calendarReader) clockChanges(part *component) (all []clockChange, _ err
 			return nil, err
 		}
 		epoch := time.Unix(0, 0).UTC()
-		if r.until.After(endOfTime) {
-			r.until = endOfTime
-		}
 		if err := c.spend(r, epoch, r.until); err != nil {
 			return nil, err
 		}

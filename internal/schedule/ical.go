@@ -127,7 +127,9 @@ func parseProperty(text string) (p property, ok bool) {
 			return p, true
 		}
 	}
-	return p, text[end] == ';' && strings.HasPrefix(p.name, "X-") // Apple's locations have stray quotes
+	colon := strings.LastIndex(text, ":") // a quote is not closed
+	p.value = strings.TrimSpace(text[colon+1:])
+	return p, colon > 0
 }
 
 var parameterForm = regexp.MustCompile(`; *([\w-]+)=("[^"]*"|[^;]*)`)
@@ -161,10 +163,12 @@ func (m moment) on(start moment) time.Time {
 	switch {
 	case m.date:
 		return m.wall.Add(start.wall.Sub(midnight(start.wall)))
-	case start.date && (!m.utc || m.wall.Equal(midnight(m.wall))):
-		return midnight(m.wall)
-	case start.date:
+	case start.date && m.utc && m.wall.Hour() > 12 && m.wall.Equal(m.wall.Truncate(30*time.Minute)):
+		return midnight(m.wall).Add(oneDay) // Outlook's way to write midnight east of Greenwich
+	case start.date && m.utc && wallClock(m.wall.In(start.loc)).After(m.wall):
 		return midnight(wallClock(m.wall.In(start.loc)))
+	case start.date:
+		return midnight(m.wall)
 	case m.loc == start.loc:
 		return m.wall
 	}
@@ -176,10 +180,8 @@ func (m moment) asUntil(start moment) time.Time {
 	switch {
 	case m.date:
 		return m.wall.Add(oneDay - time.Second)
-	case start.date && m.utc && m.wall.Second() == 59: // the end of a day in the zone of the calendar's owner
+	case start.date && m.utc && m.wall.Minute()%30 == 29: // the end of a day in the zone of the calendar's owner
 		return m.wall.Round(oneDay).Add(-time.Second)
-	case start.date && m.on(start).Before(m.wall):
-		return m.wall
 	}
 	return m.on(start)
 }

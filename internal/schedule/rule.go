@@ -37,7 +37,7 @@ func (r *rule) between(from, to time.Time) iter.Seq[time.Time] {
 			if first.After(to) {
 				return
 			}
-			for _, at := range r.within(first, r.period(n+1)) {
+			for _, at := range r.within(first, r.period(n+1), from, to) {
 				if !at.Before(from) && !at.After(to) && !yield(at) {
 					return
 				}
@@ -76,28 +76,41 @@ func (r *rule) weekOf(t time.Time) time.Time {
 	return midnight(t).AddDate(0, 0, -int(t.Weekday()-r.weekStart+7)%7)
 }
 
-// within lists the repetitions of one period.
-func (r *rule) within(first, end time.Time) (all []time.Time) {
+// within lists repetitions of the period from first to end: at least those between from and to.
+func (r *rule) within(first, end, from, to time.Time) (all []time.Time) {
+	var days []time.Time
 	for day := first; day.Before(end); day = day.Add(oneDay) {
-		if !r.matches(day) {
-			continue
+		needed := r.positions != nil || !day.After(to) && day.Add(oneDay).After(from)
+		if needed && r.matches(day) {
+			days = append(days, day)
 		}
+	}
+	if r.positions != nil {
+		return r.atPositions(days)
+	}
+	for _, day := range days {
 		for _, t := range r.times {
 			if r.frequency != "HOURLY" || (24*daysBetween(r.start, day)+int(t.Hours())-r.start.Hour())%r.interval == 0 {
 				all = append(all, day.Add(t))
 			}
 		}
 	}
-	if r.positions == nil {
-		return all
-	}
-	var chosen []time.Time
-	for i, at := range all {
-		if selects(r.positions, i+1, len(all)) {
-			chosen = append(chosen, at)
+	return all
+}
+
+// atPositions applies BYSETPOS to the days of a period.
+func (r *rule) atPositions(days []time.Time) (all []time.Time) {
+	count := len(days) * len(r.times)
+	for _, n := range r.positions {
+		if n < 0 {
+			n += count + 1
+		}
+		if n >= 1 && n <= count {
+			all = append(all, days[(n-1)/len(r.times)].Add(r.times[(n-1)%len(r.times)]))
 		}
 	}
-	return chosen
+	slices.SortFunc(all, time.Time.Compare)
+	return slices.CompactFunc(all, time.Time.Equal)
 }
 
 func (r *rule) matches(day time.Time) bool {

@@ -18,7 +18,9 @@ const (
 
 var (
 	ruleWeekdays = []string{"SU", "MO", "TU", "WE", "TH", "FR", "SA"}
-	errTooMuch   = errors.New("the calendar has too many repetitions to count; use UNTIL instead of COUNT, or export fewer events")
+	// idleParts change nothing. Some programs write such a COUNT for "no limit".
+	idleParts  = []string{"", "RSCALE=GREGORIAN", "SKIP=OMIT", "COUNT=-1", "COUNT=0"}
+	errTooMuch = errors.New("the calendar has too many repetitions to count; use UNTIL instead of COUNT, or export fewer events")
 )
 
 // ruleParts holds the parts of a rule that have not been read yet, and the first error.
@@ -84,7 +86,7 @@ func (c *calendarReader) rule(line property, start moment) (*rule, error) {
 		if _, twice := p.left[name]; twice {
 			p.fail("%s is given twice", name)
 		}
-		if part != "" && !strings.HasPrefix(name, "X-") && part != "RSCALE=GREGORIAN" && part != "SKIP=OMIT" {
+		if !strings.HasPrefix(name, "X-") && !slices.Contains(idleParts, part) {
 			p.left[name] = value
 		}
 	}
@@ -103,9 +105,6 @@ func (c *calendarReader) rule(line property, start moment) (*rule, error) {
 		} else {
 			r.until = end.asUntil(start)
 		}
-	}
-	if count != nil && until != "" {
-		p.fail("it has both COUNT and UNTIL")
 	}
 	if len(p.left) > 0 {
 		p.fail("the part %q is not supported", slices.Min(slices.Collect(maps.Keys(p.left))))
@@ -181,15 +180,17 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 			}
 		}
 	}
-	if r.until = last; left > 0 {
-		last = endOfTime
+	searched := last
+	if left > 0 {
+		searched = r.until
 	}
-	return c.spend(r, r.start, last)
+	r.until = last
+	return c.spend(r, r.start, searched)
 }
 
 // spend books the work of going through a rule from one time to another.
 func (c *calendarReader) spend(r *rule, from, to time.Time) error {
-	if c.work += max(0, daysBetween(from, to)) * len(r.times); c.work > maxWork {
+	if c.work += max(0, min(daysBetween(from, to), daysBetween(from, endOfTime))) * len(r.times); c.work > maxWork {
 		return errTooMuch
 	}
 	return nil
