@@ -21,7 +21,7 @@ func (a *app) parseFaults(texts []string) ([]lab.Fault, error) {
 		if err != nil {
 			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/rehearse.md", text, err)
 		}
-		if err := a.checkFault(f); err != nil {
+		if err := a.checkFault(&f); err != nil {
 			return nil, err
 		}
 		out = append(out, f)

@@ -215,7 +215,7 @@ func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome,
 // AddFault plans a fault, or makes it happen.
 func (l *testLab) AddFault(_ context.Context, f luatest.Fault) (luatest.Planned, error) {
 	planned := lab.Fault{Kind: f.Kind, Target: f.Host, Value: f.Value, Match: f.Match, Phase: f.Phase, Nth: f.Nth, Every: f.Every, Chance: f.Chance, After: f.After}
-	if err := l.bench.app.checkFault(planned); err != nil {
+	if err := l.bench.app.checkFault(&planned); err != nil {
 		return nil, err
 	}
 	id, err := l.made.AddFault(planned)
