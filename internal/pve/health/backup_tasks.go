@@ -43,7 +43,7 @@ func (u *Upkeep) backupTasks(s Snapshot, jobs []backupJob) map[string]backupTask
 		for line := range strings.Lines(text) {
 			upid, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 			_, result, _ := strings.Cut(rest, " ") // after the time of its end
-			part := strings.Split(upid, ":") // UPID, node, pid, its start, the task's start, type, guest, user
+			part := strings.Split(upid, ":")       // UPID, node, pid, its start, the task's start, type, guest, user
 			if len(part) < 8 || part[0] != "UPID" {
 				continue
 			}
