@@ -42,6 +42,10 @@ type tracker struct {
 	down      []string                     // hosts, in this attempt
 	kept      map[module.KeptFile][]string // hosts
 	rebootDue map[string]string            // reason by host
+	rejected  string                       // by whom, in this attempt
+	// shown are all packages that were ever in a host's set, and packages the latest sets.
+	shown    map[event.TaskHost][]string
+	packages event.Packages
 
 	// What the IDs of messages are made of. It comes from the events alone, so every controller counts alike.
 	attempts, ends int
@@ -57,6 +61,7 @@ type question struct {
 
 func newTracker(r Run) *tracker {
 	t := &tracker{Run: r, kept: map[module.KeptFile][]string{}, rebootDue: map[string]string{}, questions: map[string]*question{}}
+	t.shown = map[event.TaskHost][]string{}
 	for _, e := range r.Past {
 		t.observe(e)
 		if done, ok := e.Body.(event.RunDone); ok {
@@ -122,7 +127,7 @@ func (t *tracker) observe(e event.Event) {
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		t.opening, t.Runbook, t.Cluster, t.reverted = b, b.Runbook, b.Cluster, 0
-		t.attempts, t.down = t.attempts+1, nil
+		t.attempts, t.down, t.rejected = t.attempts+1, nil, ""
 	case event.Paused:
 		if b.Answer != "" {
 			t.ask(b.Block+"/"+e.Host, b)
@@ -130,6 +135,7 @@ func (t *tracker) observe(e event.Event) {
 	case event.Continued:
 		t.answer(b.Block + "/" + e.Host)
 	case event.Rejected:
+		t.rejected = b.By
 		t.answer(b.Block + "/" + e.Host)
 	case event.RunDone:
 		t.ends++
@@ -149,6 +155,16 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case module.NodeDown:
 		t.down = including(t.down, e.Host)
+	case module.PackageSet:
+		t.packages = t.packages.With(b)
+		for _, g := range b.Groups {
+			for _, host := range g.Hosts {
+				key := event.TaskHost{Task: b.Task, Host: host}
+				for _, v := range g.Packages {
+					t.shown[key] = including(t.shown[key], v.Package)
+				}
+			}
+		}
 	case module.KeptFile:
 		t.kept[b] = including(t.kept[b], e.Host)
 	case module.RebootCheck:

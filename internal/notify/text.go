@@ -127,6 +127,9 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	} else if len(silent) > 0 {
 		situation = strings.TrimSuffix("no answer from "+list(silent, 3)+", "+situation, ", ")
 	}
+	if situation == "" && t.rejected != "" {
+		situation = "rejected by " + t.rejected
+	}
 	if situation == "" && t.Command == "apply" && !t.changed && len(t.Past) == 0 {
 		situation = "nothing was changed"
 	}
@@ -161,6 +164,9 @@ func (t *tracker) next(b event.RunDone) (action, command string) {
 	if b.Status == event.Cancelled {
 		return action, command
 	}
+	if t.rejected != "" && t.began {
+		return action + " to be asked again", command
+	}
 	return "fix the cause, then " + action, command
 }
 
@@ -194,7 +200,26 @@ func (t *tracker) chores(b event.RunDone) []chore {
 			f.Path, list(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
 	}
 	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
-	return slices.Concat(reboots, files)
+	return slices.Concat(reboots, t.leftOut(), files)
+}
+
+// leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.
+func (t *tracker) leftOut() (chores []chore) {
+	has := func(key event.TaskHost, name string) bool {
+		return slices.ContainsFunc(t.packages.Sets[key], func(v module.Version) bool { return v.Package == name })
+	}
+	keys := slices.Collect(maps.Keys(t.shown))
+	for key, shown := range t.shown {
+		names := slices.DeleteFunc(slices.Clone(shown), func(name string) bool {
+			return has(key, name) || !slices.ContainsFunc(keys, func(k event.TaskHost) bool { return k.Task == key.Task && has(k, name) })
+		})
+		if len(names) > 0 {
+			chores = append(chores, chore{"package versions differ", fmt.Sprintf(
+				"%s did not get what the other hosts get: %s. Look there: apt-mark showhold", key.Host, list(names, maxItems))})
+		}
+	}
+	slices.SortFunc(chores, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
+	return chores
 }
 
 // progress says how far the run got.
