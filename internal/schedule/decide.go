@@ -191,6 +191,12 @@ func (b *Board) occupant(from, to time.Time) string {
 	return ""
 }
 
+// MayBeRunning reports whether a firing is so recent that its run could need a takeover.
+func (s Schedule) MayBeRunning(now time.Time) bool {
+	due := s.Next(now.Add(-finishWithin - s.LatestStart(now).Sub(now)))
+	return s.Enabled && !due.IsZero() && due.Before(now)
+}
+
 // NoTakeover says why the expired claim of the schedule is left to a person; "" if a controller may take it over. began says
 // that its run may have changed something.
 func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {

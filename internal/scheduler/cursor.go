@@ -27,7 +27,8 @@ type cursor struct {
 	Terms string `json:"terms,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
-	// Orphan says that the timing changed while a firing was pending. Its run may still need a takeover.
+	// Orphan says that the timing changed while a firing was pending, or that this machine began to follow the schedule soon
+	// after one. Its run may still need a takeover.
 	Orphan bool `json:"orphan,omitempty"`
 }
 
@@ -67,6 +68,7 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 		return c, nil
 	}
 	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: c.Orphan || !c.NotBefore.IsZero()}
+	c.Orphan = c.Orphan || len(text) == 0 && sch.MayBeRunning(now)
 	return c, c.save(dir, sch.Name)
 }
 

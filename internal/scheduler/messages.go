@@ -187,6 +187,9 @@ func (w *worker) takenOver(dead schedule.Claim) notify.Message {
 	if dead.HandedOver {
 		body = fmt.Sprintf("%s shut down during %s, and %s goes on with it. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	}
+	if dead.Failure != "" {
+		body = fmt.Sprintf("%s could not resume %s, and %s tries again. The cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
+	}
 	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
 	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
 }

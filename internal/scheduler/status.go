@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -24,12 +25,14 @@ type Status struct {
 	Undelivered []outbox.Item
 	// Resuming names the person who works on its last run now.
 	Resuming string
+	// Asks is what its run waits for; "" if that has no open question.
+	Asks string
 	// Err is why the state is not known.
 	Err error
 }
 
 // List reads the state of the named schedules, or of all. Each cluster is asked once, and again for the record of a
-// run that had not succeeded.
+// run that is under way or had not succeeded.
 func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error) {
 	schedules, err := s.Schedules(names...)
 	all, byCluster := make([]Status, len(schedules)), map[string][]*Status{}
@@ -58,12 +61,28 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
 					status.Resuming = record.LastBy()
 				}
-				status.Entry, status.Now = *e, now
+				status.Entry, status.Now, status.Asks = *e, now, s.asks(ctx, status.Schedule, e.Claim, now)
 			}
 		})
 	}
 	p.Wait()
 	return all, err
+}
+
+// asks is the open question of a live claim's run; "" if there is none, or the nodes cannot say.
+func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *schedule.Claim, now time.Time) string {
+	if !claim.Live(now) || claim.Run == "" {
+		return ""
+	}
+	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run)
+	if err != nil {
+		return ""
+	}
+	h, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil })
+	if !open {
+		return ""
+	}
+	return h.Attempt.Question.Reason
 }
 
 // State is one word for the state of the schedule, and a phrase with the details.
@@ -72,6 +91,8 @@ func (s Status) State() (word, detail string) {
 	switch q := s.Question; {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)
+	case s.Claim.Live(s.Now) && s.Asks != "":
+		return "running", "running on " + s.Claim.Controller + " as run " + s.Claim.Run + ", which waits: " + s.Asks
 	case s.Claim.Live(s.Now):
 		return "running", strings.TrimSuffix("running on "+s.Claim.Controller+" as run "+s.Claim.Run, " as run ")
 	case s.Resuming != "":

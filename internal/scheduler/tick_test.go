@@ -72,11 +72,11 @@ func TestATickStartsOnlyWhatIsDueAndNotAtWork(t *testing.T) {
 
 func TestANewOrChangedScheduleHasNoPastFirings(t *testing.T) {
 	ticker := fleet(t, 1)
-	require.Empty(t, tickAt(t, ticker, 3*time.Hour))
+	require.Empty(t, tickAt(t, ticker, 9*time.Hour))
 	text, err := os.ReadFile(ticker.Site.Files[0])
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(ticker.Site.Files[0], bytes.ReplaceAll(text, []byte("0 2 *"), []byte("0 4 *")), 0o600))
-	require.Empty(t, tickAt(t, ticker, 5*time.Hour))
+	require.NoError(t, os.WriteFile(ticker.Site.Files[0], bytes.ReplaceAll(text, []byte("0 2 *"), []byte("0 10 *")), 0o600))
+	require.Empty(t, tickAt(t, ticker, 11*time.Hour))
 	require.Equal(t, []string{"s0"}, tickAt(t, ticker, 8*24*time.Hour))
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -163,9 +164,10 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	if record != nil && record.State == journal.Running {
 		return nil, nil
 	}
+	var stuck error
 	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
 		var settled *schedule.Outcome
-		taken = nil
+		taken, stuck = nil, nil
 		e := b.Entry(w.sch.Name)
 		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
 			return nil
@@ -175,9 +177,18 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status}
 			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
 		case reason != "":
-			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped, and " + reason}
-		case unreadable != nil:
+			stopped := dead.Controller
+			if dead.Failure != "" { // the claim is that of a successor, which lives
+				stopped = "its controller"
+			}
+			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: stopped + " stopped, and " + reason}
+		case unreadable != nil && now.Before(w.sch.LatestStart(dead.Due)):
 			return unreadable
+		case unreadable != nil:
+			stuck = unreadable
+			post(w.late(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
+				dead.Controller, w.c.Owner, dead.Run, unreadable))))
+			return nil
 		default:
 			next := dead.Successor()
 			if record == nil {
@@ -200,7 +211,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	if err != nil {
 		return nil, err
 	}
-	return taken, nil
+	return taken, stuck
 }
 
 // record is the newest record of a run; nil if the run has changed nothing, and so left none.
