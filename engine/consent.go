@@ -15,10 +15,25 @@ type RejectedError struct{ By string }
 
 func (e *RejectedError) Error() string { return "rejected by " + e.By }
 
-// Owe binds the run to what an earlier run has left owed: see event.Terms.Owed. Call it between Plan and Apply.
+// Owe binds the run to what an earlier run has left owed: see event.Terms.Owed. Call it between Plan and Apply, or
+// before Series.Do. Tasks between hosts that are owed are only in plans that are made afterwards.
 func (e *Engine) Owe(ctx context.Context, owed event.Inherited) error {
-	e.terms.Add(event.Event{Body: owed})
+	e.owe(owed.Terms)
 	return e.cfg.Bus.Emit(ctx, "", "", owed)
+}
+
+func (e *Engine) owe(owed []event.Obligation) {
+	e.termsMu.Lock()
+	defer e.termsMu.Unlock()
+	e.terms = e.terms.Clone() // earlierTerms has handed the old ones out
+	e.terms.Add(event.Event{Body: event.Inherited{Terms: owed}})
+}
+
+// earlierTerms are what earlier processes, runs and blocks have left.
+func (e *Engine) earlierTerms() event.Terms {
+	e.termsMu.Lock()
+	defer e.termsMu.Unlock()
+	return e.terms
 }
 
 // record emits an event that bears on the terms of the block.
@@ -76,7 +91,10 @@ func (g *rolling) obey(ctx context.Context, v verdict) {
 
 // mustFinish reports whether a takeover has to finish one of the hosts. No window holds that back.
 func (c Config) mustFinish(b *Rolling, hosts ...string) bool {
-	return c.FinishBegun && c.Past != nil && slices.ContainsFunc(hosts, func(host string) bool { return c.Past.Terms.Of(b.Name, host).Open })
+	return c.FinishBegun && c.Past != nil && slices.ContainsFunc(hosts, func(host string) bool {
+		own := c.Past.Terms.Of(b.Name, host)
+		return own.Open && own.Started
+	})
 }
 
 // soak serves the soak of a host, or what an earlier process has left of it.

@@ -29,7 +29,9 @@ type Engine struct {
 	ended     bool         // RunDone was told
 	early     atomic.Bool  // an interrupt came while planning
 	cancelled atomic.Bool  // a person has interrupted the run
-	terms     event.Terms  // what earlier processes and runs have left
+
+	termsMu sync.Mutex
+	terms   event.Terms // see earlierTerms
 }
 
 // New makes an engine. It connects to nothing yet.

@@ -24,7 +24,7 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	}
 	t.e.asking.Lock()
 	defer t.e.asking.Unlock()
-	switch earlier := t.e.terms.Of(paused.Block, h.Host).Attempt; {
+	switch earlier := t.e.earlierTerms().Of(paused.Block, h.Host).Attempt; {
 	case earlier.WorkDone:
 		return nil
 	case earlier.Question != nil && earlier.Question.Number > 0:

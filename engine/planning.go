@@ -219,7 +219,7 @@ func (p *planner) host(ctx context.Context, n *node, subject string, on []invent
 // after an earlier run is not left out.
 func (p *planner) unlessIdle(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, planned []module.Planned) (HostPlan, *HostResult) {
 	idle := p.idle[subject]
-	if idle == "" || n.block == nil || !n.yields() || p.b.owesBetween(p.e.terms, n, subject) {
+	if idle == "" || n.block == nil || !n.yields() || p.b.owesBetween(p.e.earlierTerms(), n, subject) {
 		return p.item(ctx, n, subject, on, item, planned)
 	}
 	hp := HostPlan{Host: subject, Skipped: idle}

@@ -29,7 +29,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if cl := r.b.rb.Cluster; cl != nil { // a rejection also binds a run that is limited to other nodes
 		concerned = slices.Concat(order, cl.Nodes)
 	}
-	roll.terms = termsOf(r.e.terms, b.Name, concerned, r.e.cfg.FinishBegun)
+	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
 	roll.through(ctx)
 	for _, rec := range r.recordsOf(b) {
 		if rec.begun {
@@ -40,6 +40,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if w.reason == "" {
 		return true
 	}
+	r.e.owe(roll.currentTerms().Owed()) // a script may try the block again
 	status := event.Failed
 	if w.refused {
 		status = event.Refused

@@ -30,8 +30,11 @@ type Parallel struct {
 
 // Rolling runs its steps host by host, or batch by batch.
 type Rolling struct {
-	Name  string
-	Range diag.Range
+	// Name is unique in the run: its terms are kept under it.
+	Name string
+	// Origin is RUNBOOK/LABEL of its declaration, which is the same in every run that uses that runbook.
+	Origin string
+	Range  diag.Range
 	// Over gives the hosts in their order.
 	Over func(Scope) ([]string, *Unknown, diag.List)
 	// MaxUnavailable is how many hosts are under way at once: a count, or a percentage of all (at least one).
@@ -171,4 +174,17 @@ type HostResult struct {
 	Failed  bool
 	Error   string
 	Outputs cty.Value // the module's outputs as an object; cty.NilVal if there are none
+}
+
+// RollingBlocks are those among steps, in their order.
+func RollingBlocks(steps []Step) (blocks []*Rolling) {
+	for _, step := range steps {
+		switch step := step.(type) {
+		case *Rolling:
+			blocks = append(blocks, step)
+		case *Parallel:
+			blocks = append(blocks, RollingBlocks(step.Steps)...)
+		}
+	}
+	return blocks
 }

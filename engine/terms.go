@@ -172,7 +172,7 @@ func (p position) inTime() verdict {
 // preferred is the candidate to go on with: one whose turn is open, else one that was asked about or approved, else the first.
 func preferred(terms event.Terms, block string, candidates []string) string {
 	for _, wanted := range []func(event.HostTerms) bool{
-		func(h event.HostTerms) bool { return h.Open && !h.Attempt.Failed },
+		func(h event.HostTerms) bool { return h.Open && h.Started && !h.Attempt.Failed },
 		func(h event.HostTerms) bool { return h.Attempt.Question != nil || h.Approved && !h.Started },
 	} {
 		if i := slices.IndexFunc(candidates, func(host string) bool { return wanted(terms.Of(block, host)) }); i >= 0 {

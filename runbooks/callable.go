@@ -145,7 +145,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	inner := &builder{
 		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster, hosts: bu.hosts,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
-		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &RunbookInfo{},
+		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	values, missing := bu.givenTo(b, declared)

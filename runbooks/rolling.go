@@ -32,6 +32,10 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 		bu.l.report(diag.Error("Duplicate rolling block", fmt.Sprintf("The rolling block %q is already defined at %s. Their names are unique in a runbook.", r.Name, place(first)), b.LabelRanges[0]))
 	}
 	bu.blocks[r.Name] = b.DefRange
+	if r.Origin = bu.hooksOf + "/" + r.Name; bu.blockNames[r.Name] {
+		r.Name = bu.name + "/" + r.Name
+	}
+	bu.blockNames[r.Name] = true
 	a := bu.attributes(content)
 	if v, at, ok := a.value("max_unavailable"); ok {
 		amount, diags := amountOf(v, at)

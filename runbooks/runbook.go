@@ -40,8 +40,10 @@ type builder struct {
 	defined map[string]hcl.Range
 	// blocks are the rolling blocks so far.
 	blocks map[string]hcl.Range
-	info   *RunbookInfo
-	checks []func()
+	// blockNames are the names of rolling blocks so far, with those of the runbooks that are used as tasks.
+	blockNames map[string]bool
+	info       *RunbookInfo
+	checks     []func()
 	// args are the names of the runbook's arguments.
 	args []string
 	// hooksOf is the runbook whose hooks apply, points the places for hooks that it has.
@@ -116,6 +118,7 @@ func (l *loader) loadRunbook(b *hcl.Block) {
 	info := RunbookInfo{Name: rb.Name, Range: b.DefRange}
 	l.attributes(content, scope{constant: true}).text("description", &info.Description)
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
+	bu.blockNames = map[string]bool{}
 	bu.cluster = l.runbookCluster(content, b.Body)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
 		bu.cluster = chosen

@@ -23,6 +23,9 @@ type Obligation struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// SoakSince is the start of a soak that was not served to its end.
 	SoakSince time.Time `json:"soak_since,omitzero"`
+	// Unclosed and Served carry Open and Soaked to the next run.
+	Unclosed bool `json:"unclosed,omitempty"`
+	Served   bool `json:"served,omitempty"`
 }
 
 // HostTerms are the terms of one host in one rolling block.
@@ -70,11 +73,12 @@ func (t Terms) Clone() Terms {
 }
 
 // Owed is what binds the next run of the same runbook and cluster: an approval that was not given, a rejection, the rest of a
-// soak. An approval that was given does not pass on: the next run has a plan of its own.
+// soak, the tasks between hosts. An approval that was given does not pass on: the next run has a plan of its own.
 func (t Terms) Owed() []Obligation {
 	var owed []Obligation
 	for _, h := range t.Hosts {
-		if h.First || h.RejectedBy != "" || !h.SoakSince.IsZero() {
+		if h.First || h.RejectedBy != "" || !h.SoakSince.IsZero() || h.Open {
+			h.Unclosed, h.Served = h.Open, h.Open && h.Soaked
 			owed = append(owed, h.Obligation)
 		}
 	}
@@ -104,7 +108,7 @@ func (t *Terms) Add(e Event) {
 	switch b := e.Body.(type) {
 	case Inherited:
 		for _, owed := range b.Terms {
-			t.at(owed.Block, owed.Host).Obligation = owed
+			t.inherit(owed)
 		}
 	case NodeStarted:
 		t.started(e, b)
@@ -132,10 +136,25 @@ func (t *Terms) Add(e Event) {
 		t.each(func(h *HostTerms) {
 			h.Attempt = Attempt{}
 			if b.Status == OK || b.Status == Changed || b.Status == Skipped {
-				h.First, h.SoakSince = false, time.Time{}
+				h.First, h.Open, h.SoakSince = false, false, time.Time{}
 			}
 		})
 	}
+}
+
+func (t *Terms) inherit(owed Obligation) {
+	h := t.at(owed.Block, owed.Host)
+	if h.Obligation = owed; owed.Unclosed {
+		h.Open, h.Soaked = true, owed.Served
+	}
+	if owed.RejectedBy != "" {
+		t.revoke(owed.Block)
+	}
+}
+
+// revoke takes back the approvals of a block.
+func (t *Terms) revoke(block string) {
+	t.each(func(h *HostTerms) { h.Approved = h.Approved && h.Block != block })
 }
 
 func (t *Terms) started(e Event, b NodeStarted) {
@@ -203,5 +222,5 @@ func (t *Terms) rejected(host string, b Rejected) {
 		return // the work is not done; that forbids nothing
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true
-	t.each(func(h *HostTerms) { h.Approved = h.Approved && h.Block != b.Block })
+	t.revoke(b.Block)
 }

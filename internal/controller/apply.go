@@ -45,7 +45,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 // perform plans, shows, asks and applies.
 func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	defer s.noteHandover()
-	plan, err := s.plan(ctx)
+	plan, err := s.planUnderTerms(ctx)
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err
@@ -80,10 +80,6 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		}
 	}
 	s.inherit(ctx, run)
-	if err := s.inheritTerms(ctx, run, plan); err != nil {
-		s.engine.Abandon(ctx, err.Error())
-		return err
-	}
 	if !plan.Empty() {
 		s.detachAtStart()
 	}

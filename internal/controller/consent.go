@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/sourcegraph/conc"
 )
@@ -40,9 +41,34 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 		err = cmp.Or(failed, err)
 	}
 	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
-		err = Invalid("%w", none)
+		err = cmp.Or(openQuestion(store, none.ID, c.Hint(r)), Invalid("%w", none))
+	} else if errors.Is(err, errNobodyWaits) {
+		err = cmp.Or(openQuestion(store, "", c.Hint(r)), err)
 	}
 	return id, q, err
+}
+
+var errNobodyWaits = Invalid("no run waits for an approval\nSee: pxrun runs")
+
+// openQuestion is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
+// looks at the newest run.
+func openQuestion(store *journal.Store, id, flags string) error {
+	if id == "" {
+		newest, _ := store.Latest(func(journal.Meta) bool { return true })
+		id = newest.ID
+	}
+	if !journal.ValidID(id) {
+		return nil
+	}
+	record, err := store.Load(id)
+	if err != nil || record.State != journal.Interrupted {
+		return nil //nolint:nilerr // the caller has an error already
+	}
+	if _, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil }); !open {
+		return nil
+	}
+	return Invalid("run %s was interrupted while it waited, so the answer was not recorded. Nothing starts without one.\n"+
+		"Answer again when a controller has taken the run over, or go on here: pxrun resume %[1]s%s", id, flags)
 }
 
 func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
@@ -81,7 +107,7 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	}
 	switch len(waiting) {
 	case 0:
-		return "", Invalid("no run waits for an approval\nSee: pxrun runs")
+		return "", errNobodyWaits
 	case 1:
 		return waiting[0], nil
 	}

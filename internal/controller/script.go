@@ -28,6 +28,8 @@ type scriptRun struct {
 	names map[string]int // how many tasks have begun of each name, steps included
 	notes scriptNotes
 
+	binding sync.Mutex // one call of bindBlocks at a time
+
 	asking sync.Mutex // one question at a time
 	all    bool       // the answer to all further ones is yes
 }

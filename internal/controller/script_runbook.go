@@ -37,6 +37,9 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 				return nil, fmt.Errorf("%s is for the cluster %s, and this run is not", name, book.Cluster.Name)
 			}
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
+			if err := s.bindBlocks(ctx, engine.RollingBlocks(book.Steps)); err != nil {
+				return nil, err
+			}
 			result, err := s.runSteps(ctx, name, book.Steps)
 			return map[string]lua.Value{"changed": result.Changed, "results": map[string]lua.Value{}}, err
 		}
@@ -48,6 +51,24 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 		}
 	}
 	return nil, fmt.Errorf("%s: %w", name, errors.Join(wrong...))
+}
+
+// bindBlocks gives rolling blocks names that no other runbook of the script has, and binds them to what is owed.
+func (s *scriptRun) bindBlocks(ctx context.Context, blocks []*engine.Rolling) error {
+	if s.run == nil || len(blocks) == 0 {
+		return nil
+	}
+	s.binding.Lock()
+	defer s.binding.Unlock()
+	for _, b := range blocks {
+		if origin, taken := s.run.Meta().Blocks[b.Name]; taken && origin != b.Origin {
+			b.Name = b.Origin
+		}
+	}
+	if _, err := s.inheritTerms(ctx, blocks); err != nil {
+		return err
+	}
+	return s.noteBlocks(blocks)
 }
 
 // argumentText writes a value as it is written behind --arg NAME=. A host stands for its name.

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/records"
 )
 
 // changedSources names the parts of the site that differ from those that were approved. Variables in given are set on purpose.
@@ -49,45 +47,4 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: restore that, or review and approve a new plan: pxrun resume %s%s\n"+
 		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
-}
-
-// inheritTerms binds a new run to what the previous run of its runbook and cluster has left owed.
-func (s *session) inheritTerms(ctx context.Context, run *journal.Run, plan *engine.Plan) error {
-	store, err := s.c.Store()
-	if err != nil || len(plan.Blocks) == 0 || plan.Empty() || run.History().Began {
-		return err
-	}
-	owed, err := owedBefore(store, run.Meta())
-	if err == nil && len(owed.Terms) > 0 && s.book.Cluster != nil { // another machine may have settled it since
-		nodes := records.Nodes{Site: s.doc.Site, Hosts: s.book.Cluster.Nodes, Connect: s.mirror.Conn}
-		if err = s.c.tolerate(s.pull(ctx, nodes, func(id string) bool { return id > owed.From })); err == nil {
-			owed, err = owedBefore(store, run.Meta())
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("read what the previous run has left owed: %w", err)
-	}
-	if len(owed.Terms) == 0 {
-		return nil
-	}
-	return s.engine.Owe(ctx, owed)
-}
-
-// owedBefore reads what the last earlier run of the same runbook and cluster has left owed. Runs that did nothing are passed over.
-func owedBefore(store *journal.Store, m journal.Meta) (event.Inherited, error) {
-	for before := m.ID; ; {
-		last, found := store.Latest(func(r journal.Meta) bool {
-			return r.ID < before && r.Command == "apply" && r.Runbook == m.Runbook && sameMachines(r, m) && (r.Ended == nil || r.Ended.Began)
-		})
-		if !found {
-			return event.Inherited{}, nil
-		}
-		record, err := store.Load(last.ID)
-		if err != nil {
-			return event.Inherited{}, err
-		}
-		if before = last.ID; record.History.Began {
-			return event.Inherited{From: last.ID, Terms: record.History.Terms.Owed()}, nil
-		}
-	}
 }

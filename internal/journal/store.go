@@ -68,6 +68,8 @@ type Meta struct {
 	Remote *Remote `json:"remote,omitempty"`
 	// Sources are fingerprints of the parts of the site that the run was approved with, by name.
 	Sources map[string]string `json:"sources,omitempty"`
+	// Blocks are the origins of the run's rolling blocks, by their names. A later run finds its predecessor by them.
+	Blocks map[string]string `json:"blocks,omitempty"`
 	// HandedOver is set while a run that a person started waits for a process to go on with it.
 	HandedOver *Handover `json:"handed_over,omitempty"`
 	// Extra is for whoever starts runs; the journal does not read it.

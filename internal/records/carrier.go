@@ -38,6 +38,13 @@ func (m *Mirror) Unsettled(store *journal.Store) []string {
 	return nil
 }
 
+// Asked reports whether a node has answered, so that Unsettled can know.
+func (m *Mirror) Asked() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.asked
+}
+
 // carrier puts the mirror's commands in front of the run's, in the same round trip.
 type carrier struct {
 	transport.Conn
@@ -70,6 +77,7 @@ func (c *carrier) Batch(ctx context.Context, commands []transport.Command) ([]tr
 	}
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
+	c.m.asked = true
 	addUnsettled(c.m.unsettled, listed.Out())
 	return results, err
 }

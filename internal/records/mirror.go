@@ -65,6 +65,7 @@ type Mirror struct {
 	barrier, due int64
 	superseded   bool
 	unsettled    map[string]version // by run
+	asked        bool               // a node has listed its unsettled runs
 }
 
 // NewMirror makes a mirror, which must be closed before the connections and the journal.
@@ -247,6 +248,17 @@ func (m *Mirror) beat(ctx context.Context) {
 				m.flush(ctx, due)
 			}
 		}
+	}
+}
+
+// NoteBlocks adds the rolling blocks that a script has come to since the record was begun.
+func (m *Mirror) NoteBlocks() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.started() {
+		m.header.Revision++
+		m.header.Meta.Blocks = m.cfg.Run.Meta().Blocks
+		m.soon()
 	}
 }
 

@@ -49,7 +49,7 @@ func (t transcript) turn(e event.Event) []string {
 	case event.Rejected:
 		return t.remark(e, caution, "rejected by "+b.By)
 	case event.Inherited:
-		return t.remark(e, caution, "run "+b.From+" has left an approval or a soak owed, which binds this run")
+		return t.remark(e, caution, "run "+b.From+" has left an approval, a soak or tasks between hosts owed, which binds this run")
 	case event.HandedOver:
 		return t.remark(e, caution, "Handed over; nothing was reverted. To go on: pxrun resume "+e.Run)
 	case module.Moved:
