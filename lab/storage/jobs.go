@@ -65,6 +65,9 @@ func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func(
 		if err != nil {
 			return err
 		}
+		for _, s := range sections {
+			delete(s.Values, "quiet") // the API takes it, but it is no option of jobs.cfg
+		}
 		return cluster.ReplaceFile(p.View(), jobsFile, formatJobs(sections, map[string][]string{"vzdump": {"schedule"}}))
 	})
 }

@@ -64,7 +64,7 @@ func ParseBackupJobs(text []byte) []config.Section {
 
 // backupFlags are the boolean options of backup jobs, with the value that they have when they are not set.
 var backupFlags = map[string]string{
-	"enabled": "1", "remove": "1", "stdexcludes": "1", "all": "0", "protected": "0", "repeat-missed": "0", "quiet": "0", "stop": "0",
+	"enabled": "1", "remove": "1", "stdexcludes": "1", "all": "0", "protected": "0", "repeat-missed": "0", "stop": "0",
 }
 
 // backupNormal is what options are when a job does not name them.
@@ -79,6 +79,9 @@ func CompareBackup(have config.Section, want map[string]string, remove []string)
 }
 
 func sameBackupOption(have config.Section, option, want string) bool {
+	if option == "quiet" { // accepted, but never stored: every job runs quietly (pve-manager 9.2.11, Jobs/VZDump.pm)
+		return config.Flag(want) == "1" || config.Flag(want) == "0"
+	}
 	if normal, known := backupNormal[option]; known && have.Value(option) == "" {
 		return want == normal
 	}

@@ -15,7 +15,7 @@ func TestOptionsAreComparedAsProxmoxReadsThem(t *testing.T) {
 	}{
 		{"vzdump", "stop", "1", "yes", true},
 		{"vzdump", "stop", "1", "Off", false},
-		{"vzdump", "quiet", "0", "maybe", false},
+		{"vzdump", "stop", "0", "maybe", false},
 		{"vzdump", "of-a-later-version", "0", "No", true},
 		{"vzdump", "fleecing", "1,storage=fast", "storage=fast,enabled=on", true},
 		{"vzdump", "fleecing", "0", "enabled=yes", false},
@@ -39,4 +39,8 @@ func TestOptionsAreComparedAsProxmoxReadsThem(t *testing.T) {
 		have := config.Section{Type: c.kind, ID: "x", Values: map[string]string{c.option: c.stored}}
 		require.Equal(t, c.same, len(compare(have, map[string]string{c.option: c.want}, nil)) == 0, "%+v", c)
 	}
+}
+
+func TestQuietIsNeverStored(t *testing.T) {
+	require.Empty(t, storage.CompareBackup(config.Section{Type: "vzdump"}, map[string]string{"quiet": "yes"}, nil))
 }
