@@ -128,7 +128,7 @@ func importAnsible(ctx context.Context, a *app, o importOptions) error {
 	if err != nil {
 		return invalid("%w", err)
 	}
-	site, err := inv.Site(ctx, o.clusters)
+	site, err := inv.Site(ctx, o.clusters, a.loadImported)
 	if err != nil {
 		return invalid("%s: %w", o.host, err)
 	}

@@ -3,23 +3,18 @@ package ansible
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/runbooks"
 )
 
-// load reads a text as every command would, and returns its errors.
-func load(ctx context.Context, text []byte) diag.List {
-	file, err := filepath.Abs("imported site.hcl")
-	if err != nil {
-		return diag.Error("No working directory", err.Error(), diag.Range{})
-	}
-	_, problems := runbooks.Load(ctx, []string{file}, runbooks.Options{Unsaved: map[string][]byte{file: text}})
-	return slices.DeleteFunc(problems, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
+// Loader loads the text of a site as every command would, and returns its problems.
+type Loader func(ctx context.Context, text []byte) diag.List
+
+func (load Loader) errors(ctx context.Context, text []byte) diag.List {
+	return slices.DeleteFunc(load(ctx, text), func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
 }
 
 // blame returns the first error in each host or node of a text, by the name of its block.

@@ -102,7 +102,7 @@ func TestLoginsFollowAnsible(t *testing.T) {
 	}.write(t)
 	inv, err := ansible.Load(filepath.Join(dir, "inventories/prod/hosts"), ansible.Env{})
 	require.NoError(t, err)
-	s, err := inv.Site(t.Context(), nil)
+	s, err := inv.Site(t.Context(), nil, load)
 	require.NoError(t, err)
 	hosts := loaded(t, s).Hosts
 	a := hosts[0].SSH

@@ -49,7 +49,7 @@ type writer struct {
 
 // Site converts the inventory, so that each host has the variables that Ansible gives it. clusters are the groups that are Proxmox VE
 // clusters, each as GROUP or GROUP=NAME. The result loads: a host that would keep it from loading is left out, with a note.
-func (inv *Inventory) Site(ctx context.Context, clusters []string) (Site, error) {
+func (inv *Inventory) Site(ctx context.Context, clusters []string, load Loader) (Site, error) {
 	invalid := map[*host]error{}
 	for {
 		w, err := inv.collect(clusters, invalid)
@@ -57,12 +57,12 @@ func (inv *Inventory) Site(ctx context.Context, clusters []string) (Site, error)
 			return Site{}, errors.New(strings.Join(append(w.allNotes(), err.Error()), "\n"))
 		}
 		site := w.write(true)
-		problems := load(ctx, site.HCL)
+		problems := load.errors(ctx, site.HCL)
 		if len(problems) == 0 {
 			return site, nil
 		}
 		text := w.write(false).HCL // each error now lies in the block of a host
-		causes, before := blame(text, load(ctx, text)), len(invalid)
+		causes, before := blame(text, load.errors(ctx, text)), len(invalid)
 		for _, e := range w.entries {
 			if why := causes[w.names[&e.member]]; why != "" {
 				invalid[e.host] = errors.New(why)

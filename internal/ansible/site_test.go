@@ -1,12 +1,14 @@
 package ansible_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/ansible"
+	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
@@ -32,7 +34,13 @@ func (f files) convert(t *testing.T, clusters ...string) (ansible.Site, error) {
 	if err != nil {
 		return ansible.Site{}, err
 	}
-	return inv.Site(t.Context(), clusters)
+	return inv.Site(t.Context(), clusters, load)
+}
+
+func load(ctx context.Context, text []byte) diag.List {
+	const file = "/unsaved/site.hcl"
+	_, problems := runbooks.Load(ctx, []string{file}, runbooks.Options{Unsaved: map[string][]byte{file: text}})
+	return problems
 }
 
 // site converts the files, and reads the result as pxrun would.
