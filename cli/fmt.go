@@ -13,11 +13,9 @@ import (
 
 	udiff "github.com/aymanbagabas/go-udiff"
 	"github.com/google/renameio/v2"
-	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
-	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
@@ -99,7 +97,7 @@ func hclFiles(paths []string) ([]string, error) {
 				return err
 			case hidden && d.IsDir():
 				return filepath.SkipDir
-			case !hidden && !d.IsDir() && filepath.Ext(name) == ".hcl":
+			case !hidden && !d.IsDir() && input.HasSuffix(name, ".hcl"):
 				files = append(files, name)
 			}
 			return nil
@@ -159,14 +157,11 @@ func (o fmtOptions) difference(name string, before, after []byte) string {
 }
 
 func format(name string, src []byte) ([]byte, diag.List) {
+	if problems := runbooks.CheckSyntax(src, name); problems.HasErrors() {
+		return nil, problems
+	}
 	if bytes.Count(src, []byte("\r")) > bytes.Count(src, []byte("\r\n")) { // HCL does not take CR alone for a line end
 		src = runbooks.Normalize(src)
-	}
-	if problems := budget.CheckSource(src, name); problems != nil {
-		return nil, problems
-	}
-	if _, problems := hclsyntax.ParseConfig(src, name, hcl.InitialPos); problems.HasErrors() {
-		return nil, problems
 	}
 	return hclwrite.Format(src), nil
 }

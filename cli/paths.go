@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -15,7 +16,7 @@ func exists(p string) bool {
 
 // looksLikePath tells a file that is not there from the name of a runbook.
 func looksLikePath(arg string) bool {
-	return strings.ContainsAny(arg, `/\`) || strings.HasSuffix(arg, ".hcl") || strings.HasPrefix(arg, ".") || strings.HasPrefix(arg, "~")
+	return strings.ContainsAny(arg, `/\`) || input.HasSuffix(arg, ".hcl") || strings.HasPrefix(arg, ".") || strings.HasPrefix(arg, "~")
 }
 
 // startsWithRunbook reports whether the first word names a runbook although a file or folder has that name too. It stays a path wherever that

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -50,7 +51,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if strings.HasSuffix(args[0], ".hcl") {
+	if input.HasSuffix(args[0], ".hcl") {
 		return invalid("unknown command %q\nDid you mean: pxrun apply %s", args[0], args[0])
 	}
 	return invalid("unknown command %q%s\nSee: pxrun --help", args[0], didYouMean(args[0], commandNames(root)))

@@ -116,7 +116,10 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 
 // report takes problems in. HCL's own carry the values that the expression saw, for a printer that shows them; these
 // may be secret.
-func (l *loader) report(diags diag.List) { l.diags = append(l.diags, clean(diags)...) }
+func (l *loader) report(diags diag.List) {
+	l.src.explainDigitNames(diags)
+	l.diags = append(l.diags, clean(diags)...)
+}
 
 func clean(diags diag.List) diag.List {
 	for _, d := range diags {

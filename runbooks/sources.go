@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -69,6 +70,9 @@ func IsSource(e fs.DirEntry) bool {
 	return filepath.Ext(e.Name()) == ".hcl" && !strings.HasPrefix(e.Name(), ".") && !e.IsDir()
 }
 
+// nearSource matches the names that were probably meant to be read: NODES.HCL, or site.hcl.txt as Notepad saves it.
+var nearSource = regexp.MustCompile(`(?i)^([^.].*)\.hcl(?:\.txt|[ .]*)$`)
+
 // expand lists the files that a path of the command line stands for.
 func (s *sources) expand(path string) []string {
 	info, err := os.Stat(s.open(path))
@@ -91,6 +95,9 @@ func (s *sources) expand(path string) []string {
 	for _, e := range entries {
 		if IsSource(e) {
 			names = append(names, filepath.Join(path, e.Name()))
+		} else if m := nearSource.FindStringSubmatch(e.Name()); m != nil && !e.IsDir() {
+			s.add(diag.Warning("File not read", fmt.Sprintf("%q is left out: of a folder, only files that end in .hcl, in lower case, are read. "+
+				"To have it read, rename it to %q.", filepath.Join(path, e.Name()), m[1]+".hcl"), diag.Range{}))
 		}
 	}
 	names = append(names, s.newIn(path, names)...)
@@ -197,6 +204,12 @@ func parse(src []byte, name string) (*hcl.File, diag.List) {
 	}
 	file, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
 	return file, explainSyntax(diags, src)
+}
+
+// CheckSyntax returns the syntax errors of a file, as loading it reports them.
+func CheckSyntax(src []byte, name string) diag.List {
+	_, diags := parse(src, name)
+	return diags
 }
 
 // Normalize is a file as it is parsed, which is what the places of problems count in: without a byte order mark, and

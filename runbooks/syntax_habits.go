@@ -34,6 +34,9 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 	}
 	at := *first.Subject
 	line, _, _ := bytes.Cut(src[bytes.LastIndexByte(src[:at.Start.Byte], '\n')+1:], []byte("\n"))
+	if hint := digitNameHint(src, at); hint != "" {
+		return diag.Error("Name begins with a digit", hint, at)
+	}
 	if m := heredocSpace.FindSubmatch(line); m != nil {
 		return diag.Error("Space after heredoc marker", fmt.Sprintf("The line must end right after %s. Remove the trailing space.", m[1]), at)
 	}

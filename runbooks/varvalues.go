@@ -143,7 +143,7 @@ func parseVarJSON(name string, text []byte, diags *diag.List) map[string]given {
 		*diags = append(*diags, diag.Error("Invalid JSON", fmt.Sprintf("%q is not a JSON object of variables: %s.", name, why), at)...)
 		return nil
 	}
-	data, err := input.JSON(text)
+	data, err := input.StrictJSON(text)
 	if err != nil {
 		return fail(err.Error())
 	}

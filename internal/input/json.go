@@ -36,6 +36,45 @@ func JSON(raw []byte) (any, error) {
 	return v, checkLimits(v, 0)
 }
 
+// StrictJSON is JSON for settings that people write: a duplicate key is an error.
+func StrictJSON(raw []byte) (any, error) {
+	v, err := JSON(raw)
+	if err != nil {
+		return nil, err
+	}
+	text := Normalize(raw)
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return v, checkKeys(decoder, text)
+}
+
+// checkKeys reads one value of a valid text.
+func checkKeys(decoder *json.Decoder, text []byte) error {
+	open, err := decoder.Token()
+	if _, nested := open.(json.Delim); err != nil || !nested {
+		return err
+	}
+	line := func(offset int64) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+	seen := map[json.Token]int64{}
+	for decoder.More() {
+		if open == json.Delim('{') {
+			key, err := decoder.Token()
+			if err != nil {
+				return err
+			}
+			if first, twice := seen[key]; twice {
+				return fmt.Errorf("line %d: duplicate key %q, already set on line %d", line(decoder.InputOffset()), key, line(first))
+			}
+			seen[key] = decoder.InputOffset()
+		}
+		if err := checkKeys(decoder, text); err != nil {
+			return err
+		}
+	}
+	_, err = decoder.Token()
+	return err
+}
+
 func checkLimits(v any, depth int) error {
 	if depth > MaxDepth {
 		return errTooDeep

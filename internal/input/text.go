@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -45,6 +46,9 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	}
 	return raw, err
 }
+
+// HasSuffix reports whether a file name ends in a lower-case suffix, in whatever case it is written.
+func HasSuffix(name, suffix string) bool { return strings.HasSuffix(strings.ToLower(name), suffix) }
 
 // MaxFile is the limit for files that have no smaller one. It stops a disk image or a device from filling the memory.
 const MaxFile = 256 << 20

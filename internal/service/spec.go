@@ -4,6 +4,7 @@ package service
 import (
 	"crypto/sha256"
 	"fmt"
+	"github.com/pxrun/pxrun/internal/input"
 	"maps"
 	"os"
 	"path/filepath"
@@ -44,7 +45,7 @@ var notInName = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
 // Name is the name for the units of a site: its folder for people, and a hash that keeps sites apart.
 func Name(files []string) string {
 	folder := files[0]
-	if filepath.Ext(folder) == ".hcl" {
+	if input.HasSuffix(folder, ".hcl") {
 		folder = filepath.Dir(folder)
 	}
 	return fmt.Sprintf("%s%.24s-%.3x", namePrefix, notInName.ReplaceAllString(filepath.Base(folder), "_"), sha256.Sum256([]byte(strings.Join(files, "\x00"))))
