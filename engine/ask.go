@@ -66,7 +66,7 @@ func (n *node) shown(changes []module.Change) []module.Change {
 
 func (n *node) shownOne(c module.Change) module.Change {
 	if n.task.Sensitive {
-		c.Before, c.After = nil, nil
+		c.Before, c.After, c.Shown = nil, nil, ""
 	}
 	return c
 }

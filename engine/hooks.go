@@ -131,6 +131,9 @@ func (n *node) hookChanges(ctx context.Context, t *target, asked *call, h *Hook,
 				c.ID += "[" + asked.item + "]"
 			}
 			c.Summary, c.Host, c.Hook = h.Name+": "+c.Summary, host.Name, side
+			if c.Shown != "" {
+				c.Shown = h.Name + ": " + c.Shown
+			}
 			c.Imperative, c.Predicted = true, "" // it stands and falls with the changes of the task
 			c.Apply = func(ctx context.Context, t module.Target) error {
 				ctx, cancel := h.within(ctx)

@@ -122,6 +122,7 @@ func (h HostPlan) digest() string {
 // changeDigest covers everything that a person approves about a change. Values go through plain JSON first, so that a
 // plan that was stored has the digest of the one that was made.
 func changeDigest(c module.Change) string {
+	c.Shown = "" // older plans have none
 	data, err := json.Marshal(c)
 	if err != nil {
 		return "unreadable " + err.Error()

@@ -4,6 +4,7 @@
 package module
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -106,8 +107,10 @@ type Change struct {
 	// Host is where it happens.
 	Host    string `json:"host"`
 	Summary string `json:"summary"` // "join pve3 to cluster lab"
-	Action  Action `json:"action"`
-	Risk    Risk   `json:"risk,omitempty"`
+	// Shown, if set, is displayed instead of Summary: a command with its quoting. Saved plans do not digest it.
+	Shown  string `json:"shown,omitempty"`
+	Action Action `json:"action"`
+	Risk   Risk   `json:"risk,omitempty"`
 	// Before and After are what is shown, JSON-able, with secrets already masked. Texts that span lines are shown as a
 	// diff.
 	Before any `json:"before,omitempty"`
@@ -282,3 +285,6 @@ func (e *FatalError) Error() string { return e.Cause.Error() }
 
 // Unwrap gives the cause.
 func (e *FatalError) Unwrap() error { return e.Cause }
+
+// Text is the change in one line, for people.
+func (c Change) Text() string { return cmp.Or(c.Shown, c.Summary) }

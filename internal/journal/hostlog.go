@@ -141,7 +141,7 @@ func logLine(e event.Event) (text string, flush bool) {
 		}
 		return "connected to " + b.Address, false
 	case event.ChangeStarted:
-		return e.Step + ": " + b.Change.Summary, false
+		return e.Step + ": " + b.Change.Text(), false
 	case event.ChangeDone:
 		if b.Error != "" {
 			return e.Step + ": failed: " + b.Error, true

@@ -45,6 +45,7 @@ func groupChanges(changes []module.Change) []changeGroup {
 	var groups []changeGroup
 	at := map[string]int{}
 	for _, c := range changes {
+		c.Summary, c.Shown = c.Text(), ""
 		shared := ofEach(c)
 		key := fmt.Sprintf("%s\x00%s\x00%s\x00%s\x00%s\x00%s", c.Action, c.Risk, shared.Summary, shared.Predicted, compact(c.Before), compact(c.After))
 		if shared.Undo != nil {

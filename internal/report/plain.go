@@ -58,7 +58,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		}
 		return nil
 	case event.ChangeStarted:
-		return []string{at + ": " + Clean(b.Change.Summary)}
+		return []string{at + ": " + Clean(b.Change.Text())}
 	case event.ChangeDone:
 		if b.Error == "" && (p.t.Level >= Verbose || b.Duration >= longChange) {
 			return []string{fmt.Sprintf("%s: done in %s", at, Duration(b.Duration))}

@@ -120,7 +120,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.ChangeStarted:
 		if s != nil {
 			s.running[b.Change.ID] = new(b.Change)
-			s.host(e.Host).doing, s.host(e.Host).since = b.Change.Summary, e.Time
+			s.host(e.Host).doing, s.host(e.Host).since = b.Change.Text(), e.Time
 		}
 	case event.ChangeDone:
 		if b.Error != "" && !b.Untouched {

@@ -80,14 +80,13 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 	})
 }
 
-// OneLine is a command for people: its first line, and not all of a long one.
+// OneLine is a command for people: a list of words with its quoting, or the beginning of a script.
 func OneLine(c lua.Command) string {
-	text := strings.TrimSpace(c.Script)
+	text, most := strings.TrimSpace(c.Script), 100
 	if text == "" {
-		text = strings.Join(c.Argv, " ")
+		text, most = transport.Words(c.Argv), 2000
 	}
 	line, _, more := strings.Cut(text, "\n")
-	const most = 100
 	if r := []rune(line); len(r) > most {
 		line, more = string(r[:most]), true
 	}

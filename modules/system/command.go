@@ -84,6 +84,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
+		Shown: a.shown(),
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)
 		},
@@ -111,6 +112,14 @@ func (a commandArgs) name() string {
 		return oneLine(a.Run)
 	}
 	return oneLine(strings.Join(a.Argv, " "))
+}
+
+// shown is the whole of argv with its quoting, where name does not show that. Saved plans digest name, so it stays as it is.
+func (a commandArgs) shown() string {
+	if words := transport.Words(a.Argv); words != "" && words != a.name() {
+		return "run " + words
+	}
+	return ""
 }
 
 // command is what is run. In a directory of its own it needs a shell to go there.
