@@ -5,22 +5,20 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/editor"
-	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-func isLua(pathOrURI string) bool { return strings.HasSuffix(pathOrURI, ".lua") }
-
-// checkLua publishes the syntax errors of an open Lua file, and clears those of a closed one.
+// checkLua publishes the problems of an open Lua file, and clears those of a closed one.
 func (s *languageServer) checkLua(ctx context.Context, path string) error {
 	text := runbooks.Normalize(s.open[path])
-	_, problems := lua.New(nil).Compile(path, text)
 	found := []lspProblem{}
-	for _, d := range problems {
+	for _, d := range luaProblems(path, text) {
+		if d.Subject != nil && d.Subject.Filename != path {
+			continue // a required file shows its own
+		}
 		_, problem := problemOf(d, map[string]*hcl.File{path: {Bytes: text}}, path)
 		found = append(found, problem)
 	}

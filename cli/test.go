@@ -102,7 +102,7 @@ func runTests(ctx context.Context, a *app, o testOptions) error {
 		return err
 	}
 	began := a.Now()
-	jobs, err := o.jobs(ctx, files)
+	jobs, err := o.jobs(ctx, a, files)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/lua/luatest"
@@ -45,7 +46,7 @@ func testFiles(paths, sites []string) ([]string, error) {
 				return err
 			case d.IsDir() && at != path && strings.HasPrefix(d.Name(), "."):
 				return filepath.SkipDir
-			case !d.IsDir() && strings.HasSuffix(d.Name(), testSuffix):
+			case !d.IsDir() && input.HasSuffix(d.Name(), testSuffix):
 				files = append(files, at)
 			}
 			return nil
@@ -95,7 +96,7 @@ type testJob struct {
 }
 
 // jobs reads the files. One that is wrong, or has no test, is a test that fails.
-func (o testOptions) jobs(ctx context.Context, files []string) ([]testJob, error) {
+func (o testOptions) jobs(ctx context.Context, a *app, files []string) ([]testJob, error) {
 	var jobs []testJob
 	tests := 0
 	for _, file := range files {
@@ -110,6 +111,9 @@ func (o testOptions) jobs(ctx context.Context, files []string) ([]testJob, error
 		if problems.HasErrors() {
 			broken(fmt.Sprintf("%s:%d: %s", file, problems[0].Subject.Start.Line, problems[0].Detail))
 			continue
+		}
+		if err := a.tell(script.UnsetGlobals(luatest.API())); err != nil {
+			return nil, err
 		}
 		found, err := luatest.Tests(ctx, script, lua.Limits{Time: o.timeout})
 		switch {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/report"
@@ -16,7 +17,7 @@ func newValidateCommand(a *app) *cobra.Command {
 		Use: "validate [PATH...]", Short: "Check the files of a site without connecting", GroupID: groupFiles,
 		Long: long(`Reads all files and reports everything that can be found wrong without a connection: syntax, names, types, references, arguments
 of modules, addresses. Secrets are not read. It shows the next firing of each schedule. A PATH is a file or a folder; without one, those of -i are read, else the current
-folder.`, exitOK),
+folder. If all PATHs are Lua files, they are checked for syntax errors and undefined globals.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
 			return runValidate(cmd.Context(), a, o)
@@ -29,6 +30,9 @@ folder.`, exitOK),
 func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
+	if len(o.paths) > 0 && !slices.ContainsFunc(o.paths, func(path string) bool { return !isLua(path) }) {
+		return validateLua(a, o.paths)
+	}
 	doc, err := a.load(ctx, o, false)
 	if err != nil {
 		return err

@@ -49,6 +49,7 @@ type Func struct {
 	Computes bool
 
 	builtin builtin
+	encodes bool // see exactValue
 	raw     bool // builtin takes its arguments from the interpreter: they are not copied
 }
 
@@ -186,8 +187,12 @@ func (s *session) arguments(l *lua.LState, f *Func, class string) ([]Value, erro
 	if f.raw {
 		return args, nil
 	}
+	take := s.value
+	if f.encodes {
+		take = s.exactValue
+	}
 	for i, p := range f.Params {
-		v, err := s.value(l.Get(first + i))
+		v, err := take(l.Get(first + i))
 		if err == nil {
 			v, err = p.convert(v)
 		}

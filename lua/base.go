@@ -108,7 +108,7 @@ func (s *session) openNil() {
 		if name == "" {
 			l.RaiseError("attempt to call a nil value")
 		}
-		l.RaiseError("there is no function %q here: it is nil.%s", name, cmp.Or(s.yieldHint(name), diag.DidYouMean(name, s.functionNames())))
+		l.RaiseError("there is no function %q here: it is nil.%s", name, cmp.Or(s.yieldHint(name), s.callHint(l, name)))
 		return 0
 	}))
 	meta.RawSetString("__len", s.state.NewFunction(func(l *lua.LState) int {
@@ -136,21 +136,16 @@ const suggesting = 2000
 // missing is the global variable that is nil where the running line reads a field; "" if it could be anything else that is. The line is
 // all that the interpreter tells, so each read of that field in it counts.
 func (s *session) missing(l *lua.LState, field lua.LValue) string {
-	frame, ok := l.GetStack(1)
-	if !ok {
-		return ""
-	}
-	running, err := l.GetInfo("fl", frame, lua.LNil)
-	f, ok := running.(*lua.LFunction)
-	if err != nil || !ok || f.Proto == nil || s.meter.work(len(f.Proto.Code)+suggesting) != nil {
+	p, line := s.runningLine(l)
+	if p == nil {
 		return ""
 	}
 	found := ""
-	for i, instruction := range f.Proto.Code {
-		if f.Proto.DbgSourcePositions[i] != frame.CurrentLine || !mayRead(f.Proto, instruction, field) {
+	for i, instruction := range p.Code {
+		if p.DbgSourcePositions[i] != line || !mayRead(p, instruction, field) {
 			continue
 		}
-		name := globalBefore(f.Proto, i)
+		name := globalBefore(p, i)
 		switch {
 		case name == "", found != "" && found != name && l.G.Global.RawGetString(name) == lua.LNil:
 			return ""
@@ -159,6 +154,20 @@ func (s *session) missing(l *lua.LState, field lua.LValue) string {
 		}
 	}
 	return found
+}
+
+// runningLine is the function and line that have called a metamethod; nil if unknown. It charges for a search of the function.
+func (s *session) runningLine(l *lua.LState) (*lua.FunctionProto, int) {
+	frame, ok := l.GetStack(1)
+	if !ok {
+		return nil, 0
+	}
+	running, err := l.GetInfo("fl", frame, lua.LNil)
+	f, ok := running.(*lua.LFunction)
+	if err != nil || !ok || f.Proto == nil || s.meter.work(len(f.Proto.Code)+suggesting) != nil {
+		return nil, 0
+	}
+	return f.Proto, frame.CurrentLine
 }
 
 // mayRead reports whether an instruction reads a field, or one whose name is only known when it runs.
@@ -184,24 +193,6 @@ func (s *session) globalNames() []string {
 	s.state.G.Global.ForEach(func(name, _ lua.LValue) { all = append(all, name.String()) })
 	slices.Sort(all)
 	return all
-}
-
-// functionNames are the names of global functions, and of those in global tables.
-func (s *session) functionNames() []string {
-	var all []string
-	var add func(t *lua.LTable, deeper bool)
-	add = func(t *lua.LTable, deeper bool) {
-		t.ForEach(func(name, value lua.LValue) {
-			if inner, ok := value.(*lua.LTable); ok && deeper {
-				add(inner, false)
-			} else if _, ok := value.(*lua.LFunction); ok && name.Type() == lua.LTString {
-				all = append(all, name.String())
-			}
-		})
-	}
-	add(s.state.G.Global, true)
-	slices.Sort(all)
-	return slices.Compact(all)
 }
 
 // openMath replaces the random functions, which use a source that is the whole program's.

@@ -127,7 +127,7 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 			table.RawSetInt(i+1, v)
 		}
 	}
-	l.Push(table)
+	l.Push(s.markList(table))
 	return 1
 }
 

@@ -29,14 +29,15 @@ func short(text string) error {
 // data are the functions on texts and values.
 func data() []Func {
 	text := Param{Name: "text", Type: typeText, Doc: "the text, of up to 1 MiB"}
-	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list, an empty one an object"}}
+	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list. `{}` is an object; an empty list from pxrun, such as `json.decode(\"[]\")`, stays a list"}}
 	return []Func{
 		{
 			Name: "json.decode", Doc: "Reads JSON. Objects and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is not valid JSON",
 			Example: `local size = json.decode('{"size": 3}').size`, Call: onText(decodeJSON),
 		},
 		{
-			Name: "json.encode", Doc: "Writes JSON, with keys in order.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
+			encodes: true,
+			Name:    "json.encode", Doc: "Writes JSON, with keys in order.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
 			Example: `local text = json.encode({name = "pve1", ids = {1, 2}})`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				if err := writable(args[0]); err != nil {
@@ -57,7 +58,8 @@ func data() []Func {
 			Example: `local size = yaml.decode("size: 3").size`, Call: onText(decodeYAML),
 		},
 		{
-			Name: "yaml.encode", Doc: "Writes YAML.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
+			encodes: true,
+			Name:    "yaml.encode", Doc: "Writes YAML.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
 			Example: `local text = yaml.encode({name = "pve1"})`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				if err := writable(args[0]); err != nil {

@@ -92,7 +92,7 @@ func (s *session) pushItems(l *lua.LState, all []keyed) int {
 	for _, k := range all {
 		t.Append(k.item)
 	}
-	l.Push(t)
+	l.Push(s.markList(t))
 	return 1
 }
 

@@ -57,6 +57,13 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 
 ` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and nothing outside the folder ` + "`lua`" + `, links included. That folder is beside the script's folder, or else beside the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows; that of a runbook is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
 
+## Undefined globals
+
+A global that nothing sets is nil, so a misspelt name makes a condition false. pxrun warns of each one before the script runs: in ` + "`run`, `test`, `validate`" + `,
+every command that reads a site, and the editor. The script still runs. A global counts as set if the script or a file that it requires assigns it
+anywhere, also through ` + "`_G`" + `. Where a script computes such names, only near misses of known names are reported. To read a global that may be
+missing without a warning, write ` + "`_G.name`" + `.
+
 ## Limits
 
 | | |

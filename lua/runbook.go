@@ -101,7 +101,7 @@ func (s *session) inStep(l *lua.LState, name string, f *Function) Value {
 	s.steps[l] = name
 	l.Push(f.f)
 	l.Call(0, 1)
-	value, err := s.value(l.Get(-1))
+	value, err := s.exactValue(l.Get(-1))
 	l.Pop(1)
 	if err == nil {
 		err = writable(value)

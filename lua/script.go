@@ -45,6 +45,8 @@ type Script struct {
 	proto   *lua.FunctionProto
 	assigns []string // see commonNames
 	uses    map[string]nameUse
+	text    []byte
+	globals globalUses
 }
 
 // Compile reads a script. Name is the path of its file.
@@ -59,11 +61,14 @@ func (r *Runtime) Compile(name string, src []byte) (*Script, diag.List) {
 	if known != nil {
 		return known, nil
 	}
-	proto, err := compile(name, src, nil)
+	var globals globalUses
+	proto, err := compile(name, src, globals.scanTree)
 	if err != nil {
 		return nil, compileProblem(name, src, err)
 	}
-	s := &Script{Name: name, runtime: r, proto: proto, assigns: assignedGlobals(proto), uses: nameUses(src)}
+	globals.scanCode(proto)
+	s := &Script{Name: name, runtime: r, proto: proto, uses: nameUses(src), text: bytes.Clone(input.Normalize(src)), globals: globals}
+	s.assigns = assignedGlobals(proto)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.compiled) >= maxCached {

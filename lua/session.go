@@ -48,16 +48,18 @@ type session struct {
 	charges []lua.LValue // what instrument's chunk takes
 	turn    sync.Mutex
 
-	random   *rand.Rand
-	patterns map[string]*pattern.Pattern
-	mixed    map[*lua.LTable]bool // tables with list items that are known to have named fields too
-	loaded   map[string]lua.LValue
-	loading  []string
-	cause    error // the last error of a host function
-	declares bool  // the file only says what it has: hosts are not asked yet
-	wide     bool  // a parallel is under way
-	classes  map[string]*lua.LTable
-	steps    map[*lua.LState]string // in which step each thread is
+	random     *rand.Rand
+	patterns   map[string]*pattern.Pattern
+	mixed      map[*lua.LTable]bool // tables with list items that are known to have named fields too
+	emptyLists map[*lua.LTable]bool // see markList
+	keepLists  bool                 // see exactValue
+	loaded     map[string]lua.LValue
+	loading    []string
+	cause      error // the last error of a host function
+	declares   bool  // the file only says what it has: hosts are not asked yet
+	wide       bool  // a parallel is under way
+	classes    map[string]*lua.LTable
+	steps      map[*lua.LState]string // in which step each thread is
 
 	guests    map[lua.LValue]guestObject // by their tables
 	guestMeta *lua.LTable

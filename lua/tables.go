@@ -200,7 +200,11 @@ func (s *session) slots(t *lua.LTable, n int64) int64 {
 // openTable makes the table library. What allocates or calls back is the session's own; remove charges its work beforehand.
 func (s *session) openTable(shared *library) *lua.LTable {
 	remove := func(l *lua.LState) int {
-		s.work(l, l.CheckTable(1).MaxN()/64)
+		t := l.CheckTable(1)
+		s.work(l, t.MaxN()/64)
+		if t.MaxN() == 1 {
+			defer s.markList(t)
+		}
 		return shared.remove(l)
 	}
 	return s.functions(shared.table, map[string]lua.LGFunction{

@@ -44,6 +44,24 @@ const maxValueDepth = 50
 // value takes a value out of the script.
 func (s *session) value(v lua.LValue) (Value, error) { return s.valueAt(v, 0) }
 
+// exactValue is value for what is encoded: a list without items stays a list.
+func (s *session) exactValue(v lua.LValue) (Value, error) {
+	s.keepLists = true
+	defer func() { s.keepLists = false }()
+	return s.value(v)
+}
+
+// markList remembers that a table is a list, if it has no items to show that.
+func (s *session) markList(t *lua.LTable) *lua.LTable {
+	if t.Len() == 0 {
+		if s.emptyLists == nil {
+			s.emptyLists = map[*lua.LTable]bool{}
+		}
+		s.emptyLists[t] = true
+	}
+	return t
+}
+
 func (s *session) valueAt(v lua.LValue, depth int) (Value, error) {
 	switch v := v.(type) {
 	case *lua.LNilType:
@@ -73,7 +91,7 @@ func (s *session) valueAt(v lua.LValue, depth int) (Value, error) {
 	return nil, fmt.Errorf("a %s cannot be passed to pxrun", v.Type())
 }
 
-// tableValue makes a list of a table whose keys are 1 to n, and a map of any other. An empty table is an empty map.
+// tableValue makes a list of a table whose keys are 1 to n, and a map of any other. An empty table is an empty map, but see exactValue.
 func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 	n, count := t.MaxN(), 0
 	for k, _ := t.Next(lua.LNil); k != lua.LNil && count <= n; k, _ = t.Next(k) {
@@ -85,7 +103,7 @@ func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 	if err := s.meter.alloc(int64(count) * 64); err != nil {
 		return nil, err
 	}
-	if n > 0 && count == n {
+	if count == n && (n > 0 || s.keepLists && s.emptyLists[t]) {
 		list := make([]Value, n)
 		for i := range list {
 			item, err := s.valueAt(t.RawGetInt(i+1), depth+1)
@@ -189,7 +207,7 @@ func (s *session) list(l *lua.LState, n, depth int, item func(i int) Value) (lua
 		}
 		t.RawSetInt(i+1, v)
 	}
-	return t, nil
+	return s.markList(t), nil
 }
 
 func (s *session) named(l *lua.LState, keys []string, depth int, item func(k string) Value) (lua.LValue, error) {

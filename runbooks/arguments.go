@@ -97,7 +97,7 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 			diags = append(diags, a.checkScripts(args)...)
 		}
 	}
-	return diags
+	return append(diags, a.scriptWarnings(args)...)
 }
 
 func overlaps(diags diag.List, r hcl.Range) bool {
@@ -261,14 +261,17 @@ func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items 
 	first := engine.Scope{Item: items[0]}
 	diags := evaluate(first)
 	try := func(s engine.Scope, who string) bool {
-		before := len(diags)
+		before := slices.DeleteFunc(slices.Clone(diags), func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
+		wrong := false
 		for _, d := range evaluate(s) {
-			if d.Subject == nil || !overlaps(diags[:before], *d.Subject) {
+			if d.Severity != hcl.DiagError {
+				diags = diag.Sort(append(diags, d)) // without repetitions
+			} else if d.Subject == nil || !overlaps(before, *d.Subject) {
 				d.Detail += " This applies to " + who + "."
-				diags = append(diags, d)
+				diags, wrong = append(diags, d), true
 			}
 		}
-		return len(diags) > before
+		return wrong
 	}
 	if u.self {
 		for _, name := range hosts {

@@ -127,6 +127,17 @@ func (a *arguments) checkScripts(args any) diag.List {
 	return nil
 }
 
+// scriptWarnings are the likely mistakes in the scripts that arguments name.
+func (a *arguments) scriptWarnings(args any) diag.List {
+	var diags diag.List
+	if scripts, ok := args.(interface{ ScriptWarnings() []*schema.Error }); ok {
+		for _, e := range scripts.ScriptWarnings() {
+			diags = append(diags, diag.Warning(e.Summary, e.Detail, a.module.Args().RangeOf(a.body, e.Path))...)
+		}
+	}
+	return diags
+}
+
 // checkHosts reports hosts that an argument names and the inventory does not have, and hosts that are no nodes where only a
 // node of the runbook's cluster will do.
 func (a *arguments) checkHosts(args any) diag.List {

@@ -72,13 +72,13 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 		return nil
 	}
 	m, wrong := l.opts.Scripted(l.ctx, module.Script{Module: name, Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
-	if len(wrong) > 0 {
-		for _, d := range wrong {
-			if d.Subject == nil {
-				d.Subject = &at
-			}
+	for _, d := range wrong {
+		if d.Subject == nil {
+			d.Subject = &at
 		}
-		l.report(wrong)
+	}
+	l.report(wrong)
+	if wrong.HasErrors() {
 		return nil
 	}
 	for _, f := range m.Args().Fields() {

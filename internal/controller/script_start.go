@@ -61,6 +61,9 @@ func (c *Controller) prepareScript(ctx context.Context, r Request) (*scriptRun, 
 		return nil, Invalid("%w", err)
 	}
 	script, problems := lua.New(scripts.Modules(r.Script.File)).Compile(r.Script.File, runbooks.Normalize(src))
+	if !problems.HasErrors() {
+		problems = script.UnsetGlobals(lua.Declare(lua.Environment{}), "args", "checking")
+	}
 	if err := c.check(problems); err != nil {
 		return nil, err
 	}

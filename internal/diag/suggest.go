@@ -30,8 +30,9 @@ func Suggest(given string, among []string) string {
 	return best
 }
 
-// DidYouMean is Suggest as a sentence that starts with a space, or "".
+// DidYouMean is Suggest as a sentence that starts with a space, or "". It never suggests the given name itself.
 func DidYouMean(given string, among []string) string {
+	among = slices.DeleteFunc(slices.Clone(among), func(name string) bool { return name == given })
 	if name := Suggest(given, among); name != "" {
 		return ` Did you mean "` + name + `"?`
 	}

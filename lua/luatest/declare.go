@@ -14,6 +14,9 @@ import (
 // Declare are the functions that only tests have, as data: docs/testing.md and the annotations for editors come from it.
 func Declare() *lua.API { return (&running{}).own() }
 
+// API is everything that a test file has, for checks that run nothing.
+func API() *lua.API { return (&running{}).api() }
+
 // api is everything that a test file has.
 func (r *running) api() *lua.API {
 	own, all := r.own(), lua.Declare(lua.Environment{Now: r.now, Sleep: r.sleep})

@@ -36,6 +36,11 @@ func (a gateArgs) CheckScripts(uses func(path string, text []byte)) *schema.Erro
 	return checkOwn(a.Script, uses)
 }
 
+// ScriptWarnings are the likely mistakes in the script.
+func (a gateArgs) ScriptWarnings() []*schema.Error {
+	return unsetGlobals(a.Script, "args", "self", "guests")
+}
+
 func newGate() module.Module {
 	return module.Define(module.Spec{
 		Name: "gate", Summary: "Ask a Lua script whether the run may continue", Doc: gateDoc,

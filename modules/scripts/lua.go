@@ -31,6 +31,9 @@ func (a luaArgs) CheckScripts(uses func(path string, text []byte)) *schema.Error
 	return checkOwn(a.Script, uses)
 }
 
+// ScriptWarnings are the likely mistakes in the script.
+func (a luaArgs) ScriptWarnings() []*schema.Error { return unsetGlobals(a.Script, "args", "self") }
+
 func newLua() module.Module {
 	return module.Define(module.Spec{
 		Name: "lua", Summary: "Run a Lua script that may change hosts", Doc: luaDoc,

@@ -23,14 +23,15 @@ import (
 var declaring = lua.Limits{Time: 5 * time.Second, Steps: 5_000_000}
 
 // Scripted makes a module of a Lua file. It runs the file, without any host, for what it declares; its functions are called
-// when a task is planned or performed. The list is all that is wrong with it.
+// when a task is planned or performed. The list is all that is wrong with it; with warnings alone there is a module.
 func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List) {
 	libraries := readLibraries(folderOf(schema.Path(file.Path)), file.Uses)
 	script, problems := lua.New(requirable{libraries}).Compile(file.Path, file.Text)
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	values, err := script.Declared(ctx, lua.Call{Limits: declaring, API: lua.Declare(lua.Environment{})})
+	api := lua.Declare(lua.Environment{})
+	values, err := script.Declared(ctx, lua.Call{Limits: declaring, API: api})
 	r := &reader{file: file, lineOf: lua.LinesOf(file.Text), values: values}
 	if err != nil {
 		r.failed(err)
@@ -43,7 +44,7 @@ func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List
 	if len(r.wrong) > 0 {
 		return nil, diag.Sort(r.wrong)
 	}
-	return m, nil
+	return m, script.UnsetGlobals(api)
 }
 
 // scripted is a module that a Lua file declares.
@@ -117,6 +118,9 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 	for name, v := range table {
 		if f, known := m.outputs.Field(name); known && strings.HasPrefix(f.Type, "list ") {
 			table[name] = listed(v)
+		}
+		if o := m.declared.Outputs[name]; o.Type == "secret" || o.Of == "secret" {
+			table[name] = concealed(table[name], module.SecretsOf(t))
 		}
 	}
 	if problems := m.outputs.Decode(expression(table), outputs); len(problems) > 0 {

@@ -87,6 +87,21 @@ func masked(v lua.Value) lua.Value {
 	})
 }
 
+// concealed makes secrets of the strings in a value, and has them masked from now on.
+func concealed(v lua.Value, redactor *secret.Redactor) lua.Value {
+	return mapped(v, func(v lua.Value) lua.Value {
+		text, ok := v.(string)
+		if !ok {
+			return v
+		}
+		hidden := secret.New(text)
+		if redactor != nil {
+			redactor.Add(hidden)
+		}
+		return hidden
+	})
+}
+
 // compared shows what is there and what will be. What a secret takes the place of was most likely one, too: the password of before.
 func compared(before, after lua.Value) (was, will lua.Value) {
 	old, named := before.(map[string]lua.Value)

@@ -111,6 +111,23 @@ func checkOwn(script schema.Path, uses func(path string, text []byte)) *schema.E
 	return nil
 }
 
+// unsetGlobals warns of the globals that a script of the site reads and nothing sets. What cannot be compiled, checkOwn reports.
+func unsetGlobals(script schema.Path, given ...string) []*schema.Error {
+	if script == "" || strings.HasPrefix(string(script), schema.BuiltIn) {
+		return nil
+	}
+	compiled, err := compile(script)
+	if err != nil {
+		return nil
+	}
+	var all []*schema.Error
+	for _, d := range compiled.UnsetGlobals(lua.Declare(lua.Environment{}), given...) {
+		detail := fmt.Sprintf("%s:%d: %s", d.Subject.Filename, d.Subject.Start.Line, d.Detail)
+		all = append(all, &schema.Error{Path: cty.GetAttrPath("script"), Summary: d.Summary, Detail: detail})
+	}
+	return all
+}
+
 // checkBuiltIn checks the name of a built-in script and the names of its arguments; other scripts are their author's affair.
 func checkBuiltIn(path schema.Path, args map[string]string) error {
 	name, builtIn := strings.CutPrefix(string(path), schema.BuiltIn)

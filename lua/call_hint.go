@@ -1,0 +1,77 @@
+package lua
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/diag"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// callHint says what a script may have meant that has called a function which does not exist.
+func (s *session) callHint(l *lua.LState, name string) string {
+	globals := l.G.Global
+	if owner := s.ownerOf(l, name); owner != "" {
+		if own := functionsOf(globals.RawGetString(owner)); len(own) > 0 {
+			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" %s has %s.", owner, strings.Join(own, ", "))+s.sameName(name))
+		}
+	}
+	var all []string
+	for _, global := range s.globalNames() {
+		all = append(all, functionsOf(globals.RawGetString(global))...) // _G is one of them
+	}
+	return cmp.Or(s.sameName(name), diag.DidYouMean(name, all))
+}
+
+// sameName lists the functions of a name in global tables.
+func (s *session) sameName(name string) string {
+	var found []string
+	for _, global := range s.globalNames() {
+		if !slices.Contains(functionsOf(s.state.G.Global.RawGetString(global)), name) {
+			continue
+		}
+		if global == "_G" {
+			found = append(found, "the global function "+name)
+		} else {
+			found = append(found, global+"."+name)
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return " There is " + strings.Join(found, " and ") + "."
+}
+
+// ownerOf is the global table of which the running line reads a field that is nil; "" if there is none.
+func (s *session) ownerOf(l *lua.LState, field string) string {
+	p, line := s.runningLine(l)
+	if p == nil {
+		return ""
+	}
+	for i, instruction := range p.Code {
+		if p.DbgSourcePositions[i] != line || !mayRead(p, instruction, lua.LString(field)) {
+			continue
+		}
+		name := globalBefore(p, i)
+		if t, ok := l.G.Global.RawGetString(name).(*lua.LTable); ok && t.RawGetString(field) == lua.LNil {
+			return name
+		}
+	}
+	return ""
+}
+
+// functionsOf are the names of the functions in a table, sorted.
+func functionsOf(v lua.LValue) []string {
+	var names []string
+	if t, ok := v.(*lua.LTable); ok {
+		t.ForEach(func(name, value lua.LValue) {
+			if value.Type() == lua.LTFunction && name.Type() == lua.LTString {
+				names = append(names, name.String())
+			}
+		})
+	}
+	slices.Sort(names)
+	return names
+}

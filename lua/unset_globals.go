@@ -1,0 +1,109 @@
+package lua
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/diag"
+)
+
+// providedTo says which scripts get the globals that others lack.
+var providedTo = map[string]string{
+	"checking": " Only runbooks (pxrun run) have it.",
+	"self":     " Only gates, hooks and lua tasks have it, and functions declared with a colon.",
+	"guests":   " Only gates have it; use cluster():guests().",
+	"args":     " Only runbooks, gates, hooks and lua tasks have it; a module's functions get it as a parameter.",
+	"arg":      " Use args for the script's arguments, and ... for a function's.",
+}
+
+// UnsetGlobals warns of each global that the script, or a file that it requires, reads and none of them sets. Api and given are the
+// globals that a run provides. Nothing is executed.
+func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
+	empty := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()})
+	defer empty.meter.cancel(context.Canceled)
+	known := append(empty.globalNames(), given...)
+	files, incomplete := s.withRequired()
+	var literals []string
+	for _, f := range files {
+		known, literals = append(known, f.globals.set...), append(literals, f.globals.literals...)
+		incomplete = incomplete || f.globals.dynamic
+	}
+	slices.Sort(known)
+	known = slices.Compact(known)
+	var warnings diag.List
+	for _, f := range files {
+		for _, read := range f.globals.read {
+			if _, set := slices.BinarySearch(known, read.name); set {
+				continue
+			}
+			similar := diag.DidYouMean(read.name, slices.Concat(known, f.globals.locals))
+			// Where names are computed, any global may be set. Only what looks like a misspelling is reported then.
+			if incomplete && (similar == "" || slices.Contains(literals, read.name)) {
+				continue
+			}
+			if slices.Contains(f.globals.locals, read.name) {
+				similar = " The local of this name is not visible here: declare it earlier, or outside its block."
+			}
+			hint := cmp.Or(elsewhere[read.name], providedTo[read.name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", read.name))
+			warnings = append(warnings, diag.Warning("Undefined global",
+				fmt.Sprintf("Nothing sets the global %q, so it is nil.%s", read.name, hint), f.wordAt(read.line, read.name))...)
+			if len(warnings) == maxUnsetGlobals {
+				return warnings
+			}
+		}
+	}
+	return warnings
+}
+
+// maxUnsetGlobals is how many globals are reported for one script.
+const maxUnsetGlobals = 50
+
+// withRequired lists the script and the files that it requires by a literal name. Incomplete says that one could not be read.
+func (s *Script) withRequired() (files []*Script, incomplete bool) {
+	files = []*Script{s}
+	seen := map[string]bool{}
+	for i := 0; i < len(files); i++ {
+		for _, name := range slices.Sorted(maps.Keys(files[i].globals.required)) {
+			if name = strings.ReplaceAll(name, "/", "."); seen[name] {
+				continue
+			}
+			seen[name] = true
+			if required := s.runtime.required(name); required != nil {
+				files = append(files, required)
+			} else {
+				incomplete = true
+			}
+		}
+	}
+	return files, incomplete
+}
+
+// required compiles a module; nil if that fails, which require reports when it is called.
+func (r *Runtime) required(name string) *Script {
+	if r.modules == nil {
+		return nil
+	}
+	path, src, err := r.modules.Source(name)
+	if err != nil {
+		return nil
+	}
+	script, _ := r.Compile(path, src)
+	return script
+}
+
+// wordAt is the place of a variable in a line, or else the whole line.
+func (s *Script) wordAt(line int, name string) diag.Range {
+	at := diag.Line(s.Name, s.text, line)
+	written := s.text[at.Start.Byte:at.End.Byte]
+	if m := regexp.MustCompile(`(?:^|\.\.|[^\w.:"'])(` + regexp.QuoteMeta(name) + `)\b`).FindSubmatchIndex(written); m != nil {
+		at.Start.Column, at.Start.Byte = at.Start.Column+utf8.RuneCount(written[:m[2]]), at.Start.Byte+m[2]
+		at.End.Column, at.End.Byte = at.Start.Column+len(name), at.Start.Byte+len(name)
+	}
+	return at
+}

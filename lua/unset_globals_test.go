@@ -1,0 +1,89 @@
+package lua_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pxrun/pxrun/lua"
+	"github.com/stretchr/testify/require"
+)
+
+func TestUnsetGlobals(t *testing.T) {
+	dir := t.TempDir()
+	for name, src := range map[string]string{
+		"sets.lua": "limit = 3", "nested.lua": "require 'sets' require 'nested'", "reads.lua": "\nreturn function() return setting end",
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(src), 0o600))
+	}
+	for src, want := range map[string]string{
+		"if not chekcing then end":                               `x.lua:1:8 Nothing sets the global "chekcing", so it is nil. Did you mean "checking"?`,
+		"local keep = 1\nreturn function() return kepe end":      `x.lua:2:26 Nothing sets the global "kepe", so it is nil. Did you mean "keep"?`,
+		"\xef\xbb\xbf\r\nprint(maybe)\r\nprint(maybe)":           `x.lua:2:7 Nothing sets the global "maybe", so it is nil. If that is intended, write _G.maybe.`,
+		"do local n = 1 end return n":                            "The local of this name is not visible here",
+		"local function a() b() end local function b() end":      "The local of this name is not visible here",
+		"return os.time()":                                       "Use time.now()",
+		"return self.name":                                       "Only gates, hooks",
+		"function M.f() end":                                     `"M"`,
+		"require('reads')":                                       `reads.lua:2:26 Nothing sets the global "setting"`,
+		"return limit":                                           `"limit"`,
+		"_G.a = 1 return _G.b, rawget(_G, 'c'), other":           `"other"`,
+		"for k, v in pairs({}) do _G[k] = v end return chekcing": `"chekcing"`,
+		"return checking, json, hosts, string, _G.maybe":         "",
+		"count = (count or 0) + 1 function f() end return f":     "",
+		"require('nested') return limit":                         "",
+		"pcall(require, 'sets') return limit":                    "",
+		"setting = 1 require('reads')":                           "",
+		"_G.a1 = 1 _G['b1'] = 2 rawset(_G, 'c1', 3) function _G.d1() end return a1, b1, c1, d1": "",
+		"for k, v in pairs({hots = 1}) do _G[k] = v end return hots, anything":                  "",
+		"local G = _G G.anything = 1 return anything":                                           "",
+		"setmetatable(_G, {__index = {}}) return anything":                                      "",
+		"require('se' .. 'ts') return anything":                                                 "",
+		"local t = {} function t:m() return self end":                                           "",
+	} {
+		found := compile(t, lua.New(lua.Folder(dir)), "x.lua", src).UnsetGlobals(lua.Declare(lua.Environment{}), "checking")
+		if want == "" {
+			require.Empty(t, found, src)
+			continue
+		}
+		require.Len(t, found, 1, src)
+		require.False(t, found.HasErrors(), src)
+		at := found[0].Subject
+		require.Contains(t, fmt.Sprintf("%s:%d:%d %s", at.Filename, at.Start.Line, at.Start.Column, found[0].Detail), want, src)
+	}
+}
+
+func runWithAPI(t *testing.T, src string) (lua.Result, error) {
+	t.Helper()
+	return compile(t, lua.New(nil), "x.lua", src).Run(t.Context(), lua.Call{Limits: limits, API: lua.Declare(lua.Environment{})})
+}
+
+func TestHintsNameFunctionsThatExist(t *testing.T) {
+	for src, want := range map[string]string{
+		`json.parse("{}")`:       "it is nil. json has decode, encode. There is time.parse.",
+		`json.decod("{}")`:       `it is nil. Did you mean "decode"?`,
+		`encode({})`:             "it is nil. There is json.encode and yaml.encode.",
+		`local t = {} t.print()`: "it is nil. There is the global function print.",
+	} {
+		_, err := runWithAPI(t, src)
+		require.ErrorContains(t, err, want, src)
+	}
+}
+
+func TestEmptyListsAreEncodedAsLists(t *testing.T) {
+	for src, want := range map[string]string{
+		`return json.encode(hosts())`:                                       `[]`,
+		`return json.encode(json.decode('{"a":[],"b":{},"c":[[]]}'))`:       `{"a":[],"b":{},"c":[[]]}`,
+		`return json.encode(list.filter({1}, function() return false end))`: `[]`,
+		`local t = {1} table.remove(t) return json.encode(t)`:               `[]`,
+		`local t = hosts() t.a = 1 return json.encode(t)`:                   `{"a":1}`,
+		`return yaml.encode({a = yaml.decode("[]")})`:                       "a: []\n",
+		`return json.encode({})`:                                            `{}`,
+		`return json.encode(hosts(json.decode("[]")))`:                      `[]`,
+	} {
+		result, err := runWithAPI(t, src)
+		require.NoError(t, err, src)
+		require.Equal(t, list(want), result.Values, src)
+	}
+}
