@@ -66,7 +66,29 @@ func (s service) read(u *url.URL) (send sendFunc, err error) {
 		}
 	}()
 	copied := *u
-	return s.open(&copied)
+	copied.RawQuery = joinLists(u.RawQuery, s.recipients)
+	if send, err = s.open(&copied); err != nil {
+		if _, dropped := url.ParseQuery(copied.RawQuery); dropped != nil {
+			err = fmt.Errorf("%w (an option with ; or a lone %% is ignored: percent-encode these, and join options with &)", err)
+		}
+	}
+	return send, err
+}
+
+// joinLists makes one list with commas of an option that is repeated, or has semicolons. shoutrrr would lose entries.
+func joinLists(query string, names []string) string {
+	var pairs, lists []string
+	for pair := range strings.SplitSeq(query, "&") {
+		if key, list, _ := strings.Cut(pair, "="); slices.Contains(names, strings.ToLower(key)) {
+			lists = append(lists, strings.ReplaceAll(list, ";", ","))
+		} else {
+			pairs = append(pairs, pair)
+		}
+	}
+	if len(lists) > 0 {
+		pairs = append(pairs, names[0]+"="+strings.Join(lists, ","))
+	}
+	return strings.Join(pairs, "&")
 }
 
 // formFor says how to write an address that was copied from a browser or from a service's settings.
@@ -109,6 +131,9 @@ func explain(err error, config types.ServiceConfig, u *url.URL) error {
 			return errors.New("an option is malformed: percent-encode ? and & in a password or value")
 		case errors.Is(wrong, format.ErrInvalidConfigKey):
 			return fmt.Errorf("there is no option %q, only %s", key, strings.Join(options.QueryFields(), ", "))
+		case errors.Is(wrong, format.ErrInvalidEnumValue), errors.Is(wrong, format.ErrInvalidBoolValue):
+			_, values, _ := strings.Cut(wrong.Error(), "accepted values are ")
+			return fmt.Errorf("the option %q has an invalid value: it takes %s", key, strings.Trim(values, "[]"))
 		default:
 			return fmt.Errorf("the option %q has an invalid value", key)
 		}

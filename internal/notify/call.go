@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -51,6 +52,8 @@ type request struct {
 	accepted func(answer) bool
 	// seeOther lets a redirect to a page with the result count as a receipt.
 	seeOther bool
+	// skipVerify names the URL's option that turns the check of the certificate off; "" if there is none.
+	skipVerify string
 }
 
 // answer is the body of a response. fields is nil unless that is a JSON object.
@@ -59,7 +62,13 @@ type answer struct {
 	fields object
 }
 
-func isJSON(a answer) bool { return a.fields != nil }
+// isJSON accepts an object, unless it reports a failure: a gateway may do so with status 200.
+func isJSON(a answer) bool {
+	return a.fields != nil && a.get("error") == "" && a.fields["ok"] != false && a.fields["success"] != false
+}
+
+// isOK accepts the receipt of Slack's webhooks, and of those that imitate them.
+func isOK(a answer) bool { return a.text == "" || strings.EqualFold(a.text, "ok") }
 
 func has(key string, value any) func(answer) bool {
 	return func(a answer) bool { return a.fields[key] == value }
@@ -105,6 +114,17 @@ func (r request) build(ctx context.Context) (*http.Request, error) {
 	return built, nil
 }
 
+// loginAddress finds the words of a login page's address, and the parameters that lead back from it.
+var loginAddress = regexp.MustCompile(
+	`(?i)\b((log|sign)[-_]?[io]n|oauth2?|authorize|sso|saml2?)\b|[?&](rd|next|redirect\w*|return\w*)=`)
+
+// leadsToLogin judges the target of a redirect. Words that the request's own address has say nothing.
+func (r request) leadsToLogin(location string) bool {
+	return slices.ContainsFunc(loginAddress.FindAllString(location, -1), func(word string) bool {
+		return !strings.Contains(r.url, word)
+	})
+}
+
 func (c *call) post(ctx context.Context, r request) error {
 	_, err := c.ask(ctx, r)
 	return err
@@ -117,41 +137,59 @@ func (c *call) ask(ctx context.Context, r request) (answer, error) {
 		return answer{}, err
 	}
 	client := http.Client{Transport: c.network, CheckRedirect: func(next *http.Request, via []*http.Request) error {
-		if next.Method != built.Method || len(via) > maxRedirects { // as a GET it would arrive without the message
+		// As a GET it would arrive without the message.
+		if next.Method != built.Method || r.leadsToLogin(next.URL.String()) || len(via) > maxRedirects {
 			return http.ErrUseLastResponse
 		}
+		next.Header.Del("Referer") // it holds the token
 		return nil
 	}}
 	response, err := client.Do(built)
 	if err != nil {
-		return answer{}, c.unreached(built, err)
+		return answer{}, c.unreached(r, built, err)
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // what has arrived is judged
-	a := answer{text: strings.TrimSpace(string(body))}
-	_ = json.Unmarshal(body, &a.fields) // not every answer is JSON
+	a := answer{text: strings.TrimSpace(strings.TrimPrefix(string(body), "\ufeff"))}
+	_ = json.Unmarshal([]byte(a.text), &a.fields) // not every answer is JSON
 	return a, c.judge(r, response, a)
 }
 
-func (c *call) unreached(r *http.Request, err error) error {
+func (c *call) unreached(r request, built *http.Request, err error) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err
 	}
 	way := ""
 	if c.network.Proxy != nil {
-		if proxy, _ := c.network.Proxy(r); proxy != nil { // an invalid proxy is in err
+		if proxy, _ := c.network.Proxy(built); proxy != nil { // an invalid proxy is in err
 			way = " through the proxy " + proxy.Host
 		}
 	}
-	return fmt.Errorf("no answer from the service%s: %s", way, c.secrets.mask(err.Error()))
+	advice := certificateAdvice(err, r.skipVerify)
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, http.ErrSchemeMismatch) {
+		advice = "; check the port, or for a server without TLS add disabletls=yes (a webhook: write generic+http)"
+	}
+	return fmt.Errorf("no answer from the service%s: %s%s", way, c.secrets.mask(err.Error()), advice)
+}
+
+// certificateAdvice is the next step if err is about a certificate. option turns the check off; "" if there is none.
+func certificateAdvice(err error, option string) string {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
+		return ""
+	}
+	advice := "; use a host name that the certificate has, and name a CA of your own in SSL_CERT_FILE"
+	if option != "" {
+		advice += ", or accept any certificate with " + option + "=yes"
+	}
+	return advice
 }
 
 // judge returns nil if a response says that the message was accepted.
 func (c *call) judge(r request, response *http.Response, a answer) error {
-	code := response.StatusCode
+	code, location := response.StatusCode, response.Header.Get("Location")
 	// Google Apps Script answers 302 where it means 303.
-	result := code == http.StatusSeeOther ||
-		code == http.StatusFound && strings.HasPrefix(response.Header.Get("Location"), "https://script.googleusercontent.com/")
+	result := code == http.StatusSeeOther && !r.leadsToLogin(location) ||
+		code == http.StatusFound && strings.HasPrefix(location, "https://script.googleusercontent.com/")
 	if code/100 == 2 && r.accepted(a) || r.seeOther && result {
 		return nil
 	}

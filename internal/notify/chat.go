@@ -29,6 +29,10 @@ func backslashed(class string) func(string) string {
 
 func openTelegram(u *url.URL) (sendFunc, error) {
 	var s telegram.Service
+	if id, ok := strings.CutPrefix(u.User.Username(), "bot"); ok { // as in the address of the API
+		token, _ := u.User.Password()
+		u.User = url.UserPassword(id, token)
+	}
 	if err := initialize(&s, u); err != nil {
 		return nil, err
 	}
@@ -69,8 +73,11 @@ func openSlack(u *url.URL) (sendFunc, error) {
 		return nil, err
 	}
 	o := s.Config
-	r := request{url: o.Token.WebhookURL(), accepted: func(a answer) bool { return a.text == "ok" || a.text == "" }}
+	r := request{url: o.Token.WebhookURL(), accepted: isOK}
 	if o.Token.IsAPIToken() {
+		if o.Channel == "" {
+			return nil, errors.New("a bot needs a channel after the @, without #")
+		}
 		r = request{
 			url: "https://slack.com/api/chat.postMessage", accepted: has("ok", true),
 			header: map[string]string{"Authorization": o.Token.Authorization()},
@@ -116,7 +123,7 @@ func openMattermost(u *url.URL) (sendFunc, error) {
 		return c.post(ctx, request{
 			url:      origin(o.Host, o.DisableTLS) + "/hooks/" + url.PathEscape(o.Token),
 			body:     object{"text": c.text(), "username": o.UserName, "channel": o.Channel, iconKey(o.Icon): o.Icon},
-			accepted: func(a answer) bool { return !a.isPage() },
+			accepted: func(a answer) bool { return isOK(a) || isJSON(a) },
 		})
 	}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"net/textproto"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,8 +29,12 @@ type mailer struct {
 	to   []string
 }
 
+// authLogin is an option of later versions of shoutrrr. LOGIN is used whenever the server lacks PLAIN.
+var authLogin = regexp.MustCompile(`(?i)(^|&)auth=login(&|$)`)
+
 func openMail(u *url.URL) (sendFunc, error) {
 	var s mailurl.Service
+	u.RawQuery = authLogin.ReplaceAllString(u.RawQuery, "${1}auth=plain$2")
 	if err := initialize(&s, u); err != nil {
 		return nil, err
 	}
@@ -42,11 +47,7 @@ func openMail(u *url.URL) (sendFunc, error) {
 		return nil, errors.New(`the option "from" is no mail address`)
 	}
 	m.from.Name = oneLine(cmp.Or(m.FromName, m.from.Name))
-	lists := m.ToAddresses
-	if repeated := u.Query()["to"]; len(repeated) > 1 {
-		lists = strings.Split(strings.Join(repeated, ","), ",")
-	}
-	for _, entry := range entries(lists) {
+	for _, entry := range entries(m.ToAddresses) {
 		to, ok := mailbox(entry)
 		if !ok {
 			return nil, errors.New(`the option "to" has an entry that is no mail address`)
@@ -88,7 +89,7 @@ func (m mailer) send(ctx context.Context, c *call) error {
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("%s: no answer from the mail server: %w", step, context.Cause(ctx))
 		}
-		return fmt.Errorf("%s: %s", step, c.secrets.mask(err.Error()))
+		return fmt.Errorf("%s: %s%s", step, c.secrets.mask(err.Error()), certificateAdvice(err, "skiptlsverify"))
 	}
 	client, step, err := m.begin(conn, c.tls().Clone())
 	if err != nil {
@@ -132,6 +133,10 @@ func (m mailer) begin(conn net.Conn, config *tls.Config) (client *smtp.Client, s
 	}
 	if _, offered := client.Extension("AUTH"); m.Auth != mailurl.AuthNone {
 		err = client.Auth(m.auth(strings.Fields(strings.ToUpper(offered))))
+	}
+	if err != nil && err.Error() == "unencrypted connection" { // net/smtp has no value for it
+		err = errors.New("a password is not sent over an unencrypted connection: use a port with TLS or STARTTLS " +
+			"(465, 587), or leave out user and password for a relay")
 	}
 	return client, "log in", err
 }

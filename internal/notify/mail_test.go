@@ -151,6 +151,22 @@ func TestEachRecipientGetsAMailOnce(t *testing.T) {
 	require.Equal(t, []string{"ada@a.test", "grey@a.test"}, s.to)
 }
 
+func TestMailURLsAsPeopleWriteThem(t *testing.T) {
+	for _, options := range []string{
+		"to=a@a.test&to=b@a.test", "toAddresses=a@a.test&TO=b@a.test", "to=a@a.test;b@a.test&auth=Login",
+	} {
+		s := &mailServer{auth: "LOGIN"}
+		require.NoError(t, s.deliver(t, "smtp://px:word@example.com/?from=px@a.test&"+options, "a", "b"), options)
+		require.Equal(t, []string{"a@a.test", "b@a.test"}, s.to, options)
+	}
+}
+
+func TestTheAdviceOnAMailServersCertificateWorks(t *testing.T) {
+	s, address := &mailServer{auth: "PLAIN"}, "smtp://other.test/?from=px@a.test&to=a@a.test"
+	require.ErrorContains(t, s.deliver(t, address, "a", "b"), "skiptlsverify=yes")
+	require.NoError(t, s.deliver(t, address+"&skiptlsverify=yes", "a", "b"))
+}
+
 func TestAMailServerGetsThePasswordOnlyOverTLS(t *testing.T) {
 	for _, c := range []struct {
 		server      mailServer
@@ -159,11 +175,11 @@ func TestAMailServerGetsThePasswordOnlyOverTLS(t *testing.T) {
 		{server: mailServer{auth: "PLAIN"}},
 		{server: mailServer{auth: "LOGIN"}},
 		{server: mailServer{auth: "PLAIN", implicitTLS: true}, port: "465"},
-		{error: "log in: unencrypted connection"},
+		{error: "log in: a password is not sent over an unencrypted connection: use a port with TLS"},
 	} {
 		err := c.server.deliver(t, "smtp://px%40a.test:p%2Fw@example.com:"+cmp.Or(c.port, "587")+"/?from=px@a.test&to=ada@a.test", "a", "b")
 		if c.error != "" {
-			require.EqualError(t, err, c.error)
+			require.ErrorContains(t, err, c.error)
 			require.Empty(t, c.server.credential)
 			continue
 		}

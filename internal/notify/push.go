@@ -37,12 +37,14 @@ func openNtfy(u *url.URL) (sendFunc, error) {
 	return func(ctx context.Context, c *call) error {
 		c.tls().InsecureSkipVerify = o.DisableTLSVerification
 		off := map[bool]string{false: "no"}
-		return c.post(ctx, request{url: address.String(), body: c.body, accepted: isJSON, header: map[string]string{
+		r := request{url: address.String(), body: c.body, accepted: isJSON, skipVerify: "disabletlsverification"}
+		r.header = map[string]string{
 			"Content-Type": "text/plain; charset=utf-8", "Title": strings.Join(headerWords(c.subject), " "),
 			"Priority": o.Priority.String(), "Tags": strings.Join(o.Tags, ","), "Actions": strings.Join(o.Actions, ";"),
 			"Delay": o.Delay, "Click": o.Click, "Attach": o.Attach, "X-Icon": o.Icon, "Filename": o.Filename,
 			"Email": o.Email, "Cache": off[o.Cache], "Firebase": off[o.Firebase],
-		}})
+		}
+		return c.post(ctx, r)
 	}, nil
 }
 
@@ -62,6 +64,7 @@ func openGotify(u *url.URL) (sendFunc, error) {
 		return nil, errors.New("the application's token is missing")
 	}
 	r := request{url: origin(o.Host, o.DisableTLS) + strings.TrimSuffix(o.Path, "/") + "/message", accepted: isJSON}
+	r.skipVerify = "insecureskipverify"
 	if o.UseHeader {
 		r.header = map[string]string{"X-Gotify-Key": o.Token}
 	} else {
@@ -79,6 +82,9 @@ func openGotify(u *url.URL) (sendFunc, error) {
 	}, nil
 }
 
+// pushoverEmergency is the priority at which Pushover repeats a message until somebody acknowledges it.
+const pushoverEmergency = 2
+
 func openPushover(u *url.URL) (sendFunc, error) {
 	var s pushover.Service
 	if err := initialize(&s, u); err != nil {
@@ -87,11 +93,15 @@ func openPushover(u *url.URL) (sendFunc, error) {
 	o := s.Config
 	return func(ctx context.Context, c *call) error {
 		form := url.Values{"token": {o.Token}, "user": {o.User}, "title": {c.subject}, "message": {c.body}}
-		if len(o.Devices) > 0 {
-			form.Set("device", strings.Join(o.Devices, ","))
+		if devices := entries(o.Devices); len(devices) > 0 {
+			form.Set("device", strings.Join(devices, ","))
 		}
-		if o.Priority >= -2 && o.Priority <= 1 { // 2 needs parameters that the URL has no options for
+		if o.Priority >= -2 && o.Priority <= pushoverEmergency {
 			form.Set("priority", strconv.Itoa(int(o.Priority)))
+		}
+		if o.Priority == pushoverEmergency { // in seconds; the URL has no options for them
+			form.Set("retry", "300")
+			form.Set("expire", "3600")
 		}
 		return c.post(ctx, request{
 			url: "https://api.pushover.net/1/messages.json", body: form.Encode(), accepted: has("status", 1.0),

@@ -18,11 +18,16 @@ type service struct {
 	// form is the URL as the manual shows it. marks are parts of the address that the service itself shows.
 	form  string
 	marks []string
+	// recipients are the names of the option that lists them.
+	recipients []string
 }
 
 // services has every scheme. shoutrrr reads the URLs; those with a form are sent by this package.
 var services = map[string]service{
-	"smtp":    {open: openMail, form: "smtp://USER:PASSWORD@HOST:587/?from=SENDER&to=RECIPIENT,RECIPIENT"},
+	"smtp": {
+		open: openMail, recipients: []string{"to", "toaddresses"},
+		form: "smtp://USER:PASSWORD@HOST:587/?from=SENDER&to=RECIPIENT,RECIPIENT",
+	},
 	"generic": {open: openWebhook, form: "generic+https://HOST/PATH?template=json"},
 	"ntfy": {
 		open: openNtfy, limit: limit{utf8Bytes, 250, 4095, false}, // from 4096 bytes on it becomes an attachment
@@ -33,7 +38,7 @@ var services = map[string]service{
 		form: "gotify://HOST/TOKEN", marks: []string{"gotify", "/message?token="},
 	},
 	"pushover": {
-		open: openPushover, limit: limit{characters, 250, 1024, false},
+		open: openPushover, limit: limit{characters, 250, 1024, false}, recipients: []string{"devices"},
 		form: "pushover://:TOKEN@USERKEY", marks: []string{"pushover.net"},
 	},
 	"pagerduty": {
@@ -41,7 +46,7 @@ var services = map[string]service{
 		form: "pagerduty://events.pagerduty.com/KEY", marks: []string{"pagerduty.com"},
 	},
 	"telegram": {
-		open: openTelegram, limit: limit{utf16Units, 250, 4096, true},
+		open: openTelegram, limit: limit{utf16Units, 250, 4096, true}, recipients: []string{"chats", "channels"},
 		form: "telegram://BOTID:TOKEN@telegram?chats=CHAT,CHAT", marks: []string{"telegram.org", "//t.me/"},
 	},
 	"slack": {
@@ -58,7 +63,7 @@ var services = map[string]service{
 	},
 	"matrix": {
 		open: openMatrix, limit: limit{escapedBytes, 1000, 60_000, true}, // 65,536 bytes with what the server adds
-		form: "matrix://:TOKEN@HOST?rooms=ROOM,ROOM", marks: []string{"matrix"},
+		form: "matrix://:TOKEN@HOST?rooms=ROOM,ROOM", marks: []string{"matrix"}, recipients: []string{"rooms", "room"},
 	},
 	"mattermost": {
 		open: openMattermost, limit: limit{characters, 1000, 16_383, true},

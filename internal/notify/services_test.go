@@ -53,6 +53,13 @@ func TestSentMeansAccepted(t *testing.T) {
 			}{
 				{401, "", "no such key " + token, `401 Unauthorized: "no such key `},
 				{302, "Location: /login", "", "a redirect"},
+				{303, "Location: https://portal.test/?rd=https%3A%2F%2Fa.test", "", "a redirect"},
+				{303, "Location: /users/sign_in", "", "a redirect"},
+				{307, "Location: https://id.test/oauth2/start", "", "a redirect"},
+				{200, "", "\ufeff<html>Sign in", "with a web page"},
+				{200, "", "Please log in", "no receipt"},
+				{200, "", `{"error":"blocked"}`, "no receipt"},
+				{200, "", `{"success":false}`, "no receipt"},
 				{503, "Retry-After: 120", "", "(retry after 2m0s)"},
 				{429, "", `{"parameters":{"retry_after":30}}`, "(retry after 30s)"},
 				{429, "", `{"retry_after":29.2}`, "(retry after 30s)"},
@@ -91,6 +98,69 @@ func TestAFailureWithStatus200IsAFailure(t *testing.T) {
 	}
 }
 
+func TestAWebhookMayRedirectToItsResultOrItsNewAddress(t *testing.T) {
+	n := newInternet(t)
+	for location, status := range map[string]int{"/thanks": 303, "https://new.test/sso/alerts": 308} {
+		var last posted
+		n.serve(func(w http.ResponseWriter, p posted) {
+			if last = p; p.Host == "hook.test" {
+				http.Redirect(w, p.Request, location, status)
+			}
+		})
+		require.NoError(t, n.send(t.Context(), secret.New("generic://hook.test/sso/alerts?key="+token), "a", "b"))
+		require.Equal(t, "a\nb", last.body)
+		require.Empty(t, last.Referer())
+	}
+}
+
+func TestNoRecipientOfARepeatedOptionIsLost(t *testing.T) {
+	n := newInternet(t)
+	for address, want := range map[string]string{
+		"telegram://bot1:" + token + "@telegram?chats=1&channels=2;3": "123",
+		"matrix://:" + token + "@m.test?rooms=!1&Room=!2":             "!1!2",
+		"pushover://:" + token + "@user?devices=1&devices=%202":       "1,2",
+	} {
+		got := ""
+		n.serve(func(w http.ResponseWriter, p posted) {
+			form, _ := url.ParseQuery(p.body)
+			_, room, _ := strings.Cut(p.URL.Path, "/join/")
+			got += p.at("chat_id") + room + form.Get("device")
+			io.WriteString(w, `{"ok":true,"status":1,"room_id":"!r","event_id":"$e"}`)
+		})
+		require.NoError(t, n.send(t.Context(), secret.New(address), "a", "b"))
+		require.Equal(t, want, got)
+	}
+}
+
+func TestPushoverGetsAnEmergencyWithItsRepetition(t *testing.T) {
+	n := newInternet(t)
+	var got url.Values
+	n.serve(func(w http.ResponseWriter, p posted) {
+		got, _ = url.ParseQuery(p.body)
+		io.WriteString(w, `{"status":1}`)
+	})
+	require.NoError(t, n.send(t.Context(), secret.New("pushover://:"+token+"@user?priority=2"), "a", "b"))
+	require.Equal(t, []string{"2", "300", "3600"}, []string{got.Get("priority"), got.Get("retry"), got.Get("expire")})
+}
+
+func TestTheAdviceOnTLSWorks(t *testing.T) {
+	receipt := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"id":1}`) })
+	plain, untrusted := httptest.NewServer(receipt), httptest.NewTLSServer(receipt)
+	defer plain.Close()
+	defer untrusted.Close()
+	for _, c := range []struct {
+		server         *httptest.Server
+		scheme, option string
+	}{
+		{plain, "ntfy", "disabletls=yes"}, {plain, "gotify", "disabletls=yes"}, {plain, "mattermost", "disabletls=yes"},
+		{untrusted, "ntfy", "disabletlsverification=yes"}, {untrusted, "gotify", "insecureskipverify=yes"},
+	} {
+		send, address := notify.Through(&http.Transport{DialContext: dialOnly(c.server.Listener.Addr())}), c.scheme+"://a.test/"+token
+		require.ErrorContains(t, send(t.Context(), secret.New(address), "a", "b"), c.option)
+		require.NoError(t, send(t.Context(), secret.New(address+"?"+c.option), "a", "b"), c.scheme)
+	}
+}
+
 func TestEveryServiceUsesTheProxy(t *testing.T) {
 	var asked atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -115,34 +185,38 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"SECRET":                      "the scheme of a service",
 		"slak://SECRET":               "slack, smtp",
 		"https://example.test/SECRET": "generic+",
-		"https://hooks.slack.com/services/T/B/SECRET": "slack://hook:",
-		"https://discord.com/api/webhooks/1/SECRET":   "discord://TOKEN@ID",
-		"https://a.test/workflows/b?sig=SECRET":       "teams+https://",
-		"ntfy+https://a.test/SECRET":                  "takes no suffix",
-		"ntfy://SECRET":                               "topic is required",
-		"ntfy://a.test/SECRET?prio=1":                 `no option "prio", only actions`,
-		"ntfy://a.test/t?priority=SECRET":             `"priority" has an invalid value`,
-		"gotify://a.test":                             "token is missing",
-		"gotify://a.test/message?token=SECRET":        "belongs in the path",
-		"smtp://u:SECRET#x@a.test/?from=a@b&to=c@d":   "percent-encode",
-		"smtp://u:1?SECRET@a.test/?from=a@b&to=c@d":   "percent-encode",
-		"smtp://u:SECRET@a.test/?to=c@d":              "fromAddress missing",
-		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":   "no mail address",
-		"telegram://SECRET@telegram?chats=1":          "invalid telegram token",
-		"telegram://1:SECRET@telegram":                "no channels",
-		"slack://SECRET@webhook":                      "token",
-		"discord://42@SECRET":                         "comes after the @",
-		"teams+https://a.test/workflows/SECRET?v=1":   `"sig" is missing`,
-		"teams://SECRET":                              "teams+https://",
-		"matrix://SECRET@a.test":                      "needs a colon",
-		"matrix://:SECRET@a.test?rooms=":              "empty or out of place",
-		"mattermost://a.test/hooks/SECRET":            "without /hooks",
-		"pushover://SECRET":                           "token missing",
-		"pagerduty://a.test/SECRET":                   "32 letters and digits",
-		"pagerduty:///" + token + "?severity=high":    "critical, error",
-		"generic+ftp://a.test/SECRET":                 "+https or +http",
-		"generic://a.test/SECRET?template=slack":      `"template" is json`,
-		"bark://:SECRET@a.test?colour=1":              `no option "colour"`,
+		"https://hooks.slack.com/services/T/B/SECRET":         "slack://hook:",
+		"https://discord.com/api/webhooks/1/SECRET":           "discord://TOKEN@ID",
+		"https://a.test/workflows/b?sig=SECRET":               "teams+https://",
+		"ntfy+https://a.test/SECRET":                          "takes no suffix",
+		"ntfy://SECRET":                                       "topic is required",
+		"ntfy://a.test/SECRET?prio=1":                         `no option "prio", only actions`,
+		"ntfy://a.test/t?priority=SECRET":                     `"priority" has an invalid value`,
+		"smtp://a.test/?encryption=SECRET":                    "ImplicitTLS",
+		"ntfy://a.test/t?cache=SECRET":                        "it takes 1, true, yes",
+		"smtp://a.test/?from=a@b;to=SECRET@d":                 "join options with &",
+		"slack://xoxb-123456789-123456789-" + token + "@#ops": "without #",
+		"gotify://a.test":                                     "token is missing",
+		"gotify://a.test/message?token=SECRET":                "belongs in the path",
+		"smtp://u:SECRET#x@a.test/?from=a@b&to=c@d":           "percent-encode",
+		"smtp://u:1?SECRET@a.test/?from=a@b&to=c@d":           "percent-encode",
+		"smtp://u:SECRET@a.test/?to=c@d":                      "fromAddress missing",
+		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":           "no mail address",
+		"telegram://SECRET@telegram?chats=1":                  "invalid telegram token",
+		"telegram://1:SECRET@telegram":                        "no channels",
+		"slack://SECRET@webhook":                              "token",
+		"discord://42@SECRET":                                 "comes after the @",
+		"teams+https://a.test/workflows/SECRET?v=1":           `"sig" is missing`,
+		"teams://SECRET":                                      "teams+https://",
+		"matrix://SECRET@a.test":                              "needs a colon",
+		"matrix://:SECRET@a.test?rooms=":                      "empty or out of place",
+		"mattermost://a.test/hooks/SECRET":                    "without /hooks",
+		"pushover://SECRET":                                   "token missing",
+		"pagerduty://a.test/SECRET":                           "32 letters and digits",
+		"pagerduty:///" + token + "?severity=high":            "critical, error",
+		"generic+ftp://a.test/SECRET":                         "+https or +http",
+		"generic://a.test/SECRET?template=slack":              `"template" is json`,
+		"bark://:SECRET@a.test?colour=1":                      `no option "colour"`,
 	} {
 		err := notify.Target{URL: secret.New(address)}.Validate()
 		require.ErrorContains(t, err, want, address)
