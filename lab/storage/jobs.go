@@ -66,7 +66,7 @@ func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func(
 			return err
 		}
 		for _, s := range sections {
-			delete(s.Values, "quiet") // the API takes it, but it is no option of jobs.cfg
+			delete(s.Values, "quiet") // pvesh takes --quiet for its own flag
 		}
 		return cluster.ReplaceFile(p.View(), jobsFile, formatJobs(sections, map[string][]string{"vzdump": {"schedule"}}))
 	})

@@ -79,7 +79,7 @@ func CompareBackup(have config.Section, want map[string]string, remove []string)
 }
 
 func sameBackupOption(have config.Section, option, want string) bool {
-	if option == "quiet" { // accepted, but never stored: every job runs quietly (pve-manager 9.2.11, Jobs/VZDump.pm)
+	if option == "quiet" { // pvesh takes it for its own flag, and every job runs quietly (pve-manager 9.2.11, Jobs/VZDump.pm)
 		return config.Flag(want) == "1" || config.Flag(want) == "0"
 	}
 	if normal, known := backupNormal[option]; known && have.Value(option) == "" {

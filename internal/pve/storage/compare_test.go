@@ -41,6 +41,6 @@ func TestOptionsAreComparedAsProxmoxReadsThem(t *testing.T) {
 	}
 }
 
-func TestQuietIsNeverStored(t *testing.T) {
+func TestQuietIsNotCompared(t *testing.T) {
 	require.Empty(t, storage.CompareBackup(config.Section{Type: "vzdump"}, map[string]string{"quiet": "yes"}, nil))
 }
