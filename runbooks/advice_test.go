@@ -4,15 +4,40 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
 )
 
 func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
-	a := advice{"upgrade", map[string]string{"ignore": "ignore_checks", "ceph_within": "healthy_within", "wait": ""}}
+	a := advice{runbook: "upgrade", arguments: map[string]string{"ignore": "ignore_checks", "ceph_within": "healthy_within", "wait": ""}}
 	for override, want := range map[string]string{
 		`a longer ceph_within; or ignore = ["pgs"]`: `a longer healthy_within; or ignore_checks = ["pgs"]`,
+		`ignore = ["ceph_within"]`:                  `ignore_checks = ["ceph_within"]`,
 		"wait, or ignore it; or max_failed = 2":     "wait, or ignore it; or max_failed = 2",
 		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 	} {
 		require.Equal(t, want, a.rewrite(override))
+	}
+}
+
+func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
+	a := advice{
+		flags:     true,
+		arguments: map[string]string{"mode": "reboot", "ignore": "ignore_checks", "decided": "decided", "reserve": "reserve", "hold": "hold"},
+		values: cty.ObjectVal(map[string]cty.Value{
+			"ignore_checks": cty.ListVal([]cty.Value{cty.StringVal("ha")}),
+			"decided":       cty.MapVal(map[string]cty.Value{"console": cty.StringVal("Tom's ${desk}")}),
+			"hold":          cty.ListValEmpty(cty.String),
+		}),
+	}
+	for _, tt := range [][2]string{
+		{`mode = "never", or a lower reserve`, `--arg reboot=never, or a lower --arg reserve=VALUE`},
+		{`reserve = "1 GiB"`, `--arg reserve='1 GiB'`},
+		{`hold = ["a]", "b*"]: for now`, `--arg hold='["a]", "b*"]': for now`},
+		{`ignore = ["pgs"]`, `--arg ignore_checks='["pgs", "ha"]'`},
+		{`ignore = ["ha", "pgs"]`, `--arg ignore_checks='["ha", "pgs"]'`},
+		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
+		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
+	} {
+		require.Equal(t, tt[1], a.rewrite(tt[0]))
 	}
 }

@@ -43,6 +43,8 @@ type Options struct {
 	Cluster string
 	// Arguments are what it is told: --arg, in order; a later one wins.
 	Arguments []Assignment
+	// CommandLine says that the user gives them with --arg, not in a schedule or a script. Refusals then advise that form.
+	CommandLine bool
 	// Now is the clock behind timestamp(), which is the same everywhere in one document. Without it, timestamp() is an
 	// error.
 	Now func() time.Time

@@ -53,9 +53,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Module: m, Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook,
 	}
 	bu.constants(t, content)
-	if _, builtIn := bu.l.stock[bu.hooksOf]; builtIn {
-		t.Advise = adviceFor(bu.hooksOf, b, m).rewrite
-	}
+	t.Advise = bu.adviceFor(b, m, p)
 	sc := bu.scope(p, b.Labels[1])
 	shape := &taskShape{name: t.Name, block: p.rolling}
 	for _, f := range m.Outputs().Fields() {

@@ -22,6 +22,8 @@ type Request struct {
 	VarFiles []string
 	// Vars and Arguments are NAME=VALUE; a later one wins.
 	Vars, Arguments []string
+	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
+	ArgumentsInFile bool `json:"-"`
 	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
 	SpareArguments []string
 	// Unsaved are texts that an editor has not written yet, by path.

@@ -17,7 +17,7 @@ import (
 // command line with these arguments.
 func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
 	r := s.req
-	r.Runbook, r.SecretsOf, r.Arguments = name, []string{name}, nil
+	r.Runbook, r.SecretsOf, r.Arguments, r.ArgumentsInFile = name, []string{name}, nil, true
 	for argument, v := range args {
 		text, err := argumentText(v)
 		if err != nil {

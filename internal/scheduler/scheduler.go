@@ -82,7 +82,7 @@ func (s *Scheduler) find(name string) (schedule.Schedule, error) {
 // Request is what a schedule asks of the controller.
 func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r := s.site
-	r.Runbook, r.Cluster, r.Arguments = sch.Runbook, sch.Cluster, sch.Arguments
+	r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = sch.Runbook, sch.Cluster, sch.Arguments, true
 	return r
 }
 

@@ -160,7 +160,7 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 		argv = append(argv, "--mon-address", address.String())
 		after["address"] = address.String()
 	} else if many := w.choices(host, public); len(many) > 1 {
-		w.refuse(host, gate, "several addresses in the public network: "+strings.Join(many, ", "), "one that is the monitor's", "ip addr", fmt.Sprintf(`set addresses = { %s = "%s" }`, host, many[0]))
+		w.refuse(host, gate, "several addresses in the public network: "+strings.Join(many, ", "), "one that is the monitor's", "ip addr", fmt.Sprintf(`set addresses = { %s = "%s" } in a ceph_mon task, or mon_addresses in a ceph_init task`, host, many[0]))
 		return module.Change{}, false
 	}
 	return module.Change{

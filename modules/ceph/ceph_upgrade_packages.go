@@ -129,6 +129,9 @@ func (in installer) refuseUnready(ctx context.Context, t module.Target) {
 func (in installer) objections(host string, s packages.State, about ...string) module.Refusals {
 	var out module.Refusals
 	for _, o := range s.Objections(in.limits).Only(about...) {
+		if o.About == "space" {
+			o.Override = "" // this module has no argument for it
+		}
 		out = append(out, &module.Refusal{Host: host, Gate: in.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix, Override: o.Override})
 	}
 	return out

@@ -30,7 +30,7 @@ func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals
 	}
 	return module.Refusals{{
 		Host: s.Host, Gate: gate, Saw: saw, Want: "a name that resolves to an address of the node", Look: "getent ahosts " + s.Hostname,
-		Fix: "put the node's address and name into its /etc/hosts",
+		Fix: "let its /etc/hosts have one line for its name, with an address of the node",
 	}}
 }
 

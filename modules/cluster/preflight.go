@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -100,6 +101,9 @@ type problem struct {
 	check, host           string
 	saw, want, look, cure string
 	warn                  bool
+	// override replaces the usual one. noOverride says that a later task would refuse in any case.
+	override   string
+	noOverride bool
 }
 
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {
@@ -192,9 +196,10 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 			t.Warn(p.host, text)
 			continue
 		}
-		refusals = append(refusals, &module.Refusal{
-			Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure, Override: fmt.Sprintf("ignore = [%q]", p.check),
-		})
+		r := refusals.Add(&module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure})
+		if !p.noOverride {
+			r.Override = cmp.Or(p.override, fmt.Sprintf("ignore = [%q]", p.check))
+		}
 	}
 	if len(refusals) > 0 {
 		return refusals

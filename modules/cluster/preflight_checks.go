@@ -25,7 +25,7 @@ func (v siteView) check(args preflightArgs) []problem {
 	found = append(found, v.unique()...)
 	found = append(found, v.links(args)...)
 	if args.For == "running" {
-		return append(found, v.running()...)
+		return append(found, v.running(args.Mixed)...)
 	}
 	return append(found, v.membership()...)
 }
@@ -72,12 +72,20 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 // resolve checks what the node's own name stands for: pmxcfs takes the address from there.
 func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 	look := "getent ahosts " + s.Hostname
-	cure := fmt.Sprintf("put its own address and %s into /etc/hosts", s.Hostname)
-	loopback := slices.ContainsFunc(s.HostnameAddrs, netip.Addr.IsLoopback)
+	cure := fmt.Sprintf("let /etc/hosts have one line for %s, with an address of the node", s.Hostname)
+	loopback := slices.IndexFunc(s.HostnameAddrs, netip.Addr.IsLoopback)
 	own, ok := s.HostnameAddr()
 	switch {
-	case loopback:
-		add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to the loopback address", s.Hostname), want: "an address that other nodes can reach", look: look, cure: cure})
+	case loopback >= 0:
+		remove := fmt.Sprintf("remove %s from the line of %s in /etc/hosts", s.Hostname, s.HostnameAddrs[loopback])
+		p := problem{
+			check: checkHostname, saw: s.Hostname + " resolves to the loopback address",
+			want: "an address that other nodes can reach", look: look, cure: remove + ", and " + cure,
+		}
+		if ok && s.HasAddress(own) { // Proxmox VE skips the loopback address, other programs do not
+			p.cure, p.override = remove, `ignore = ["hostname"], if you cannot `+remove
+		}
+		add(p)
 	case !ok:
 		add(problem{check: checkHostname, saw: s.Hostname + " does not resolve", want: "an address of the node", look: look, cure: cure})
 	case !s.HasAddress(own):
@@ -284,12 +292,16 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 }
 
 // running checks that the cluster is there and every node is in it.
-func (v siteView) running() []problem {
+func (v siteView) running(majorUpgrade bool) []problem {
 	members := pve.MembersOf(v.states, v.cluster)
 	var found []problem
 	for _, s := range v.states {
 		if j := pve.ClassifyJoin(v.cluster, s, members); j.Phase != pve.PhaseMember {
-			found = append(found, problem{check: checkCluster, host: s.Host, saw: j.Saw, want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy})
+			p := problem{check: checkCluster, host: s.Host, saw: j.Saw, want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy}
+			if majorUpgrade && j.Phase == pve.PhaseFresh {
+				p.cure, p.noOverride = "major_upgrade works only on a cluster: upgrade this node by hand, starting with pve8to9", true
+			}
+			found = append(found, p)
 		}
 	}
 	return append(found, v.whole(members, nil)...)

@@ -73,7 +73,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	if len(members) == 0 && len(planned) == 0 {
 		return nil, module.Refusals{{
 			Gate: "high availability of cluster " + w.cluster, Saw: fmt.Sprintf("no node is a member of a cluster %q", w.cluster),
-			Want: "a cluster", Look: "pvecm status", Fix: "put cluster_create and node_join before this task",
+			Want: "a cluster", Look: "pvecm status", Fix: "create the cluster first, with the modules cluster_create and node_join",
 		}}
 	}
 	if conf := pve.NewestConf(members); conf != nil {

@@ -36,7 +36,7 @@ type drainArgs struct {
 	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations from the node; half as many to each target. 0 uses the datacenter's max_workers."`
 	Bwlimit    int                `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes that go first." example:"[cluster.lab.pve3]"`
-	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Include the node that hosts pxrun's own machine; it goes last."`
+	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if it may need a restart; it goes last. The module reboot never restarts it."`
 
 	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. One that does not is left running, and work on the node does not start."`
 	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to move."`

@@ -150,6 +150,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if next.restart {
 		refusals := alone(t, host)
 		if own := r.own(host, s); own != nil {
+			if args.Mode != rebootMajor {
+				own.Override = `mode = "never", which restarts no node`
+			}
 			refusals = append(refusals, own)
 		}
 		if next.predicted == "" && len(refusals) == 0 && !tended(ctx, t, host) {
@@ -312,5 +315,8 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	noout, left := fromLedger(ctx, t, host)
 	others.Wait()
 	o.Noout, o.Stay = noout, append(left, args.Guests...)
+	if t.Block() == nil { // in a block, the drain decides which guests stay
+		o.StayOverride = "name each guest that may be shut down with the node: guests = [%q]"
+	}
 	return o
 }

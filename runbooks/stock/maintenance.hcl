@@ -23,7 +23,7 @@ runbook "maintenance" {
   }
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore decided ignore_preflight backups_within ignore_checks allow_failed may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
 
   # Time limits. The work itself has none.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
@@ -32,6 +32,7 @@ runbook "maintenance" {
     for            = "running"
     ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
   }
 
   rolling "node" {

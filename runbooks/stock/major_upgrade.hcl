@@ -73,7 +73,7 @@ runbook "major_upgrade" {
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
   # Overrides, by exact name. The report lists those that were needed.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore ignore_preflight backups_within ignore_checks allow_failed ignore_findings may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop" {}
   argument "accept_rules" {
     type        = list(string)
     default     = []
@@ -88,6 +88,7 @@ runbook "major_upgrade" {
     allow_mixed    = true
     ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
   }
 
   task "major_check" "ready" {

@@ -13,6 +13,7 @@ runbook "release_nodes" {
     default     = []
     description = "Failed units to ignore; * is a wildcard"
   }
+  arguments "rolling_upgrade" "may_stop" {}
 
   rolling "nodes" {
     over = cluster.nodes
@@ -22,6 +23,8 @@ runbook "release_nodes" {
       allow_failed = arg.allow_failed
     }
 
-    task "release" "back" {}
+    task "release" "back" {
+      may_stop = arg.may_stop
+    }
   }
 }

@@ -134,7 +134,7 @@ runbook "rolling_upgrade" {
   argument "allow_own" {
     type        = bool
     default     = false
-    description = "Also upgrade the node that hosts pxrun, as the last one"
+    description = "Drain the node that pxrun runs on, last; a restart of it is still refused, so set reboot to never"
   }
   argument "soak" {
     type        = string
@@ -192,6 +192,11 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Preflight checks that only warn"
+  }
+  argument "max_nodes" {
+    type        = number
+    default     = 32
+    description = "How many nodes the cluster may have"
   }
   argument "backups_within" {
     type        = string
@@ -265,6 +270,7 @@ runbook "rolling_upgrade" {
     for            = "running"
     ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
   }
 
   task "packages_download" "fetch" {

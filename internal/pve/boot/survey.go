@@ -39,7 +39,7 @@ func (s State) surveyKernel() (f findings) {
 	}
 	if s.system.has("raid") {
 		f.add(major.Note, "kernel:raid", "only a restart shows whether the new kernel works with the RAID controller ("+list(s.system["raid"])+")",
-			"update its firmware, use fallback_kernel, and upgrade one node of each hardware model first")
+			"update its firmware, set fallback_kernel = true (module reboot), and upgrade one node of each hardware model first")
 	}
 	if s.system.has("encrypted") {
 		f.add(major.Note, "crypttab", "/etc/crypttab lists "+list(s.system["encrypted"])+": systemd-cryptsetup is installed before the restart",

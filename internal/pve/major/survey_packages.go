@@ -121,7 +121,7 @@ func foreignFindings(s packages.State, obsolete string) []Finding {
 	var out []Finding
 	if sources, _ := (SourceChoices{}).split(s); len(sources.Disabled) > 0 {
 		out = append(out, Finding{
-			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless allow_repositories names them: " + strings.Join(sources.Disabled, ", "),
+			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless allow_repositories (module major_download) names them: " + strings.Join(sources.Disabled, ", "),
 			Advice: "enable them again afterwards, with their suites for trixie",
 		})
 	}
@@ -159,6 +159,6 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 	}
 	return []Finding{{
 		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s besides its download", packages.Bytes(free), packages.Bytes(needed)),
-		Advice: "free up space (apt-get clean, old kernels, logs); to go on with less, also lower min_free_root",
+		Advice: "free up space (apt-get clean, old kernels, logs); to go on with less, also set a lower min_free_root (module major_download)",
 	}}, nil
 }

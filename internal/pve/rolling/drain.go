@@ -276,15 +276,17 @@ const (
 
 // policyAdvice replaces the advice for a single migration where a guest policy offers more.
 var policyAdvice = map[guest.Code]struct{ fix, override string }{
-	guest.LocalDisk:    {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or "shutdown"`},
-	guest.NeedsRestart: {"", `containers = "restart_container", or ` + shutIt},
-	guest.LocalDevice:  {"remove the devices from its config", shutIt},
-	guest.HasSnapshot:  {"remove the snapshot", shutIt},
-	guest.LocalPath:    {"", shutIt},
-	guest.StorageKind:  {"move the disk first: move_disk", shutIt},
-	guest.MoveRefused:  {"resolve what Proxmox VE reports", shutIt},
-	guest.TargetLacks:  {"give it a node that can run it, or change its config", shutIt},
-	guest.CPUDiffers:   {"give it a portable cpu type and restart it", shutIt},
+	guest.LocalDisk:      {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or "shutdown"`},
+	guest.NeedsRestart:   {"", `containers = "restart_container", or ` + shutIt},
+	guest.LocalDevice:    {"remove the devices from its config", shutIt},
+	guest.HasSnapshot:    {"remove the snapshot", shutIt},
+	guest.StorageMissing: {"make the storage available on another node, or move or remove the volume", shutIt},
+	guest.StorageContent: {"add the content type to the storage, or move the volume", shutIt},
+	guest.LocalPath:      {"", shutIt},
+	guest.StorageKind:    {"move the disk first: move_disk", shutIt},
+	guest.MoveRefused:    {"resolve what Proxmox VE reports", shutIt},
+	guest.TargetLacks:    {"give it a node that can run it, or change its config", shutIt},
+	guest.CPUDiffers:     {"give it a portable cpu type and restart it", shutIt},
 }
 
 func blockOf(r guest.Reason) Block {

@@ -60,9 +60,13 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
 		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
 	}
+	override := ""
+	if len(m.counted) > 0 {
+		override = `tolerate = ["` + strings.Join(m.counted, `", "`) + `"]`
+	}
 	return &Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: "no more than " + fmt.Sprint(m.limit(one)) + " out at once",
-		Look: "pvecm nodes; ha-manager status", Fix: fix, Override: "name it in tolerate, or raise max_unavailable",
+		Look: "pvecm nodes; ha-manager status", Fix: fix, Override: override,
 	}
 }
 
@@ -236,7 +240,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 	if p.name == m.s.Own.Node && p.node.Work.Reboot != No && !m.s.Own.Allow {
 		return &Block{
 			Gate: OwnGate, Saw: "pxrun itself runs on this node, and would end when it restarts", Want: "pxrun on another machine", Look: "hostname",
-			Fix: "run it from elsewhere, or leave this node out",
+			Fix: "run pxrun on another machine, or leave this node out with --limit",
 		}
 	}
 	for _, g := range plans {

@@ -90,7 +90,7 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 		return r, fail(ErrInvalid, "a schedule has its own runbook, cluster and arguments")
 	case wanted.Schedule != "":
 		_, state, err := f.findSchedule(wanted.Site, wanted.Schedule)
-		r.Runbook, r.Cluster, r.Arguments = state.Runbook, state.Cluster, state.Arguments
+		r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = state.Runbook, state.Cluster, state.Arguments, true
 		return r, err
 	case r.Runbook == "" && r.Cluster != "":
 		return r, fail(ErrInvalid, "name the runbook to plan on cluster %q", r.Cluster)

@@ -49,6 +49,8 @@ type Options struct {
 	// Empty asks for a node without running guests, but for those in Stay ("vm:100").
 	Empty bool
 	Stay  []string
+	// StayOverride, if the module has one, is the format of the override that adds a guest to Stay.
+	StayOverride string
 	// Coming counts guests that the HA manager brings, or may bring, as running on the node, with Empty: for what takes it down.
 	Coming bool
 	// Noout are the hosts of the CRUSH map for which this run has set noout.

@@ -44,7 +44,10 @@ func (f Facts) guests(o Options) Verdict {
 		}
 	}
 	if len(here) > 0 {
-		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first").unless(fmt.Sprintf("name each guest that may be shut down with the node: guests = [%q]", here[0]))
+		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first")
+		if o.StayOverride != "" {
+			v.Override = fmt.Sprintf(o.StayOverride, here[0])
+		}
 		if f.leaving(here) || !slices.ContainsFunc(here, f.withoutTask) {
 			return v
 		}

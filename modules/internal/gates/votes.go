@@ -242,14 +242,15 @@ func (f Facts) others(o Options) Verdict {
 		case slices.Contains(tolerated, name):
 			borne, named = append(borne, name+" is "+absent[name]), append(named, strconv.Quote(name))
 		default:
-			found = append(found, name+" is "+absent[name])
+			found, named = append(found, name+" is "+absent[name]), append(named, strconv.Quote(name))
 		}
 	}
+	override := "tolerate = [" + strings.Join(named, ", ") + "]"
 	if len(found) > 0 {
-		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back").unless("name it in tolerate")
+		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back").unless(override)
 	}
 	if len(borne) > 0 {
-		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), "tolerate = ["+strings.Join(named, ", ")+"]")
+		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), override)
 	}
 	saw := "all other nodes are online"
 	if len(away) > 0 {

@@ -69,7 +69,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	default:
 		return nil, module.Refusals{{
 			Gate: gate, Saw: fmt.Sprintf("no node is a member of a cluster %q", v.Cluster), Want: "a cluster", Look: "pvecm status",
-			Fix: "put cluster_create and node_join before this task",
+			Fix: "create the cluster first, with the modules cluster_create and node_join",
 		}}
 	}
 	for _, name := range planned {

@@ -108,6 +108,9 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	}
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
+		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
+			r.Fix, r.Override = "the guest or its target has changed: plan again, or resume the run", ""
+		}
 		return refusals
 	}
 	m.running, _ = site.Runs(g)

@@ -1,0 +1,259 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/runbooks/stock"
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"mvdan.cc/sh/v3/shell"
+)
+
+var (
+	adviceNames = regexp.MustCompile(`^(?i:fix|\w*override|remedy|remedies|advice|cure)$`)
+	hintNames   = regexp.MustCompile(adviceNames.String() + `|^(?i:look|hint)$`)
+
+	// attributeMention matches name = value, "a longer name" and snake_case; and strings, to skip them.
+	attributeMention = regexp.MustCompile(
+		`"[^"]*"|(?:^|[ (])(?:([a-z_]+) = ("[^"]*")?|a (?:longer|lower|higher) ([a-z_]+)(?:$|[,;]| or )|([a-z]+(?:_[a-z]+)+)\b)`)
+	commandMention = regexp.MustCompile(`\bpxrun((?: [\w<>…=-]+)+)`)
+	flagMention    = regexp.MustCompile(`(?:^|\b(?:with|without|in|to|or|add|use|pass|give) )--([a-z-]+)`)
+	argMention     = regexp.MustCompile(`(?:pxrun \w+ (\w+) )?(--arg \w+=(?:'[^']*'|[\w.-]+))`)
+)
+
+// afterPxrun are the words that follow "pxrun" where it is no command.
+var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches")
+
+// neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
+// The test knows which functions a module calls, not which of their branches it takes.
+var neverShown = map[string]string{
+	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
+	"drain":   "restart target_storage with_local_disks",
+	"release": "restart target_storage with_local_disks ignore_options overcommit",
+	// These keep only some objections and gates, and ask for no space in /boot.
+	"packages_download":     "allow_removals min_free_boot",
+	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
+	"major_download":        "hold",
+	"major_install":         "hold ceph_accept",
+	"upgrade":               "ceph_accept",
+	"upgrade_check":         "allow_other_versions",
+	// Only for a configured QDevice, and for a resource without a state.
+	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state",
+	// Not in a rolling block, not in this mode, not without a window.
+	"handover":               "guests",
+	"maintenance/handover":   "guests=[%q]",
+	"rolling_upgrade/reboot": "guests",
+	"major_upgrade/reboot":   "guests mode",
+	"maintenance/drain":      "window",
+	// Not for a drained node.
+	"rolling_upgrade/upgrade": `ignore=["quorum"]`, "major_upgrade/major_install": `ignore=["quorum"]`,
+}
+
+func TestAdviceCanBeFollowed(t *testing.T) {
+	source := readGoSource(t)
+	t.Run("commands", func(t *testing.T) {
+		streams, _, _ := quietStreams(t)
+		root := newRootCommand(&app{Streams: streams})
+		flags := map[string]bool{}
+		all := source.advice(hintNames)
+		require.Greater(t, len(all), 500)
+		for _, a := range all {
+			for _, m := range commandMention.FindAllStringSubmatch(a.text, -1) {
+				assert.NoError(t, checkCommand(root, strings.Fields(m[1])), "%s: %s", a.place, a.text)
+			}
+			for _, m := range flagMention.FindAllStringSubmatch(a.text, -1) {
+				if !flags[m[1]] {
+					everyCommand(t, func(cmd *cobra.Command) { flags[m[1]] = flags[m[1]] || cmd.Flag(m[1]) != nil })
+				}
+				assert.True(t, flags[m[1]], "%s: no command has --%s: %s", a.place, m[1], a.text)
+			}
+		}
+	})
+
+	c := adviceCheck{t: t, site: filepath.Join(t.TempDir(), "site.hcl"), excused: map[string]bool{}, loaded: map[string]bool{}}
+	require.NoError(t, os.WriteFile(c.site, []byte("cluster \"c\" {\n node \"X\" { address = \"127.0.0.1\" }\n}\n"), 0o600))
+	c.fields = map[string][]*schema.Field{}
+	for _, m := range modules.All() {
+		c.fields[m.Spec().Name] = fieldsOf(m.Args())
+	}
+	all, byModule := source.advice(adviceNames), map[string][]adviceText{}
+	for _, m := range modules.All() {
+		name := m.Spec().Name
+		reach := source.reach(name)
+		assert.NotEmpty(t, reach, "the declaration of %s was not found", name)
+		for _, a := range all {
+			if reach[a.owner] && !strings.HasPrefix(a.place, "runbooks/") {
+				byModule[name] = append(byModule[name], a)
+				c.attributes(m, a)
+			}
+		}
+	}
+	for _, name := range stock.Names() {
+		doc, problems := c.load(name)
+		require.Empty(t, problems)
+		book, problems := doc.Runbook(name)
+		require.Empty(t, problems)
+		for _, task := range tasksOf(book.Steps) {
+			for _, a := range byModule[task.Module.Spec().Name] {
+				c.arguments(name, task, a)
+			}
+		}
+	}
+	require.Greater(t, len(c.loaded), 50, "advice was found, and tried")
+	for who, names := range neverShown {
+		for name := range strings.FieldsSeq(names) {
+			assert.True(t, c.excused[who+" "+name], "%s needs no exception for %s", who, name)
+		}
+	}
+}
+
+func checkCommand(root *cobra.Command, words []string) error {
+	cmd, rest, _ := root.Find(words)
+	if cmd == root {
+		if words[0] == unknownPart || slices.Contains(afterPxrun, words[0]) {
+			return nil
+		}
+		return fmt.Errorf("there is no command %q", words[0])
+	}
+	if len(rest) > 0 && regexp.MustCompile(`^[a-z]+_[a-z_]+$`).MatchString(rest[0]) && !slices.Contains(stock.Names(), rest[0]) {
+		return fmt.Errorf("there is no built-in runbook %q", rest[0])
+	}
+	for _, word := range rest {
+		word, _, _ = strings.Cut(word, "=")
+		name, long := strings.CutPrefix(word, "--")
+		if long && cmd.Flag(name) == nil && name != "help" {
+			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), word)
+		}
+	}
+	return nil
+}
+
+type adviceCheck struct {
+	t               *testing.T
+	site            string
+	excused, loaded map[string]bool
+	fields          map[string][]*schema.Field // by module
+}
+
+func (c adviceCheck) lacks(who, attribute string, a adviceText) {
+	c.excused[who+" "+attribute] = true
+	if !slices.Contains(strings.Fields(neverShown[who]), attribute) {
+		c.t.Errorf("%s lacks %s, which %s advises: %s", who, attribute, a.place, a.text)
+	}
+}
+
+// attributes checks advice against the module that gives it. Advice that names another module may name its attributes too.
+func (c adviceCheck) attributes(m module.Module, a adviceText) {
+	own := slices.Clip(c.fields[m.Spec().Name])
+	for name, fields := range c.fields {
+		if strings.Contains(a.text, name+" task") || strings.Contains(a.text, name+" with ") || strings.Contains(a.text, "module "+name) {
+			own = append(own, fields...)
+		}
+	}
+	for _, found := range attributeMention.FindAllStringSubmatch(a.text, -1) {
+		name, value := found[1]+found[3]+found[4], strings.Trim(found[2], `"`)
+		i := slices.IndexFunc(own, func(f *schema.Field) bool { return f.Name == name })
+		switch {
+		case name == "" || slices.Contains(commonAttributes, name):
+		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
+			c.lacks(m.Spec().Name, name, a)
+		case i >= 0 && value != "" && value != unknownPart && len(own[i].OneOf) > 0:
+			assert.Contains(c.t, own[i].OneOf, value, "%s: %s", a.place, a.text)
+		}
+	}
+}
+
+// commonAttributes are those of every task, of rolling blocks and of hosts.
+var commonAttributes = strings.Fields("hosts max_unavailable window become votes")
+
+// foreignWords belong to other programs.
+var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr
+	require_osd_release max_mds allow_standby_replay`)
+
+func (c adviceCheck) isModuleOrRunbook(word string) bool {
+	_, ok := c.fields[word]
+	return ok || slices.Contains(stock.Names(), word)
+}
+
+func fieldsOf(body *schema.Body) []*schema.Field {
+	var all []*schema.Field
+	for _, f := range slices.Concat(body.Fields(), body.Blocks()) {
+		if all = append(all, f); f.Body != nil {
+			all = append(all, fieldsOf(f.Body)...)
+		}
+	}
+	return all
+}
+
+// placeholder matches a complaint about a value that only a run knows.
+var placeholder = regexp.MustCompile(`"(X|ID)"`)
+
+var onlyInACopy = regexp.MustCompile(`\(([\w, ]+) can be set only in your own copy`)
+
+// arguments checks advice as a built-in runbook shows it, and gives each --arg to that runbook as a shell would.
+func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) {
+	shown := task.Advise(a.text)
+	if found := onlyInACopy.FindStringSubmatch(shown); found != nil {
+		for name := range strings.SplitSeq(found[1], ", ") {
+			c.lacks(runbook+"/"+task.Module.Spec().Name, name, a)
+		}
+	}
+	for _, found := range argMention.FindAllStringSubmatch(shown, -1) {
+		runbook, typed := cmp.Or(found[1], runbook), strings.ReplaceAll(found[2], "[X]", `["X"]`)
+		if c.loaded[runbook+typed] {
+			continue
+		}
+		c.loaded[runbook+typed] = true
+		if strings.HasSuffix(typed, "=VALUE") { // the name comes from the runbook itself
+			continue
+		}
+		words, err := shell.Fields(typed, nil)
+		require.NoError(c.t, err)
+		require.Len(c.t, words, 2)
+		_, problems := c.load(runbook, words[1])
+		for _, p := range problems {
+			if !placeholder.MatchString(p.Detail) {
+				c.lacks(runbook+"/"+task.Module.Spec().Name, words[1], a)
+			}
+		}
+	}
+}
+
+func (c adviceCheck) load(runbook string, arguments ...string) (*runbooks.Document, diag.List) {
+	required := map[string][]string{"maintenance": {"node=X"}, "ceph_upgrade": {"to=squid"}}
+	o := runbooks.Options{Modules: module.NewRegistry(modules.All()...), Scripted: scripts.Scripted, Runbook: runbook, CommandLine: true}
+	for _, text := range slices.Concat(required[runbook], arguments) {
+		argument, err := runbooks.ParseAssignment(text)
+		require.NoError(c.t, err)
+		o.Arguments = append(o.Arguments, argument)
+	}
+	return runbooks.Load(c.t.Context(), []string{c.site}, o)
+}
+
+func tasksOf(steps []engine.Step) []*engine.Task {
+	var all []*engine.Task
+	for _, step := range steps {
+		switch s := step.(type) {
+		case *engine.Task:
+			all = append(all, s)
+		case *engine.Rolling:
+			all = append(all, tasksOf(s.Steps)...)
+		}
+	}
+	return all
+}
