@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/board"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
@@ -132,19 +132,20 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	}
 	shared := s.c.Board(s.doc, s.net, m.Cluster)
 	box := s.c.Outbox(s.doc, s.req, m.Cluster, shared)
-	return notifier{notify.New(notify.Options{Outbox: box, Run: about, Superseded: s.req.Superseded}), shared}
+	sink := notify.New(notify.Options{Outbox: box, Run: about, Superseded: s.req.Superseded})
+	return notifier{sink, sync.OnceValue(func() error {
+		defer shared.Close()
+		return sink.Close()
+	})}
 }
 
-// notifier is a sink with the board that it writes to.
+// notifier is a sink with the board that it writes to. It may be closed more than once.
 type notifier struct {
 	*notify.Sink
-	board *board.Store
+	closeOnce func() error
 }
 
-func (n notifier) Close() error {
-	defer n.board.Close()
-	return n.Sink.Close()
-}
+func (n notifier) Close() error { return n.closeOnce() }
 
 func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
 	about := notify.Run{

@@ -35,6 +35,8 @@ type session struct {
 	run      *journal.Run    // nil unless the run is recorded
 	source   string          // digest of the files; "" unless the plan is saved or recorded
 	recorded bool            // the run is in the journal and ends with a summary
+	// messages is the bus's sink for the notify blocks; nil if there is none.
+	messages event.Sink
 }
 
 // connect prepares the connections of the run.
@@ -83,8 +85,8 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 		sinks = append(sinks, s.cancellable())
 	}
 	sinks = append(sinks, c.View.Report(run))
-	if told := s.notifier(run, past); told != nil {
-		sinks = append(sinks, told)
+	if s.messages = s.notifier(run, past); s.messages != nil {
+		sinks = append(sinks, s.messages)
 	}
 	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks})
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
@@ -178,6 +180,10 @@ func (s *session) Close() error {
 	}
 	if s.engine != nil {
 		err = errors.Join(err, s.engine.Close())
+	}
+	// The bus closes the journal first. A shutdown waits only for that, and then takes the network down.
+	if s.messages != nil && s.run.History().HandedOver != nil {
+		err = errors.Join(err, s.messages.Close())
 	}
 	if s.bus != nil {
 		err = errors.Join(err, s.bus.Close())

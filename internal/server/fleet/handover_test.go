@@ -1,11 +1,15 @@
 package fleet_test
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/stretchr/testify/require"
 )
@@ -24,6 +28,30 @@ func handedOver(t *testing.T) (w *onLab, run string) {
 	w.Fleet.Close()
 	require.Equal(t, "interrupted", must(w.Store.Info(run)).Status())
 	return w, run
+}
+
+// A shutdown waits only while the run is running, and then takes the network down.
+func TestARunThatHandsOverRunsUntilItsMessageIsSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := serve(t, newLab(t, 1), twoTasks+`
+secret "pager" { file = "pager" }
+notify "pager" { url = secret.pager }
+`)
+		require.NoError(t, os.WriteFile(filepath.Join(w.Dir, "pager"), []byte("generic://mail.invalid/pager"), 0o600))
+		sent := make(chan string, 10)
+		w.cfg.Controller.Sandboxed = false // it would send nothing
+		w.cfg.Controller.Send = func(_ context.Context, _ secret.String, subject, _ string) error {
+			<-time.After(2 * time.Second)
+			sent <- must(w.Store.List())[0].Status() + ": " + subject
+			return nil
+		}
+		must(w.Fleet.Apply("bob", w.plan(t).ID))
+		pass(10 * time.Second)
+		w.signals.Load().HandOver()
+		pass(time.Minute)
+		require.Len(t, sent, 1)
+		require.Regexp(t, "^running: .*stopped for a shutdown", <-sent)
+	})
 }
 
 func TestTheServerGoesOnWithWhatItHandedOver(t *testing.T) {
