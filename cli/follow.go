@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/scheduler"
 	"github.com/spf13/cobra"
 )
 
@@ -87,7 +88,7 @@ func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 is reverted, and the runs do not end: another controller takes a scheduled one over at its next tick, and "pxrun resume"
 continues any other at once. The packaged services do this by themselves.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ids, err := a.controller(o.network).HandOver(cmd.Context())
+			ids, err := scheduler.HandOver(cmd.Context(), a.controller(o.network))
 			if a.global.json {
 				return errors.Join(err, report.WriteObject(a.Out, struct {
 					Type string   `json:"type"`
