@@ -83,7 +83,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		}
 		status := r.Status()
 		if q, waits := store.Waiting(r.ID); waits {
-			status = "waits for an approval before " + q.Host
+			status = "waits for an approval before " + q.Hosts()
 			if q.Handover {
 				status = "waits for the work on " + q.Host
 			}

@@ -77,8 +77,8 @@ func (m mailer) send(ctx context.Context, c *call) error {
 	if err != nil {
 		return fmt.Errorf("no answer from the mail server: %w", err)
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	explained := func(step string, err error) error {
 		if reply, ok := errors.AsType[*textproto.Error](err); ok {
 			err = fmt.Errorf("%s: the mail server answered %d %s", step, reply.Code, c.secrets.quote(reply.Msg))

@@ -247,7 +247,8 @@ func (t *tracker) recovered() bool {
 	if t.scheduled() {
 		return t.failed || t.FailedBefore && t.changed
 	}
-	return t.FailedBefore || len(t.Past) > 0 && Failure(event.Fold(t.Past).Status)
+	past := event.Fold(t.Past)
+	return t.FailedBefore || len(t.Past) > 0 && Failure(past.Status) && (past.HandedOver == nil || t.failed)
 }
 
 func including(list []string, item string) []string {

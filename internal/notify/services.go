@@ -23,6 +23,8 @@ type service struct {
 }
 
 // services has every scheme. shoutrrr reads the URLs; those with a form are sent by this package.
+//
+//nolint:gosec // the forms have placeholders, not credentials
 var services = map[string]service{
 	"smtp": {
 		open: openMail, recipients: []string{"to", "toaddresses"},

@@ -17,7 +17,7 @@ type lockedOut struct{ *engine.LockedError }
 func (w *worker) lease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
 	b, _, err := w.board.read(ctx)
 	if err != nil {
-		return nil
+		return nil //nolint:nilerr // the run finds the lease by itself then
 	}
 	if w.sch.Cluster != "" {
 		return w.c.Lease(ctx, w.net, w.board.Hosts()[0])

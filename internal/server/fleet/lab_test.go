@@ -100,7 +100,8 @@ func (w *onLab) start(ctx context.Context, order background.Order) (background.O
 	c.Owner = order.Owner
 	signals := controller.NewInterrupts()
 	w.signals.Store(signals)
-	id, err := order.Run, error(nil)
+	id := order.Run
+	var err error
 	if order.Resume {
 		err = c.Resume(ctx, id, order.Request, signals)
 	} else {

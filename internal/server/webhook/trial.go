@@ -69,7 +69,7 @@ func (c *checkout) stage(ctx context.Context, commit, tree, index string) error 
 	if err != nil {
 		return err
 	}
-	defer files.Close()
+	defer func() { _ = files.Close() }()
 	for _, path := range linked {
 		name := strings.TrimPrefix(path, "/")
 		if info, err := files.Lstat(name); err == nil && info.IsDir() {
