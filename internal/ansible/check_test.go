@@ -78,6 +78,9 @@ func TestNoFormOfASecretIsCopied(t *testing.T) {
 		"env: [{name: DB_PASSWORD, value: hunter2}]", "mount: user=a,password=hunter2", "url: https://x/message?token=hunter2",
 		"admin: hunter2\nroot_password: '{{ admin }}'", "x: $6$salt$hunter2hunter2", "x: hunter2Qm9vb2xvbmdyYW5kb20",
 		"db: {pass: hunter2}\nx: '{{ db.pass }}'", "secrets: {a: hunter2}\nx: '{{ secrets.a }}'", "keys: [hunter2]",
+		"rootpw: hunter2", "ldap: {bindpw: hunter2}", "x: ipmitool -H bmc -U ADMIN -P hunter2 power on",
+		"x: sshpass -p hunter2 ssh nas", "x: mysqldump -uroot -phunter2 db", "x: redis-cli -a hunter2 save",
+		"x: curl -su me:hunter2 https://x", "x: smbclient //nas/a -U me%hunter2",
 	} {
 		_, s := files{"hosts": "h", "group_vars/all.yml": vars}.site(t)
 		notes := strings.Join(s.Notes, "\n")
@@ -85,9 +88,10 @@ func TestNoFormOfASecretIsCopied(t *testing.T) {
 		require.Contains(t, notes, "looks like a secret", vars)
 	}
 	const harmless = "ssh_key: ~/.ssh/id\nadmin_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAA\npassword_file: /etc/pw\nkeyboard: de\n" +
-		"pci_passthrough: all\nsysctl: [{key: vm.swappiness, value: 1}]\n"
+		"pci_passthrough: all\nsysctl: [{key: vm.swappiness, value: 1}]\n" +
+		"a: ipmitool -H bmc -p 623 -E sel\nb: mysql -P 3306 -p db\nc: curl -u me https://x\nd: sshpass -e ssh -p 22 nas\n"
 	site, _ := files{"hosts": "h", "group_vars/all.yml": harmless}.site(t)
-	require.Len(t, site.Hosts[0].Vars, 6)
+	require.Len(t, site.Hosts[0].Vars, 10)
 }
 
 func TestLoginsFollowAnsible(t *testing.T) {

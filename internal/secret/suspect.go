@@ -10,7 +10,7 @@ var (
 	camelHump = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 	// secretName matches what holds a secret, and keyName what holds one unless it is a path or a public key.
 	secretName = regexp.MustCompile(`passw(or)?[dt]|passphrase|kennwort|secret|token|credential|^vault_|_vault$|` +
-		`(pass|psk|pwd)\d*$|(^|_)(pass|pw|pwd|psk|pin|salt|pepper|seed|creds?|bearer|cookie|totp|otp|jwt|pat|dsn)\d*(_|$)|` +
+		`(pass|psk|pwd?)\d*$|(^|_)(pass|pw|pwd|psk|pin|salt|pepper|seed|creds?|bearer|cookie|totp|otp|jwt|pat|dsn)\d*(_|$)|` +
 		`(^|_)(community|authorization)(_?string)?$`)
 	keyName = regexp.MustCompile(`(key|keys|keyring|auth|hash|licen[cs]e|subscription)\d*(_(data|content|b64|base64|hex))?$|` +
 		`web_?hook|(^|_)(hook|ping|push|heartbeat|healthchecks?)_(url|uuid|id)$|(^|_)key_(id|value)$`)
@@ -25,6 +25,9 @@ var (
 		`\$(1|2[abxy]|5|6|y|apr1|argon2id?)\$\S{8,}`, // a password's hash
 		`(?i:(passw(or)?[dt]|\bpass|\bpwd|secret|token|(api|auth|access|private|preshared)[_-]?key)\\?["']?\s*[=:]\s*[^\s=:])`,
 		`(?i:--(password|token|secret|auth-?key|api-?key) +[^\s-]|\bbearer +[\w.~+/-]{8,}|[?&](key|sig|auth|code)=)`,
+		// a password in a short option of a well-known command
+		`\bipmitool\b.* -P *\S|\bsshpass +-p *\S|\b(mysql|mariadb)[\w-]* (.* )?-p[^\s-]|\bredis-cli\b.* -a +\S`,
+		`\bcurl\b.* (-[a-zA-Z]*u|--user) *[^\s:/]+:[^\s/]|\bsmbclient\b.* -U *\S+%\S`,
 		`/api/webhooks/|hooks\.slack\.com/|/hooks/\w{16}|\.webhook\.office\.com/|hc-ping\.com/|/api/push/\w|/bot\d+:`,
 		`\b(discord|slack|telegram|tgram|gotify|gotifys|pushover|pover|teams)://`,
 		`\b(gh[pousr]_|github_pat_|glpat-|xox[abprs]-|tskey-|hvs\.|sk-|AKIA)[\w-]{16,}|\beyJ[\w-]{8,}\.eyJ|\b\d{8,10}:AA[\w-]{30}`,
