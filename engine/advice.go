@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // advisedError is an error whose refusals went through Task.Advise. It has a text of its own, since wrapped errors are already formatted.
@@ -38,4 +40,21 @@ func (n *node) advise(err error) error {
 		return err
 	}
 	return &advisedError{strings.NewReplacer(pairs...).Replace(text), err}
+}
+
+// adviseTables rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.
+func (n *node) adviseTables(s *module.Showing) {
+	if s == nil || n.task.Advise == nil {
+		return
+	}
+	for _, table := range s.Tables {
+		for i, column := range table.Columns {
+			if column.Name != "fix" && column.Name != "override" {
+				continue
+			}
+			for _, row := range table.Rows {
+				row[i] = n.task.Advise(row[i])
+			}
+		}
+	}
 }

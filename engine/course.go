@@ -64,6 +64,7 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		return nil, cause(ctx, n.advise(err))
 	}
 	_ = n.advise(course.Refusals) // in place
+	n.adviseTables(course.Showing)
 	return &course, nil
 }
 
