@@ -115,3 +115,15 @@ func TestLoginsFollowAnsible(t *testing.T) {
 	require.NotEqual(t, "sudo", hosts[1].SSH.Become.Method, "root need not become root")
 	require.Regexp(t, `identity_file = "~/.ssh/c"\s+jump += \["me@gate"\]`, string(s.HCL))
 }
+
+func TestAProxyCommandKeepsThePortOfItsJumpHost(t *testing.T) {
+	for command, want := range map[string]string{
+		"ssh -W %h:%p -q me@gate -p 2222": "me@gate:2222",
+		"ssh -p2222 -W %h:%p me@gate":     "me@gate:2222",
+		"ssh me@gate -W %h:%p":            "me@gate",
+	} {
+		_, s := files{"hosts": `a ansible_ssh_common_args='-o ProxyCommand="` + command + `"'`}.site(t)
+		require.Contains(t, string(s.HCL), `["`+want+`"]`, command)
+		require.NotRegexp(t, `port += 2222`, string(s.HCL), command)
+	}
+}

@@ -157,7 +157,8 @@ func parsePort(text string) (int, error) {
 var (
 	proxyJump = regexp.MustCompile(`(?:^|\s)(?:-J\s*|-o\s*["']?(?i:ProxyJump)[= ])["']?([^\s"']+)["']?`)
 	// proxyByCommand matches the older way to write a jump host.
-	proxyByCommand = regexp.MustCompile(`-o\s*["']?(?i:ProxyCommand)[= ]["']?ssh(?: -q| -W %h:%p)* (\w[\w.@-]*)(?: -q| -W %h:%p)*["']`)
+	proxyByCommand = regexp.MustCompile(`-o\s*["']?(?i:ProxyCommand)[= ]["']?ssh` +
+		`(?: -q| -W %h:%p| -p ?(\d+))* (\w[\w.@-]*)(?: -q| -W %h:%p| -p ?(\d+))*["']`)
 	portOption     = regexp.MustCompile(`(?:^|\s)(?:-p\s*|-o\s*(?i:Port)=)(\d+)(?:\s|$)`)
 	needlessOption = regexp.MustCompile(`(?:^|\s)(?:-C\b|-o\s*(?i:Control(?:Master|Persist|Path))=\S+)`)
 	routeOption    = regexp.MustCompile(`(?i:Proxy)|-J`)
@@ -175,7 +176,10 @@ func (w *writer) sshOptions(h *host, s *settings, l *login) (err error) {
 		}
 		options += " " + text
 	}
-	options = proxyByCommand.ReplaceAllString(options, " -J $1")
+	options = proxyByCommand.ReplaceAllStringFunc(options, func(command string) string {
+		m := proxyByCommand.FindStringSubmatch(command)
+		return strings.TrimSuffix(" -J "+m[2]+":"+cmp.Or(m[1], m[3]), ":")
+	})
 	if m := proxyJump.FindStringSubmatch(options); m != nil && m[1] != "none" {
 		l.jump = m[1]
 	}
