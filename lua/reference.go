@@ -62,7 +62,7 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 A global that nothing sets is nil, so a misspelt name makes a condition false. pxrun warns of each one before the script runs: in ` + "`run`, `test`, `validate`" + `,
 every command that reads a site, and the editor. The script still runs. A global counts as set if the script or a file that it requires assigns it
 anywhere, also through ` + "`_G`" + `. Where a script computes such names, only near misses of known names are reported. To read a global that may be
-missing without a warning, write ` + "`_G.name`" + `.
+missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only a built-in runbook uses are checked when that is planned.
 
 ## Limits
 

@@ -58,7 +58,7 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	// A node that its peers see, and only the controller does not reach, is not lost.
 	r = Status([]NodeState{member("pve1", conf), member("pve2", conf), away}, wanted(names...))
 	require.Empty(t, r.Lost)
-	require.Equal(t, "give it power", find(r, "reachable", "pve3")[0].Remedy)
+	require.Contains(t, find(r, "reachable", "pve3")[0].Remedy, "leave its power on")
 }
 
 func TestNodesThatAreCutOffTogetherAreOneFinding(t *testing.T) {

@@ -96,7 +96,7 @@ func TestAGuestOfWhichNothingIsKnownBlocks(t *testing.T) {
 	require.Equal(t, Blocked, g.Fate)
 	require.Equal(t, UnknownGate, g.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve1"), Block{
-		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not queried", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve1", Fix: "leave it out",
+		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not queried", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve1", Fix: "bring it back, or name the other nodes with --limit",
 	})
 }
 

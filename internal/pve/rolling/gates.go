@@ -75,7 +75,8 @@ func (m *sim) unready(p *place) *Block {
 	if p.unfit == "" || p.maintained && p.unfit == p.name+inMaintenance {
 		return nil
 	}
-	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable", Look: "pvecm nodes; ssh " + p.name, Fix: "leave it out"}
+	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable", Look: "pvecm nodes; ssh " + p.name,
+		Fix: "bring it back, or name the other nodes with --limit"}
 }
 
 // votes counts the votes while a set is out.

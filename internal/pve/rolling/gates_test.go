@@ -119,7 +119,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	p = w.prove()
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve4"), Block{
-		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve4", Fix: "leave it out",
+		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve4", Fix: "bring it back, or name the other nodes with --limit",
 	})
 	w.s.Failed = []string{"pve4"}
 	require.Empty(t, w.prove().Blocks, "who is known to have failed is left out of the number")
