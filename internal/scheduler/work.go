@@ -188,7 +188,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			stuck = unreadable
 			post(w.late(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
 				dead.Controller, w.c.Owner, dead.Run, unreadable))))
-			return nil
+			return nil //nolint:nilerr // the message must be stored; stuck carries the error
 		default:
 			next := dead.Successor()
 			if record == nil {
