@@ -47,9 +47,8 @@ func skewClock(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error
 	if err != nil {
 		return nil, err
 	}
-	before := h.machine.Skew()
 	h.machine.SetSkew(d)
-	return func() error { h.machine.SetSkew(before); return nil }, nil
+	return func() error { h.machine.SetSkew(0); return nil }, nil // not what it was: that may be another fault
 }
 
 func otherVersion(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {

@@ -56,6 +56,7 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 		t.Skip(tooSlowWithRace)
 	}
 	mixes(t, 20247897, 1)  // without HA, a resume must still begin with the node that has noout
+	mixes(t, 705978311, 1) // one clock jumps twice, and both faults are cleared
 	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
 	for seed, advice := range map[uint64]string{
 		20247963: `guests={"103"="shutdown"}`,    // HA returns a VM to a half upgraded node whose agent is down
