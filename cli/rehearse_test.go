@@ -16,7 +16,10 @@ import (
 
 // differs are what is another in every cluster, and what depends on when it is asked: a storage on Ceph is as large as what
 // its OSDs have left and what is used of it.
-var differs = regexp.MustCompile(`"(taken|used|lists_age|health|active_manager|(?:vm|cephfs)": \{\s*"total)":.*`)
+var differs = regexp.MustCompile(`"(taken|used|health|active_manager|(?:vm|cephfs)": \{\s*"total)":.*`)
+
+// listsAge also depends on when it is asked, and is left out while it is less than a second.
+var listsAge = regexp.MustCompile(`(?m)^ *"lists_age": \d+,\n`)
 
 // copiedSite is a site whose files lie somewhere else and whose lab is the copy of a snapshot.
 func (s *site) copiedSite(file string) *site {
@@ -41,7 +44,7 @@ func (s *site) taken(file string) string {
 	read, err := snapshot.Parse(text)
 	require.NoError(s.t, err)
 	require.Empty(s.t, read.Notes)
-	return differs.ReplaceAllString(string(text), `"$1"`)
+	return differs.ReplaceAllString(listsAge.ReplaceAllString(string(text), ""), `"$1"`)
 }
 
 func (s *site) lab() lab.Access {

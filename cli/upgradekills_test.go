@@ -3,6 +3,7 @@ package cli_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -35,6 +36,10 @@ func upgradeSite(t *testing.T, binary string) *site {
 func (s *site) upgraded(guests string) {
 	s.t.Helper()
 	s.settled()
+	// Only two guests start again: the worker, which is shut down, and the container, which restarts on its way out and back.
+	for name, boots := range map[string]string{"worker": "2", "box": "3"} {
+		guests = regexp.MustCompile(`(?m)^(.* `+name+` .* )1$`).ReplaceAllString(guests, "${1}"+boots)
+	}
 	require.Equal(s.t, guests, s.must("lab", "guest", "list", "-i", s.path))
 	out := s.must("exec", "-i", s.path, "prod", "--lab", "--", "pveversion; uname -r; dpkg --audit; ls /var/lib/pxrun/rolling.json 2>/dev/null; ls /etc/pve/qemu-server | wc -l >/dev/null")
 	require.Contains(s.t, out, "✓ pve1, pve2, pve3\n")
