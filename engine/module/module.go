@@ -125,6 +125,8 @@ type Change struct {
 	Repair string `json:"repair,omitempty"`
 	// Final says what cannot be undone once the change has begun. The plan lists each such text once, with its hosts.
 	Final string `json:"final,omitempty"`
+	// Impact is how long it takes and which guests it stops, as far as that is known.
+	Impact Impact `json:"-"`
 	// Imperative marks a change that no read can prove done, such as a bare command. The engine does not expect it to
 	// vanish from the next plan.
 	Imperative bool `json:"imperative,omitempty"`

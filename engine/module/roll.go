@@ -61,6 +61,8 @@ type Course struct {
 	Refusals Refusals
 	// Takes is about how long a host takes. Hosts without one are not bound by the end of a maintenance window.
 	Takes map[string]time.Duration
+	// Impact is that of the whole block: how long it takes, and every guest that stops in it.
+	Impact Impact
 	// Showing is the course for people and programs: who moves where and why, what is left, what stops.
 	Showing *Showing
 }
