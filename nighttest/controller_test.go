@@ -59,9 +59,15 @@ func (n *night) laptop(user string) *controller {
 // server adds a controller that ticks now, and then every minute.
 func (n *night) server(user string) *controller {
 	c := n.laptop(user)
+	c.startTimer()
+	return c
+}
+
+// startTimer ticks once. When it returns, the tick's workers have read the site, which the test may then change.
+func (c *controller) startTimer() {
 	c.timer = true
 	c.must("schedule", "tick")
-	return c
+	synctest.Wait()
 }
 
 func (n *night) servers(users ...string) {

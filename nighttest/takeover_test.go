@@ -245,7 +245,9 @@ func TestALiveRunIsNotTakenOverBecauseItsOnlyNodeWasRestarted(t *testing.T) {
 
 // outdated adds a controller whose copy of the site has the runbook visit under another name.
 func (n *night) outdated(user string) {
-	require.NoError(n.t, os.WriteFile(n.server(user).site, []byte(strings.ReplaceAll(n.site, "visit", "tour")), 0o600))
+	c := n.laptop(user)
+	require.NoError(n.t, os.WriteFile(c.site, []byte(strings.ReplaceAll(n.site, "visit", "tour")), 0o600))
+	c.startTimer()
 }
 
 func TestAControllerThatCannotResumeLetsAnotherTry(t *testing.T) {
@@ -272,6 +274,6 @@ func TestWhenNoControllerCanResumeTheMessageSaysWhy(t *testing.T) {
 		n.outdated("bob")
 		ann.kill()
 		n.ends("nightly", "interrupted")
-		n.received("pager", "differs between controllers", `could not be resumed: .*"visit".*pxrun resume`)
+		n.received("pager", "differs between controllers", `could not be resumed: Unknown runbook.*"visit".*pxrun resume`)
 	})
 }

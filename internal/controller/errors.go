@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -46,7 +47,9 @@ func Invalid(format string, args ...any) error {
 // ProblemsError is a list of problems in files. The View has shown them.
 type ProblemsError struct{ List diag.List }
 
-func (e *ProblemsError) Error() string { return e.List.Error() }
+func (e *ProblemsError) Error() string {
+	return strings.TrimPrefix(e.List.Error(), "<nil>: ") // how HCL writes a problem that has no place
+}
 
 // AmbiguousError is a request without a runbook, for a site that has several.
 type AmbiguousError struct{ Runbooks []string }
