@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -10,28 +12,46 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// race lets eight runs ask for the same hosts at once, and requires that exactly one gets them.
+func (w *world) race(hosts ...string) engine.Lease {
+	const runs = 8
+	// Only the run that holds the first host pauses. A pause lasts until one more of the others has given up, however
+	// busy the machine is.
+	ended := make(chan struct{}, runs)
+	w.pause = func(context.Context, time.Duration) error {
+		select {
+		case <-ended:
+			return nil
+		case <-time.After(time.Minute):
+			return errors.New("no other run ends")
+		}
+	}
+	leases, errs := make([]engine.Lease, runs), make([]error, runs)
+	var wg conc.WaitGroup
+	for i := range runs {
+		wg.Go(func() {
+			leases[i], errs[i] = w.acquire(fmt.Sprintf("run%d", i), hosts...)
+			ended <- struct{}{}
+		})
+	}
+	wg.Wait()
+	var won []engine.Lease
+	for i, err := range errs {
+		if err == nil {
+			won = append(won, leases[i])
+		} else {
+			locked(w.t, err)
+		}
+	}
+	require.Len(w.t, won, 1, "%v", errs)
+	return won[0]
+}
+
 // However many runs start at once, one gets all hosts and the others get none.
 func TestOnlyOneOfManyWins(t *testing.T) {
 	w := newWorld(t, "pve1", "pve2", "pve3")
 	w.form("lab", "pve1", "pve2")
-	w.pause = nil
-	const runs = 8
-	leases, errs := make([]engine.Lease, runs), make([]error, runs)
-	var wg conc.WaitGroup
-	for i := range runs {
-		wg.Go(func() { leases[i], errs[i] = w.acquire(fmt.Sprintf("run%d", i), "pve3", "pve2", "pve1") })
-	}
-	wg.Wait()
-	won := 0
-	for i := range runs {
-		if errs[i] == nil {
-			won++
-			w.release(leases[i])
-		} else {
-			locked(t, errs[i])
-		}
-	}
-	require.Equal(t, 1, won, "%v", errs)
+	w.release(w.race("pve3", "pve2", "pve1"))
 }
 
 // Many runs that all find the same lease at its end: one takes it over.
@@ -41,23 +61,7 @@ func TestOnlyOneTakesAnEndedLeaseOver(t *testing.T) {
 	for _, h := range []string{"pve1", "pve2"} {
 		w.leave(w.path("lock-"+h, "lease.json"), up-1, boot)
 	}
-	w.pause = nil
-	const runs = 8
-	errs := make([]error, runs)
-	var wg conc.WaitGroup
-	for i := range runs {
-		wg.Go(func() { _, errs[i] = w.acquire(fmt.Sprintf("run%d", i), "pve2", "pve1") })
-	}
-	wg.Wait()
-	won := 0
-	for _, err := range errs {
-		if err == nil {
-			won++
-		} else {
-			locked(t, err)
-		}
-	}
-	require.Equal(t, 1, won, "%v", errs)
+	w.race("pve2", "pve1")
 }
 
 // A run that is refused on a node does not take the lease of the node's cluster in passing.
