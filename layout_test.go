@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,6 +60,7 @@ var rules = []struct {
 	{"internal/schedule", []string{"os", "engine", "runbooks", "internal/controller", "internal/transport"}, "what is due is a pure function"},
 	{"internal/scheduler", []string{"internal/report", "internal/sshx", "lab/…", "github.com/spf13/…"}, "schedules run through the controller"},
 	{"internal/server/…", []string{"lab/…", "github.com/spf13/…"}, "the server knows no flags or lab"},
+	{"internal/labsite", []string{"lua/…", "internal/report", "internal/sshx", "github.com/spf13/…"}, "labs are built from plain values, for any caller"},
 	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }
@@ -92,18 +94,18 @@ func TestPackagesImportOnlyWhatTheyMay(t *testing.T) {
 // testPackage is what tests of modules share to act on a lab.
 const testPackage = "internal/testkit/labkit"
 
+// simulating are the packages that may know of the lab.
+var simulating = []string{"cli", "internal/labsite", testPackage}
+
 func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 	for _, p := range packages(t) {
 		part := strings.TrimPrefix(p.ImportPath, self+"/")
-		if part == "cli" || part == "lab" || strings.HasPrefix(part, "lab/") || part == testPackage {
+		if matches("lab/…", part) || slices.Contains(simulating, part) {
 			continue
 		}
 		for _, used := range p.Imports {
 			name := strings.TrimPrefix(used, self+"/")
-			if name == testPackage {
-				t.Errorf("%s imports %s, which is for tests", part, name)
-			}
-			if matches("lab/…", name) {
+			if matches("lab/…", name) || slices.Contains(simulating, name) && name != "cli" {
 				t.Errorf("%s imports %s: pxrun must not know that a cluster is simulated", part, name)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/lab"
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 )
@@ -20,12 +19,4 @@ func TestFlagsUseTheInputParsers(t *testing.T) {
 	require.ErrorContains(t, cmd.ParseFlags([]string{"--tags", " , "}), "no items")
 	require.ErrorContains(t, cmd.ParseFlags([]string{"--timeout", "-5s"}), "negative")
 	require.NotContains(t, cmd.Flags().FlagUsages(), "default")
-}
-
-func TestFaultsTakeEveryDuration(t *testing.T) {
-	for value, want := range map[string]string{"-2 days": "-48h0m0s", "5m": "5m", "soon": "soon"} {
-		f := lab.Fault{Kind: "skew", Value: value}
-		require.NoError(t, (&app{}).checkFault(&f))
-		require.Equal(t, want, f.Value)
-	}
 }

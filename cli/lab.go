@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -90,8 +91,8 @@ With --formed each cluster is already in service, with shared storage, a few gue
 	f := cmd.Flags()
 	f.BoolVar(&o.detach, "detach", false, "serve it in the background")
 	f.BoolVar(&o.formed, "formed", false, "start with a cluster, shared storage, guests and pending updates")
-	f.Float64Var(&o.speed, "speed", defaultSpeed, "how many times faster than real time the lab runs")
-	f.StringVar(&o.release, "pve", defaultRelease, "version of Proxmox VE on the nodes")
+	f.Float64Var(&o.speed, "speed", labsite.DefaultSpeed, "how many times faster than real time the lab runs")
+	f.StringVar(&o.release, "pve", labsite.DefaultRelease, "version of Proxmox VE on the nodes")
 	f.Uint64Var(&o.seed, "seed", 1, "the same seed makes the same ids")
 	f.StringSliceVar(&o.updates, "updates", nil, "updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
 	f.StringVar(&o.copyOf, "snapshot", "", "copy the cluster in this snapshot `FILE` instead of making fresh nodes")
@@ -142,6 +143,23 @@ func runLabUp(ctx context.Context, a *app, o labUpOptions) error {
 		return err
 	}
 	return nil
+}
+
+// makeLab starts the kind of lab that the flags ask for.
+func makeLab(ctx context.Context, doc *runbooks.Document, o labUpOptions) (*lab.Lab, error) {
+	options := labsite.Options{Release: o.release, Speed: o.speed, Seed: o.seed, Updates: o.updates}
+	switch {
+	case o.formed:
+		return labsite.Sample(ctx, doc, options)
+	case o.copyOf == "":
+		return labsite.Fresh(ctx, doc, options)
+	}
+	s, err := labsite.ReadSnapshot(o.copyOf)
+	if err != nil {
+		return nil, err
+	}
+	made, _, err := labsite.Copy(ctx, s, doc.Site, options)
+	return made, err
 }
 
 // runLabDetached starts this program again in the background, in a session of its own, and waits until its lab is ready.
@@ -379,7 +397,7 @@ func newLabSSHCommand(a *app, site *siteOptions) *cobra.Command {
 				return err
 			}
 			if _, ok := access.Listen[args[0]]; !ok {
-				return invalid("the lab has no host %q; it has %s", args[0], labHosts(access.Spec))
+				return invalid("the lab has no host %q; it has %s", args[0], labsite.HostNames(access.Spec))
 			}
 			return a.ssh(cmd.Context(), access, args)
 		},

@@ -3,15 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/spf13/cobra"
@@ -57,7 +53,7 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 }
 
 func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) error {
-	if err := a.checkFault(&f); err != nil {
+	if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
 		return err
 	}
 	_, access, err := a.openLab(ctx, site, nil)
@@ -73,41 +69,6 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 	}
 	_, err = fmt.Fprintf(a.Out, "fault %d\n", answer.ID)
 	return err
-}
-
-// checkFault explains what is easily mistaken; the lab checks the rest.
-func (a *app) checkFault(f *lab.Fault) error {
-	var kinds []string
-	for _, k := range lab.FaultKinds() {
-		kinds = append(kinds, k.Name)
-		if k.Name == f.Kind && strings.Contains(k.Value, "duration") {
-			if d, err := input.Duration(f.Value); err == nil { // the lab knows only Go's spelling, and reports the rest
-				f.Value = inGoSpelling(f.Value, d)
-			}
-		}
-	}
-	switch {
-	case !slices.Contains(kinds, f.Kind):
-		return invalid("there is no fault %q.%s\nSee: pxrun lab fault list", f.Kind, diag.DidYouMean(f.Kind, kinds))
-	case f.Kind == "partition" && f.Value == "":
-		groups := f.Target
-		if !strings.Contains(groups, "|") {
-			groups = "pve1,pve2|pve3"
-		}
-		files := ""
-		for _, p := range a.global.inventory {
-			files += " -i " + shellescape.Quote(p)
-		}
-		return invalid("partition takes groups of hosts with | between them as its value\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
-	}
-	return nil
-}
-
-func inGoSpelling(text string, d time.Duration) string {
-	if _, err := time.ParseDuration(text); err == nil {
-		return text
-	}
-	return d.String()
 }
 
 func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {

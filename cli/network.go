@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/sshx"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -23,14 +24,14 @@ type networkOptions struct {
 	speed   float64
 	release string
 	// rehearsal is a lab that is there already, clock its time.
-	rehearsal *labAccess
+	rehearsal *labsite.Access
 	clock     engine.Clock
 }
 
 func (o *networkOptions) flags(f *pflag.FlagSet) {
 	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster: the running lab (pxrun lab up), or else a temporary one")
-	f.Float64Var(&o.speed, "lab-speed", defaultSpeed, "how many times faster than real time a temporary lab runs")
-	f.StringVar(&o.release, "lab-pve", defaultRelease, "the Proxmox VE version of a temporary lab")
+	f.Float64Var(&o.speed, "lab-speed", labsite.DefaultSpeed, "how many times faster than real time a temporary lab runs")
+	f.StringVar(&o.release, "lab-pve", labsite.DefaultRelease, "the Proxmox VE version of a temporary lab")
 }
 
 // network connects to the hosts of a site, each once.
@@ -64,7 +65,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 		if err != nil {
 			return nil, err
 		}
-		n.close, n.site, cfg.Site = stop, access.site, access.site
+		n.close, n.site, cfg.Site = stop, access.Site, access.Site
 		cfg.DialContext = access.DialContext
 		cfg.ExtraIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
 	} else {

@@ -33,15 +33,6 @@ func (o overheard) Handle(ctx context.Context, e event.Event) error {
 	return o.Sink.Handle(ctx, e)
 }
 
-// practiceClock goes by the time of a lab: what a run waits for passes as fast, and durations are those that the nodes would take.
-func practiceClock(made *lab.Lab, now func() time.Time) engine.Clock {
-	began, zero := now(), made.Clock().Elapsed()
-	return engine.Clock{
-		Now:   func() time.Time { return began.Add(made.Clock().Elapsed() - zero) },
-		Sleep: made.Clock().Sleep,
-	}
-}
-
 // pace sets how fast the time of a lab goes. While a machine is asked for something it must not run ahead of the answer: programs
 // on the machines have time limits, too. While all that pxrun does is wait, it may fly.
 type pace struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/lab"
@@ -143,7 +144,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	defer func() { _ = os.RemoveAll(dir) }()
 	o.run.site.vars, o.run.site.varFiles, o.run.site.paths = o.source.site.vars, o.source.site.varFiles, o.source.site.paths
 	if doc == nil {
-		if o.run.site.paths, err = inventoryOf(s, dir); err != nil {
+		if o.run.site.paths, err = labsite.WriteInventory(s, dir); err != nil {
 			return err
 		}
 		a.global.inventory = nil
@@ -151,23 +152,14 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if doc, err = a.load(ctx, o.run.site, true); err != nil {
 		return err
 	}
-	if err := sameNodes(s, doc); err != nil {
-		return err
-	}
-	c, err := copyOf(s, doc.Site, o.speedFor(len(s.Nodes)), o.seed)
-	if err != nil {
-		return err
-	}
-	c.update(o.updates)
-	if o.source.minor {
-		c.surveyed = nil
-	}
-	made, err := c.build(ctx)
+	made, notes, err := labsite.Copy(ctx, s, doc.Site, labsite.Options{
+		Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor,
+	})
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	if err := a.announce(s, from, c.notes, len(faults)); err != nil {
+	if err := a.announce(s, from, notes, len(faults)); err != nil {
 		return err
 	}
 	asked := map[int]string{}
@@ -182,10 +174,10 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	clock := practiceClock(made, a.Now)
+	clock := labsite.Clock(made, a.Now)
 	a.Now = clock.Now
 	o.run.network = networkOptions{
-		lab: true, rehearsal: newLabAccess(doc.Site, access.IdentityFile, access.KnownHosts, made.Dial), clock: clock,
+		lab: true, rehearsal: labsite.NewAccess(doc.Site, access, made.Dial), clock: clock,
 	}
 	o.run.Rehearsal, o.run.AutoApprove = true, true
 	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
@@ -203,40 +195,11 @@ func (a *app) rehearsed(ctx context.Context, o *rehearseOptions) (s *snapshot.Sn
 		s, from, err = a.observe(ctx, o.source, doc)
 		return s, doc, from, err
 	}
-	s, err = openSnapshot(o.file)
+	s, err = labsite.ReadSnapshot(o.file)
 	if err != nil {
 		return nil, nil, "", err
 	}
 	return s, doc, o.file, nil
-}
-
-// inventoryOf writes the inventory of a cluster that no site describes.
-func inventoryOf(s *snapshot.Snapshot, dir string) ([]string, error) {
-	conf, err := s.Conf()
-	if err != nil {
-		return nil, err
-	}
-	name := s.Cluster
-	if name == "" {
-		name = "cluster"
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "cluster %q {\n", name)
-	for _, n := range s.Nodes {
-		var links []string
-		votes := 1
-		if conf != nil {
-			entry, _ := conf.Node(n.Name)
-			for _, link := range entry.LinkNumbers() {
-				links = append(links, fmt.Sprintf("%q", entry.Links[link]))
-			}
-			votes = entry.Votes
-		}
-		fmt.Fprintf(&b, "  node %q {\n    address = %q\n    links   = [%s]\n    votes   = %d\n  }\n", n.Name, n.Address, strings.Join(links, ", "), votes)
-	}
-	b.WriteString("}\n")
-	file := filepath.Join(dir, "site.hcl")
-	return []string{file}, os.WriteFile(file, []byte(b.String()), 0o600)
 }
 
 // limits are what no simulation shows; it is said before every rehearsal.
@@ -320,4 +283,20 @@ func (a *app) closeRehearsal(id, file string) error {
 	}
 	const mode = 0o644 // it is made to be shown; secrets are masked in the journal already
 	return renameio.WriteFile(file, out.Bytes(), mode)
+}
+
+// parseFaults reads the values of --fault.
+func (a *app) parseFaults(texts []string) ([]lab.Fault, error) {
+	var out []lab.Fault
+	for _, text := range texts {
+		f, err := labsite.ParseFault(text)
+		if err != nil {
+			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/rehearse.md", text, err)
+		}
+		if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
+			return nil, err
+		}
+		out = append(out, f)
+	}
+	return out, nil
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lua"
@@ -215,7 +216,7 @@ func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome,
 // AddFault plans a fault, or makes it happen.
 func (l *testLab) AddFault(_ context.Context, f luatest.Fault) (luatest.Planned, error) {
 	planned := lab.Fault{Kind: f.Kind, Target: f.Host, Value: f.Value, Match: f.Match, Phase: f.Phase, Nth: f.Nth, Every: f.Every, Chance: f.Chance, After: f.After}
-	if err := l.bench.app.checkFault(&planned); err != nil {
+	if err := labsite.CheckFault(&planned, l.bench.app.global.inventory); err != nil {
 		return nil, err
 	}
 	id, err := l.made.AddFault(planned)
@@ -246,14 +247,14 @@ func (f *testFault) Clear() error { return f.lab.ClearFault(f.id) }
 
 // AddGuest puts a guest on a node.
 func (l *testLab) AddGuest(ctx context.Context, t map[string]lua.Value) error {
-	node, one, high, err := testGuest(t)
+	g, err := testGuest(t)
 	if err != nil {
 		return err
 	}
-	if high != nil {
-		return fmt.Errorf("%d: the HA manager learns of it by ha-manager add, or by the module ha_resource", one.ID)
+	if g.HA != nil {
+		return fmt.Errorf("%d: the HA manager learns of it by ha-manager add, or by the module ha_resource", g.Spec.ID)
 	}
-	return l.made.AddGuest(ctx, node, one)
+	return l.made.AddGuest(ctx, g.Node, g.Spec)
 }
 
 // Power switches a machine.
@@ -261,7 +262,7 @@ func (l *testLab) Power(host string, on bool) error {
 	m := l.made.Machine(host)
 	switch {
 	case m == nil:
-		return fmt.Errorf("the lab has no host %q; it has %s", host, labHosts(l.made.Spec()))
+		return fmt.Errorf("the lab has no host %q; it has %s", host, labsite.HostNames(l.made.Spec()))
 	case on:
 		m.PowerOn()
 	default:

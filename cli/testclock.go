@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/labsite"
 )
 
 // clock is the time of the runs of a test. Their scripts see the same time of day as the nodes.
 func (l *testLab) clock(p *pace) engine.Clock {
-	simulated := practiceClock(l.made, l.bench.app.Now)
+	simulated := labsite.Clock(l.made, l.bench.app.Now)
 	return engine.Clock{Now: func() time.Time { return simulated.Now().Add(l.made.Skipped()) }, Sleep: p.sleep, Wall: l.made.TimeOfDay}
 }
 

@@ -36,19 +36,19 @@ func TestGuestsOfTestsAreReadAsPeopleWriteThem(t *testing.T) {
 		{map[string]any{"id": 100.0, "node": "pve1", "disk": "shared"}, "disk=shared: use the form storage:GiB"},
 		{map[string]any{"id": 100.0, "node": "pve1", "ha": 3.0}, "ha must be true or a table"},
 	} {
-		_, _, _, err := testGuest(c.guest)
+		_, err := testGuest(c.guest)
 		require.ErrorContains(t, err, c.want)
 	}
-	node, spec, high, err := testGuest(map[string]any{
+	g, err := testGuest(map[string]any{
 		"id": 1000000.0, "node": "pve2", "type": "lxc", "tags": []any{"a", "b"}, "disk": []any{"shared:8", "shared:9"}, "running": false, "ha": map[string]any{"group": "g"},
 	})
 	require.NoError(t, err)
-	require.Equal(t, "pve2", node)
-	require.Equal(t, 1000000, spec.ID)
-	require.False(t, spec.Running)
-	require.Equal(t, []string{"a", "b"}, spec.Tags)
-	require.Len(t, spec.Disks, 2)
-	require.Equal(t, map[string]string{"state": "started", "group": "g"}, high)
+	require.Equal(t, "pve2", g.Node)
+	require.Equal(t, 1000000, g.Spec.ID)
+	require.False(t, g.Spec.Running)
+	require.Equal(t, []string{"a", "b"}, g.Spec.Tags)
+	require.Len(t, g.Spec.Disks, 2)
+	require.Equal(t, map[string]string{"state": "started", "group": "g"}, g.HA)
 }
 
 // TestTestsLeaveNothingBehind ends tests in every way: well, with a failure, at their deadline while a command hangs.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/snapshot"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lua/luatest"
 )
 
@@ -23,7 +23,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 			return errors.New("a snapshot cannot be combined with fresh, guests, ceph, qdevice or files")
 		}
 		var err error
-		if copied, err = openSnapshot(b.place(o.Snapshot)); err != nil {
+		if copied, err = labsite.ReadSnapshot(b.place(o.Snapshot)); err != nil {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 		l.site.paths = []string{b.place(o.Site)}
 	case copied != nil && len(b.sites) == 0:
 		var err error
-		if l.site.paths, err = inventoryOf(copied, l.dir); err != nil {
+		if l.site.paths, err = labsite.WriteInventory(copied, l.dir); err != nil {
 			return err
 		}
 	case len(b.sites) == 0:
@@ -54,17 +54,14 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	}
 	l.doc = doc
 	b.app.secrets.Add(doc.Secrets...)
+	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed)}
 	if copied != nil {
-		return l.copy(ctx, copied, o)
-	}
-	release, err := testRelease(o.PVE)
-	if err != nil {
+		l.made, _, err = labsite.Copy(ctx, copied, doc.Site, options)
 		return err
 	}
-	spec := labSpec(doc.Site, release, idleSpeed, uint64(o.Seed))
-	addBackends(&spec, doc)
-	for i := range spec.Hosts {
-		spec.Hosts[i].Updates = o.Updates
+	options.Updates = o.Updates
+	if options.Release, err = testRelease(o.PVE); err != nil {
+		return err
 	}
 	clusters := doc.Site.Clusters
 	switch {
@@ -72,18 +69,22 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 		if ofCluster(o) {
 			return errors.New("guests, ceph, qdevice and files need a formed cluster, and this lab has none")
 		}
-		l.made, err = startedLab(ctx, spec, nil)
+		l.made, err = labsite.Fresh(ctx, doc, options)
 		return err
 	case len(clusters) > 1:
 		return fmt.Errorf("the site has %d clusters, and a lab can form only one: set fresh = true", len(clusters))
 	case len(clusters[0].Nodes) == 0:
 		return fmt.Errorf("cluster %s has no nodes", clusters[0].Name)
 	}
-	g, err := grow(spec, doc.Site, clusters[0], o)
-	if err != nil {
-		return err
+	setup := labsite.Setup{Ceph: o.Ceph, QDevice: o.QDevice, Files: o.Files}
+	for _, table := range o.Guests {
+		g, err := testGuest(table)
+		if err != nil {
+			return fmt.Errorf("guests: %w", err)
+		}
+		setup.Guests = append(setup.Guests, g)
 	}
-	l.made, err = startedLab(ctx, g.spec, &g.formed)
+	l.made, err = labsite.Formed(ctx, doc, clusters[0], setup, options)
 	return err
 }
 
@@ -92,45 +93,27 @@ func ofCluster(o luatest.Options) bool {
 	return len(o.Guests) > 0 || o.Ceph || o.QDevice != "" || len(o.Files) > 0
 }
 
-// copy makes a lab of a snapshot.
-func (l *testLab) copy(ctx context.Context, s *snapshot.Snapshot, o luatest.Options) error {
-	if err := sameNodes(s, l.doc); err != nil {
-		return err
-	}
-	c, err := copyOf(s, l.doc.Site, idleSpeed, uint64(o.Seed))
-	if err != nil {
-		return err
-	}
-	l.made, err = c.build(ctx)
-	return err
-}
-
-// startedLab makes a lab, starts it, and forms its cluster unless that is nil.
-func startedLab(ctx context.Context, spec lab.Spec, formed *lab.Formed) (*lab.Lab, error) {
-	made, err := lab.New(spec)
-	if err != nil {
-		return nil, fmt.Errorf("the site cannot be simulated: %w", err)
-	}
-	if err = made.Start(ctx); err == nil && formed != nil {
-		err = made.Form(ctx, *formed)
-	}
-	if err != nil {
-		made.Close()
-		return nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
-	}
-	return made, nil
-}
-
 // testRelease is the version that a test means by "8" or "9".
 func testRelease(version string) (string, error) {
 	switch version {
 	case "9":
-		return defaultRelease, nil
+		return labsite.DefaultRelease, nil
 	case "8":
 		return "8.4.14", nil
 	}
 	if dots := strings.Count(version, "."); dots != 1 && dots != 2 {
-		return "", fmt.Errorf("pve: %q must be 8, 9, or a version such as %q", version, defaultRelease)
+		return "", fmt.Errorf("pve: %q must be 8, 9, or a version such as %q", version, labsite.DefaultRelease)
 	}
 	return version, nil
+}
+
+// madeUpSite is the inventory of a cluster that no site describes.
+func madeUpSite(o luatest.Options) string {
+	var b strings.Builder
+	b.WriteString("cluster \"lab\" {\n")
+	for i := 1; i <= o.Nodes; i++ {
+		fmt.Fprintf(&b, "  node \"pve%d\" {\n    address = \"192.0.2.%d\"\n    links   = [\"10.0.1.%d\", \"10.0.2.%d\"]\n    vars    = { ceph = \"10.0.3.%d\" }\n  }\n", i, 10+i, i, i, i)
+	}
+	b.WriteString("}\n")
+	return b.String()
 }

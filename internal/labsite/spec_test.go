@@ -1,4 +1,4 @@
-package cli
+package labsite
 
 import (
 	"net/netip"
@@ -26,5 +26,5 @@ func TestLabHostsHaveTheAddressesThatTheirVariablesName(t *testing.T) {
 	}}
 	require.Equal(t, []string{"10.0.3.1"}, labAddresses(site, site.Hosts[0]))
 	require.Equal(t, []string{"10.0.3.2"}, labAddresses(site, site.Hosts[1]))
-	require.NoError(t, labSpec(site, defaultRelease, 1, 1).Validate())
+	require.NoError(t, labSpec(site, DefaultRelease, 1, 1).Validate())
 }

@@ -1,11 +1,16 @@
-package cli
+package labsite
 
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/lab"
 )
@@ -13,24 +18,8 @@ import (
 // faultPart is the beginning of a part of --fault that is not part of the value before it: phases have colons, too.
 var faultPart = regexp.MustCompile(`^(value|match|phase|nth|chance|after)=|^every$`)
 
-// parseFaults reads the values of --fault.
-func (a *app) parseFaults(texts []string) ([]lab.Fault, error) {
-	var out []lab.Fault
-	for _, text := range texts {
-		f, err := parseFault(text)
-		if err != nil {
-			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/rehearse.md", text, err)
-		}
-		if err := a.checkFault(&f); err != nil {
-			return nil, err
-		}
-		out = append(out, f)
-	}
-	return out, nil
-}
-
-// parseFault reads KIND:HOST[:VALUE][:WHEN…].
-func parseFault(text string) (lab.Fault, error) {
+// ParseFault reads KIND:HOST[:VALUE][:WHEN…].
+func ParseFault(text string) (lab.Fault, error) {
 	words := strings.Split(text, ":")
 	f := lab.Fault{Kind: words[0]}
 	if f.Kind == "" {
@@ -85,4 +74,40 @@ func setFault(f *lab.Fault, key, value string) (err error) {
 		return fmt.Errorf("%s=%s is not understood", key, value)
 	}
 	return nil
+}
+
+// CheckFault explains what is easily mistaken, and respells a duration for the lab, which checks the rest.
+// sitePaths are for the command that an error suggests.
+func CheckFault(f *lab.Fault, sitePaths []string) error {
+	var kinds []string
+	for _, k := range lab.FaultKinds() {
+		kinds = append(kinds, k.Name)
+		if k.Name == f.Kind && strings.Contains(k.Value, "duration") {
+			if d, err := input.Duration(f.Value); err == nil { // the lab knows only Go's spelling, and reports the rest
+				f.Value = inGoSpelling(f.Value, d)
+			}
+		}
+	}
+	switch {
+	case !slices.Contains(kinds, f.Kind):
+		return controller.Invalid("there is no fault %q.%s\nSee: pxrun lab fault list", f.Kind, diag.DidYouMean(f.Kind, kinds))
+	case f.Kind == "partition" && f.Value == "":
+		groups := f.Target
+		if !strings.Contains(groups, "|") {
+			groups = "pve1,pve2|pve3"
+		}
+		files := ""
+		for _, p := range sitePaths {
+			files += " -i " + shellescape.Quote(p)
+		}
+		return controller.Invalid("partition takes groups of hosts with | between them as its value\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
+	}
+	return nil
+}
+
+func inGoSpelling(text string, d time.Duration) string {
+	if _, err := time.ParseDuration(text); err == nil {
+		return text
+	}
+	return d.String()
 }

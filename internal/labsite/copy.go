@@ -1,4 +1,4 @@
-package cli
+package labsite
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/snapshot"
@@ -50,7 +51,7 @@ func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint
 	}
 	i := slices.IndexFunc(s.Nodes, func(n snapshot.Node) bool { return n.Online && n.Version != "" })
 	if i < 0 {
-		return nil, invalid("the snapshot has no node that was read")
+		return nil, controller.Invalid("the snapshot has no node that was read")
 	}
 	for _, n := range s.Nodes {
 		c.node(n, s.Nodes[i], conf)
@@ -404,4 +405,13 @@ func (c *copied) inventDisk(o snapshot.OSD) string {
 	c.spec.Hosts[i].Disks = append(c.spec.Hosts[i].Disks, made)
 	c.note("the disks of some OSDs are not known: the rehearsal gives them disks of the same size")
 	return "/dev/disk/by-id/" + made.ID
+}
+
+// update gives the repositories more than the snapshot knows of.
+func (c *copied) update(words []string) {
+	for i := range c.spec.Hosts {
+		if h := &c.spec.Hosts[i]; h.PVE != "" {
+			h.Updates = append(h.Updates, words...)
+		}
+	}
 }

@@ -1,11 +1,10 @@
-package cli
+package labsite
 
 import (
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/inventory"
@@ -14,22 +13,24 @@ import (
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
 	labstorage "github.com/pxrun/pxrun/lab/storage"
-	"github.com/pxrun/pxrun/lua"
-	"github.com/pxrun/pxrun/lua/luatest"
 )
 
-// madeUpSite is the inventory of a cluster that no site describes.
-func madeUpSite(o luatest.Options) string {
-	var b strings.Builder
-	b.WriteString("cluster \"lab\" {\n")
-	for i := 1; i <= o.Nodes; i++ {
-		fmt.Fprintf(&b, "  node \"pve%d\" {\n    address = \"192.0.2.%d\"\n    links   = [\"10.0.1.%d\", \"10.0.2.%d\"]\n    vars    = { ceph = \"10.0.3.%d\" }\n  }\n", i, 10+i, i, i, i)
-	}
-	b.WriteString("}\n")
-	return b.String()
+// Setup is what a formed cluster has besides its nodes and a shared storage.
+type Setup struct {
+	Ceph    bool
+	QDevice string // the host that is the arbiter, which is added if the site lacks it; "" for none
+	Guests  []Guest
+	Files   map[string]string // by their path in /etc/pve
 }
 
-// Machines that a test's cluster has besides those of its site, in the range for benchmarks, which no real network uses.
+// Guest is a guest of a formed cluster.
+type Guest struct {
+	Node string
+	Spec guest.Spec
+	HA   map[string]string // the properties of its HA resource; nil if it has none
+}
+
+// Machines that a formed cluster has besides those of its site, in the range for benchmarks, which no real network uses.
 const (
 	sharedName, sharedAddress   = "lab-storage", "198.18.255.1"
 	sharedExport                = "/srv/shared"
@@ -44,14 +45,15 @@ type grown struct {
 	site    *inventory.Site
 	cluster *inventory.Cluster
 	nodes   []inventory.Host
-	options luatest.Options
+	setup   Setup
+	release string
 
 	spec   lab.Spec
 	formed lab.Formed
 }
 
-func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o luatest.Options) (*grown, error) {
-	g := &grown{site: site, cluster: cluster, options: o, spec: spec, formed: lab.Formed{Files: map[string]string{}, HA: map[string]string{}, Guests: map[string][]guest.Spec{}}}
+func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Setup, release string) (*grown, error) {
+	g := &grown{site: site, cluster: cluster, setup: o, release: release, spec: spec, formed: lab.Formed{Files: map[string]string{}, HA: map[string]string{}, Guests: map[string][]guest.Spec{}}}
 	for _, name := range cluster.Nodes {
 		if h, ok := site.Host(name); ok {
 			g.nodes = append(g.nodes, h)
@@ -165,7 +167,7 @@ func (g *grown) corosync(device string) string {
 func (g *grown) ceph() *labceph.Formed {
 	f := &labceph.Formed{Packages: map[string]string{}, ActiveManager: g.nodes[0].Name}
 	version := "19.2.3-pve2"
-	if strings.HasPrefix(g.options.PVE, "8") {
+	if strings.HasPrefix(g.release, "8") {
 		version = "19.2.1-pve3"
 	}
 	var addresses []string
@@ -222,16 +224,13 @@ func around(address string) string {
 	return netip.PrefixFrom(a, bits).Masked().String()
 }
 
-// guests puts the test's guests on their nodes, and under the HA manager.
+// guests puts the guests on their nodes, and under the HA manager.
 func (g *grown) guests() error {
 	resources := ""
-	for _, t := range g.options.Guests {
-		node, one, high, err := testGuest(t)
-		if err != nil {
-			return fmt.Errorf("guests: %w", err)
-		}
+	for _, placed := range g.setup.Guests {
+		node, one, high := placed.Node, placed.Spec, placed.HA
 		if !slices.Contains(g.cluster.Nodes, node) {
-			return fmt.Errorf("guests: %d: node %q is not in cluster %s, which has %s", one.ID, node, g.cluster.Name, list(g.cluster.Nodes))
+			return fmt.Errorf("guests: %d: node %q is not in cluster %s, which has %s", one.ID, node, g.cluster.Name, strings.Join(g.cluster.Nodes, ", "))
 		}
 		g.formed.Guests[node] = append(g.formed.Guests[node], one)
 		if high != nil {
@@ -250,59 +249,4 @@ func (g *grown) guests() error {
 		g.formed.HA["resources.cfg"] = resources
 	}
 	return nil
-}
-
-// testGuest reads a guest of a test: its node, what it is, and how the HA manager keeps it, nil if it does not.
-func testGuest(t map[string]lua.Value) (node string, one guest.Spec, high map[string]string, err error) {
-	node, _ = t["node"].(string)
-	id, isNumber := t["id"].(float64)
-	if node == "" || !isNumber {
-		return "", one, nil, fmt.Errorf("a guest needs its id and node, as in {id = 100, node = \"pve1\"}")
-	}
-	words := []string{"running=1"}
-	if t["template"] == true {
-		words = nil
-	}
-	for _, key := range slices.Sorted(maps.Keys(t)) {
-		switch v := t[key].(type) {
-		case []lua.Value:
-			if key == "tags" {
-				words = append(words, "tags="+joined(v, ";"))
-				continue
-			}
-			for _, item := range v {
-				words = append(words, key+"="+luatest.Word(item))
-			}
-		default:
-			if !slices.Contains([]string{"id", "node", "ha"}, key) {
-				words = append(words, key+"="+luatest.Word(v))
-			}
-		}
-	}
-	if one, err = guest.ParseSpec(strconv.FormatFloat(id, 'f', -1, 64), words); err != nil {
-		return "", one, nil, err
-	}
-	switch ha := t["ha"].(type) {
-	case bool:
-		if ha {
-			high = map[string]string{"state": "started"}
-		}
-	case map[string]lua.Value:
-		high = map[string]string{"state": "started"}
-		for key, v := range ha {
-			high[key] = luatest.Word(v)
-		}
-	case nil:
-	default:
-		return "", one, nil, fmt.Errorf("%d: ha must be true or a table such as {group = \"db\"}", one.ID)
-	}
-	return node, one, high, nil
-}
-
-func joined(items []lua.Value, separator string) string {
-	words := make([]string, len(items))
-	for i, item := range items {
-		words[i] = luatest.Word(item)
-	}
-	return strings.Join(words, separator)
 }

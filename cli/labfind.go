@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// labDir is where the lab of a site is kept.
+func (a *app) labDir(doc *runbooks.Document) (string, error) {
+	state, err := a.stateDir()
+	if err != nil {
+		return "", err
+	}
+	return labsite.Dir(state, doc)
+}
+
+// runningLab finds the lab of a site if one runs; else the error is lab.ErrNoLab.
+func (a *app) runningLab(ctx context.Context, doc *runbooks.Document) (lab.Access, error) {
+	if a.practice != nil {
+		return a.practice.access, nil
+	}
+	if _, err := a.stateDir(); err != nil {
+		return lab.Access{}, lab.ErrNoLab // a running lab is found only through the state folder
+	}
+	dir, err := a.labDir(doc)
+	if err != nil {
+		return lab.Access{}, err
+	}
+	access, err := lab.LoadAccess(dir)
+	if err != nil {
+		return lab.Access{}, err
+	}
+	if _, err := access.Faults(ctx); err != nil { // any answer will do, and its status lists every guest
+		return lab.Access{}, err
+	}
+	return access, nil
+}
+
+// labRuns reports whether there is a lab to go on with.
+func (a *app) labRuns(ctx context.Context, doc *runbooks.Document) bool {
+	_, err := a.runningLab(ctx, doc)
+	return err == nil
+}
+
+// labFor finds the running lab of a site, or makes one in this process that stop takes down.
+func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string, speed float64) (_ *labsite.Access, stop func(), err error) {
+	running, err := a.runningLab(ctx, doc)
+	if err == nil {
+		for _, h := range doc.Site.Hosts {
+			if !slices.ContainsFunc(running.Spec.Hosts, func(s lab.HostSpec) bool { return s.Name == h.Name }) {
+				return nil, nil, invalid("the running lab has no host %q: the files have changed since it was started.\nStart it again: pxrun lab down, pxrun lab up", h.Name)
+			}
+		}
+		return labsite.NewAccess(doc.Site, running, running.Dial), nil, nil
+	}
+	if !errors.Is(err, lab.ErrNoLab) {
+		return nil, nil, err
+	}
+	a.noteTemporaryLab(doc)
+	return labsite.Temporary(ctx, doc, labsite.Options{Release: release, Speed: speed, Seed: 1})
+}

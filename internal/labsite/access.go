@@ -1,0 +1,109 @@
+package labsite
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Dialer connects to a machine of a lab by its name.
+type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// Access is a lab as the SSH client needs it.
+type Access struct {
+	IdentityFile, KnownHostsFile string
+	Site                         *inventory.Site // as it is reached in the lab
+	dial                         Dialer
+	names                        map[string]string // address in the inventory → name in the lab
+}
+
+// DialContext connects to the machine of the lab that stands for an address of the inventory.
+func (l *Access) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	if name, ok := l.names[host]; ok {
+		host = name
+	}
+	conn, err := l.dial(ctx, network, net.JoinHostPort(host, port))
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return nil, &net.OpError{Op: failed.Op, Net: failed.Net, Addr: wantedAddr(addr), Err: failed.Err} // the address that the site knows
+	}
+	return conn, err
+}
+
+// wantedAddr is an address that is only shown.
+type wantedAddr string
+
+func (a wantedAddr) Network() string { return "tcp" }
+func (a wantedAddr) String() string  { return string(a) }
+
+// NewAccess prepares an inventory for a lab: what concerns the real machines' keys is left out, everything else
+// stays as it is.
+func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
+	l := &Access{IdentityFile: keys.IdentityFile, KnownHostsFile: keys.KnownHosts, dial: dial, names: map[string]string{}}
+	inLab := *site
+	inLab.Hosts = slices.Clone(site.Hosts)
+	for i := range inLab.Hosts {
+		h := &inLab.Hosts[i]
+		if _, taken := l.names[h.Address]; !taken {
+			l.names[h.Address] = h.Name
+		}
+		h.SSH.IdentityFiles, h.SSH.Certificate, h.SSH.KnownHosts, h.SSH.HostKey = nil, "", nil, ""
+		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
+		h.Address = labAddress(site, i)
+		l.names[h.Address] = h.Name
+	}
+	l.Site = &inLab
+	return l
+}
+
+// Dir is where the lab of a site is kept in a state folder: one for each folder that sites lie in.
+func Dir(state string, doc *runbooks.Document) (string, error) {
+	if len(doc.Names) == 0 {
+		return "", controller.Invalid("the site has no files")
+	}
+	folder, err := filepath.Abs(filepath.Dir(doc.Names[0]))
+	if err != nil {
+		return "", err
+	}
+	if real, err := filepath.EvalSymlinks(folder); err == nil {
+		folder = real
+	}
+	sum := sha256.Sum256([]byte(folder))
+	return filepath.Join(state, "lab", filepath.Base(folder)+"-"+hex.EncodeToString(sum[:4])), nil
+}
+
+// Temporary starts a fresh lab in this process. stop takes it down and removes its files.
+func Temporary(ctx context.Context, doc *runbooks.Document, o Options) (_ *Access, stop func(), err error) {
+	made, err := Fresh(ctx, doc, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	dir, err := os.MkdirTemp("", "pxrun-lab-")
+	if err != nil {
+		made.Close()
+		return nil, nil, err
+	}
+	stop = func() {
+		made.Close()
+		_ = os.RemoveAll(dir)
+	}
+	keys, err := made.Access(dir)
+	if err != nil {
+		stop()
+		return nil, nil, err
+	}
+	return NewAccess(doc.Site, keys, made.Dial), stop, nil
+}

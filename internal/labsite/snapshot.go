@@ -1,0 +1,67 @@
+package labsite
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/snapshot"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// ReadSnapshot reads a file of pxrun snapshot.
+func ReadSnapshot(file string) (*snapshot.Snapshot, error) {
+	text, err := input.Load(file, input.Text)
+	if err != nil {
+		return nil, controller.Invalid("%w", err)
+	}
+	s, err := snapshot.Parse(text)
+	if err != nil {
+		return nil, controller.Invalid("%s: %w", file, err)
+	}
+	return s, nil
+}
+
+// sameNodes refuses a site whose cluster is not the one of the snapshot.
+func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
+	for _, c := range site.Clusters {
+		for _, name := range c.Nodes {
+			if _, ok := s.Node(name); !ok {
+				return controller.Invalid("node %q of the site is not in the snapshot of cluster %q: the files and the snapshot are of different clusters, or the node has not joined yet.\nTake the snapshot again: pxrun snapshot", name, s.Cluster)
+			}
+		}
+	}
+	return nil
+}
+
+// WriteInventory writes the inventory of a cluster that no site describes into dir, and returns its files.
+func WriteInventory(s *snapshot.Snapshot, dir string) ([]string, error) {
+	conf, err := s.Conf()
+	if err != nil {
+		return nil, err
+	}
+	name := s.Cluster
+	if name == "" {
+		name = "cluster"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "cluster %q {\n", name)
+	for _, n := range s.Nodes {
+		var links []string
+		votes := 1
+		if conf != nil {
+			entry, _ := conf.Node(n.Name)
+			for _, link := range entry.LinkNumbers() {
+				links = append(links, fmt.Sprintf("%q", entry.Links[link]))
+			}
+			votes = entry.Votes
+		}
+		fmt.Fprintf(&b, "  node %q {\n    address = %q\n    links   = [%s]\n    votes   = %d\n  }\n", n.Name, n.Address, strings.Join(links, ", "), votes)
+	}
+	b.WriteString("}\n")
+	file := filepath.Join(dir, "site.hcl")
+	return []string{file}, os.WriteFile(file, []byte(b.String()), 0o600)
+}

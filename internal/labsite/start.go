@@ -1,0 +1,120 @@
+package labsite
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/snapshot"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Defaults of labs. A join takes 20 s of a node's time; at this speed it is watched without waiting for it.
+const (
+	DefaultSpeed   = 20
+	DefaultRelease = "9.1.8"
+)
+
+// Options are what every kind of lab is made with.
+type Options struct {
+	Release string  // of Proxmox VE; a copy has that of its snapshot
+	Speed   float64 // how many times faster than real time it runs
+	Seed    uint64
+	Updates []string // what the repositories offer; in a copy, besides what the snapshot knows of
+	// SkipFindings leaves out of a copy what matters only to a major upgrade, which takes time to copy.
+	SkipFindings bool
+}
+
+// Fresh starts a lab in which nodes are freshly installed and in no cluster.
+func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
+	return start(ctx, "inventory", siteSpec(doc, o))
+}
+
+// Formed starts a lab in which one cluster of the site is in service.
+func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s Setup, o Options) (*lab.Lab, error) {
+	g, err := grow(siteSpec(doc, o), doc.Site, c, s, o.Release)
+	if err != nil {
+		return nil, err
+	}
+	return start(ctx, "inventory", g.spec, g.formed)
+}
+
+// Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
+func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
+	spec, clusters, err := sampleSpec(siteSpec(doc, o), doc.Site, o)
+	if err != nil {
+		return nil, err
+	}
+	return start(ctx, "inventory", spec, clusters...)
+}
+
+// Copy starts a lab in the state of a snapshot, with the site's other hosts. notes say what it lacks of the original.
+func Copy(
+	ctx context.Context, s *snapshot.Snapshot, site *inventory.Site, o Options,
+) (_ *lab.Lab, notes []string, err error) {
+	if err := sameNodes(s, site); err != nil {
+		return nil, nil, err
+	}
+	c, err := copyOf(s, site, o.Speed, o.Seed)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.update(o.Updates)
+	if o.SkipFindings {
+		c.surveyed = nil
+	}
+	made, err := start(ctx, "cluster", c.spec, c.formed)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := c.copyUpgrade(ctx, made); err != nil {
+		made.Close()
+		return nil, nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
+	}
+	return made, c.notes, nil
+}
+
+// siteSpec describes the hosts of a site, with what its storage tasks need.
+func siteSpec(doc *runbooks.Document, o Options) lab.Spec {
+	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
+	addBackends(&spec, doc)
+	for i := range spec.Hosts {
+		spec.Hosts[i].Updates = o.Updates
+	}
+	return spec
+}
+
+// start makes a lab, starts it and forms its clusters. source names what spec was made of, for errors.
+func start(ctx context.Context, source string, spec lab.Spec, clusters ...lab.Formed) (*lab.Lab, error) {
+	made, err := lab.New(spec)
+	if err != nil {
+		return nil, controller.Invalid("the %s cannot be simulated: %w", source, err)
+	}
+	if err := made.Start(ctx); err != nil {
+		made.Close()
+		return nil, err
+	}
+	for _, c := range clusters {
+		if err := made.Form(ctx, c); err != nil {
+			made.Close()
+			if c.Node != "" {
+				return nil, fmt.Errorf("the cluster of %s cannot be simulated: %w", c.Node, err)
+			}
+			return nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
+		}
+	}
+	return made, nil
+}
+
+// Clock goes by the time of a lab: what a run waits for passes as fast, and durations are those that the nodes would take.
+func Clock(made *lab.Lab, now func() time.Time) engine.Clock {
+	began, zero := now(), made.Clock().Elapsed()
+	return engine.Clock{
+		Now:   func() time.Time { return began.Add(made.Clock().Elapsed() - zero) },
+		Sleep: made.Clock().Sleep,
+	}
+}
