@@ -181,6 +181,33 @@ func TestLinksOfDocumentsLeadSomewhere(t *testing.T) {
 	})
 }
 
+// A section sign cites docs/internals, unless its line names an RFC.
+func TestCitationsOfTheReferenceLeadSomewhere(t *testing.T) {
+	citation := regexp.MustCompile(`§ ?(\d+(?:\.\d+)*)`)
+	sections, cited := map[string]bool{}, map[string][]string{}
+	texts(t, func(path, text string) {
+		for line := range strings.Lines(text) {
+			if !strings.Contains(line, "§") || strings.Contains(line, "RFC") {
+				continue
+			}
+			for _, m := range citation.FindAllStringSubmatch(line, -1) {
+				if !strings.HasPrefix(path, "docs/internals/") || !strings.HasPrefix(line, "#") {
+					cited[m[1]] = append(cited[m[1]], path)
+					continue
+				}
+				require.False(t, sections[m[1]], "%s: section %s exists twice", path, m[1])
+				sections[m[1]] = true
+			}
+		}
+	})
+	require.NotEmpty(t, cited)
+	for number, paths := range cited {
+		if !sections[number] {
+			t.Errorf("docs/internals has no section %s, which is cited in %s", number, strings.Join(paths, ", "))
+		}
+	}
+}
+
 func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 	calls := regexp.MustCompile(`\b(engine\.New|runbooks\.Load)\(`)
 	var callers []string

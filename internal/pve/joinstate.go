@@ -53,7 +53,7 @@ type JoinState struct {
 	Look string
 	// Remedy is what a person would do, with the commands.
 	Remedy string
-	// Resumable says that the reference calls it safe to go on from here without asking.
+	// Resumable says that it is safe to go on from here without asking (reference §3.11).
 	Resumable bool
 }
 

@@ -17,7 +17,7 @@ type QuorumStatus struct {
 	Total    int    `json:"total"`
 	Quorum   int    `json:"quorum"`
 	Blocked  bool   `json:"blocked,omitempty"`
-	// Flags are words such as Quorate and Qdevice. The second stays after a QDevice was removed (records 07): only
+	// Flags are words such as Quorate and Qdevice. The second stays after a QDevice was removed (reference §3.8): only
 	// corosync.conf says whether one is configured.
 	Flags []string `json:"flags,omitempty"`
 	// Members are the nodes of this partition. Nodes outside of it are not listed.

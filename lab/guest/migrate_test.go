@@ -65,7 +65,7 @@ func TestOfflineMigration(t *testing.T) {
 	})
 }
 
-// Every row of the reference's table of refusals is reached by what causes it.
+// Every refusal of a migration (reference §6.2) is reached by what causes it.
 func TestRefusals(t *testing.T) {
 	disk := func(storage string) []guest.Disk { return []guest.Disk{{Storage: storage, SizeGiB: 4}} }
 	type refusal struct {

@@ -82,7 +82,7 @@ func (r *deviceRun) off(ctx context.Context, t module.Target, host string) error
 			return fmt.Errorf("%s: take the QDevice off: %w", host, err)
 		}
 	}
-	// The flags still speak of a QDevice afterwards: only the configuration tells (records 07).
+	// The flags still speak of a QDevice afterwards: only the configuration tells (reference §3.8).
 	failed := map[string]bool{}
 	err = r.await(ctx, t, "the QDevice is off on every node", pve.Options{}, func(s pve.NodeState) error {
 		failed[s.Host] = daemonFailed(s)

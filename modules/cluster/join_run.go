@@ -47,7 +47,7 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 }
 
 // look reads the joining node and the members. The connections that are made here are the ones that the join is
-// followed on: while it runs, new logins with a key are refused, and the caller is banned for trying (records 01b, 15).
+// followed on: while it runs, new logins with a key are refused, and the caller is banned for trying (reference §1.4).
 func (r *joinRun) look(ctx context.Context, t module.Target, host string) (pve.NodeState, []pve.NodeState, error) {
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
 	node, ok := stateOf(states, host)

@@ -149,7 +149,7 @@ func listed(what string, guests []string) string {
 }
 
 // wantsMaintenance reports whether the HA manager has anything to do with the node, and whether maintenance is still to be asked
-// for. Without resources no CRM would take the command (reference §5.6).
+// for. Without resources there is nothing to move, and before 8.3 no CRM would take the command (reference §5.6).
 func (e emptying) wantsMaintenance() (used, enter bool) {
 	if e.w.HA == nil || len(e.w.HA.Resources) == 0 {
 		return false, false

@@ -15,7 +15,7 @@ import (
 // lock is how long apt waits for dpkg's lock.
 const lock = "DPkg::Lock::Timeout=300"
 
-// The defaults of the room that an upgrade wants, in MiB (reference §7.6).
+// mib is the unit of the free space that an upgrade needs (reference §7.6).
 const mib = 1 << 20
 
 func packageProbes(t module.Target) []module.Probe {

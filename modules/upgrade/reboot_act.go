@@ -78,7 +78,7 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 }
 
 // sendScript restarts the node ($1: the boot id that it must still have) in two seconds, so that this command ends in order. The
-// note comes first. Both follow the node's HA shutdown policy, and guests are shut down in order (reference §7.5).
+// note comes first. The reboot follows the node's HA shutdown policy, and guests are shut down in order (reference §7.5).
 // Without AccuracySec the timer fires up to a minute after the gates were read (systemd.timer(5)).
 const sendScript = guest.RunningFunc + `set -e
 [ "$(cat /proc/sys/kernel/random/boot_id)" = "$1" ] || { echo "the node has been restarted meanwhile" >&2; exit 1; }

@@ -88,7 +88,7 @@ func TestReleases(t *testing.T) {
 	require.Empty(t, ceph.Offered(0, "x86_64"))
 }
 
-// healthy is the shape of the reference's sample.
+// healthy has the shape of ceph -s -f json (reference §8.4).
 const healthy = `{"fsid":"6f1c","health":{"status":"HEALTH_WARN","checks":{"OSDMAP_FLAGS":{"severity":"HEALTH_WARN","summary":{"message":"noout flag(s) set","count":1},"muted":false},"RECENT_CRASH":{"severity":"HEALTH_WARN","summary":{"message":"1 daemons have recently crashed","count":1},"muted":true}},"mutes":[]},"election_epoch":24,"quorum":[0,1,2],"quorum_names":["pve1","pve2","pve3"],"quorum_age":8000,"monmap":{"epoch":3,"min_mon_release_name":"squid","num_mons":3},"osdmap":{"epoch":120,"num_osds":6,"num_up_osds":6,"osd_up_since":1,"num_in_osds":6,"osd_in_since":1,"num_remapped_pgs":0},"pgmap":{"pgs_by_state":[{"state_name":"active+clean","count":128},{"state_name":"active+clean+scrubbing+deep","count":1}],"num_pgs":129,"num_pools":3,"num_objects":900,"data_bytes":1,"bytes_used":3,"bytes_avail":9,"bytes_total":12},"fsmap":{"epoch":1,"by_rank":[{"filesystem_id":1,"rank":0,"name":"pve1","status":"up:active","gid":4}],"up:standby":1},"mgrmap":{"available":true,"num_standbys":2,"modules":["restful"],"services":{}},"servicemap":{"epoch":1,"services":{}},"progress_events":{}}`
 
 func TestStatus(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 // placement foretells where the HA manager puts services: by node affinity with its priorities, resource affinity both ways,
-// and its scheduler (reference §5.5, §5.6). It decides itself, in the end.
+// and its scheduler (reference §5.1). It decides itself, in the end.
 type placement struct {
 	homes    map[string]map[int]int // by service: the nodes it may run on with their priorities
 	strict   map[string]bool

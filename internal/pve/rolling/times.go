@@ -9,7 +9,7 @@ import (
 
 // What is usual, in seconds, where nothing else is known.
 const (
-	usualWorkers   = 4 // of the HA manager and of bulk migrations (reference §11)
+	usualWorkers   = 4 // the HA manager's default for max_workers (reference §5.5)
 	usualPackage   = 1.5
 	usualUpgrade   = 20 // packages of Proxmox VE and Debian in a week or two
 	usualBoot      = 240.0
