@@ -61,6 +61,7 @@ var rules = []struct {
 	{"internal/scheduler", []string{"internal/report", "internal/sshx", "lab/…", "github.com/spf13/…"}, "schedules run through the controller"},
 	{"internal/server/…", []string{"lab/…", "github.com/spf13/…"}, "the server knows no flags or lab"},
 	{"internal/labsite", []string{"lua/…", "internal/report", "internal/sshx", "github.com/spf13/…"}, "labs are built from plain values, for any caller"},
+	{"internal/testbench", []string{"internal/sshx", "github.com/spf13/…"}, "tests reach commands and hosts through the program that they are given"},
 	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }
@@ -95,7 +96,7 @@ func TestPackagesImportOnlyWhatTheyMay(t *testing.T) {
 const testPackage = "internal/testkit/labkit"
 
 // simulating are the packages that may know of the lab.
-var simulating = []string{"cli", "internal/labsite", testPackage}
+var simulating = []string{"cli", "internal/labsite", "internal/testbench", testPackage}
 
 func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 	for _, p := range packages(t) {

@@ -26,7 +26,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 		return net, nil
 	}
 	if a.practice != nil && o.rehearsal == nil {
-		c.Clock, c.Jobs.Sleep = a.practice.clock, a.practice.clock.Sleep
+		c.Clock, c.Jobs.Sleep = a.practice.Clock, a.practice.Clock.Sleep
 	}
 	if a.InTerminal {
 		c.AskSecret = func(_ context.Context, question string) (string, error) { return a.askSecret(question) }

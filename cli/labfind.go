@@ -22,7 +22,7 @@ func (a *app) labDir(doc *runbooks.Document) (string, error) {
 // runningLab finds the lab of a site if one runs; else the error is lab.ErrNoLab.
 func (a *app) runningLab(ctx context.Context, doc *runbooks.Document) (lab.Access, error) {
 	if a.practice != nil {
-		return a.practice.access, nil
+		return a.practice.Access, nil
 	}
 	if _, err := a.stateDir(); err != nil {
 		return lab.Access{}, lab.ErrNoLab // a running lab is found only through the state folder

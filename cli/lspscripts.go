@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/editor"
+	"github.com/pxrun/pxrun/internal/luafile"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -15,7 +16,7 @@ import (
 func (s *languageServer) checkLua(ctx context.Context, path string) error {
 	text := runbooks.Normalize(s.open[path])
 	found := []lspProblem{}
-	for _, d := range luaProblems(path, text) {
+	for _, d := range luafile.Check(path, text) {
 		if d.Subject != nil && d.Subject.Filename != path {
 			continue // a required file shows its own
 		}
@@ -27,7 +28,7 @@ func (s *languageServer) checkLua(ctx context.Context, path string) error {
 
 // candidates are the completions at an offset of a file.
 func (s *languageServer) candidates(path string, text []byte, offset int) []editor.Item {
-	if isLua(path) {
+	if luafile.Is(path) {
 		return nil
 	}
 	if items := editor.ScriptArguments(text, offset); len(items) > 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/creachadair/jrpc2"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/editor"
+	"github.com/pxrun/pxrun/internal/luafile"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -140,7 +141,7 @@ func (s *languageServer) changed(ctx context.Context, uri string, text []byte) e
 
 // check loads the site around a file and tells its problems, and that those of before are gone.
 func (s *languageServer) check(ctx context.Context, path string) error {
-	if isLua(path) {
+	if luafile.Is(path) {
 		return s.checkLua(ctx, path)
 	}
 	site := s.site
@@ -151,7 +152,7 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 		site.paths = append(site.paths, path)
 	}
 	site.unsaved = maps.Clone(s.open)
-	maps.DeleteFunc(site.unsaved, func(path string, _ []byte) bool { return isLua(path) })
+	maps.DeleteFunc(site.unsaved, func(path string, _ []byte) bool { return luafile.Is(path) })
 	doc, problems, err := s.app.read(ctx, site, false)
 	if err != nil {
 		return err
@@ -256,7 +257,7 @@ func (s *languageServer) hover(_ context.Context, p lspAt) (*lspHover, error) {
 		return nil, err
 	}
 	explained := editor.Explain(s.language, text, offsetOf(text, p.Position))
-	if explained == "" || isLua(p.TextDocument.URI) {
+	if explained == "" || luafile.Is(p.TextDocument.URI) {
 		return nil, nil //nolint:nilnil // the protocol's answer when there is nothing to say
 	}
 	return &lspHover{lspText{"markdown", explained}}, nil
@@ -293,7 +294,7 @@ func (s *languageServer) formatting(_ context.Context, p lspAt) ([]lspEdit, erro
 		return nil, err
 	}
 	formatted, problems := runbooks.Format(text, "")
-	if problems.HasErrors() || bytes.Equal(formatted, text) || isLua(p.TextDocument.URI) {
+	if problems.HasErrors() || bytes.Equal(formatted, text) || luafile.Is(p.TextDocument.URI) {
 		return []lspEdit{}, nil
 	}
 	return []lspEdit{{lspRange{End: positionOf(text, len(text))}, string(formatted)}}, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/sshx"
+	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -36,11 +37,11 @@ func (o *networkOptions) flags(f *pflag.FlagSet) {
 
 // network connects to the hosts of a site, each once.
 type network struct {
-	site   *inventory.Site
-	dialer *sshx.Dialer
-	pace   *pace  // of a lab whose time waits for answers; else nil
-	close  func() // of a lab made for this command; may be nil
-	trace  *tracing
+	site    *inventory.Site
+	dialer  *sshx.Dialer
+	sandbox *testbench.Sandbox // of a test; else nil
+	close   func()             // of a lab made for this command; may be nil
+	trace   *tracing
 
 	mu    sync.Mutex
 	conns map[string]transport.Conn
@@ -49,7 +50,7 @@ type network struct {
 // network prepares connections; nothing is connected yet. With --lab only the way to dial differs, with one more key and
 // one more file of known hosts.
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
-	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracing()}
+	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracing(), sandbox: a.practice}
 	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial}
 	if a.InTerminal {
 		cfg.Prompt = func(_ context.Context, question string) (secret.String, error) {
@@ -71,9 +72,6 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 	} else {
 		a.noteUnusedLab(ctx, doc)
 		a.useOpenSSHSetup(&cfg)
-	}
-	if a.practice != nil {
-		n.pace = a.practice.pace
 	}
 	n.dialer = sshx.New(cfg)
 	return n, nil
@@ -100,15 +98,10 @@ func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	if reached, ok := n.site.Host(h.Name); ok {
 		h = reached
 	}
-	if n.pace == nil {
+	if n.sandbox == nil {
 		return n.dialer.Dial(ctx, h)
 	}
-	defer n.pace.ask()()
-	conn, err := n.dialer.Dial(ctx, h)
-	if err != nil {
-		return nil, err
-	}
-	return paced{conn, n.pace}, nil
+	return n.sandbox.Dial(func() (transport.Conn, error) { return n.dialer.Dial(ctx, h) })
 }
 
 // Open is dial for a command that makes no run, which would tell of its connections and commands by itself.

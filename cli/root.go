@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/spf13/cobra"
 )
@@ -31,7 +32,7 @@ type app struct {
 	typed   <-chan typedLine // a read of the terminal that is under way; those who ask take turns
 	asking  sync.Mutex       // one secret at a time: sites load concurrently
 	// practice is the lab that the command is kept to; nil for those that people start.
-	practice *practice
+	practice *testbench.Sandbox
 }
 
 // globals are the flags that every command has.

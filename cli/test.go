@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2"
-	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/spf13/cobra"
 )
 
@@ -60,7 +60,7 @@ A failure shows the file and line, the actual and expected values, and the outpu
 	f.StringVar(&o.run, "run", "", "only tests whose name matches this regular `EXPRESSION`")
 	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long one test may take")
 	f.IntVar(&o.parallel, "parallel", 0, "how many tests run at once (default the number of processors)")
-	f.Float64Var(&o.speed, "speed", testSpeed, "how many times faster than real time a lab goes while a command runs against it")
+	f.Float64Var(&o.speed, "speed", testbench.DefaultSpeed, "how many times faster than real time a lab goes while a command runs against it")
 	f.StringVar(&o.format, "format", testsForPeople, "how results are written: text, tap or junit")
 	f.StringVarP(&o.out, "output", "o", "", "write the results to this `FILE`; the terminal still gets the text form")
 	formats := []string{testsForPeople, testsAsTAP, testsAsJUnit}
@@ -93,23 +93,22 @@ func (o *testOptions) check(json bool) (err error) {
 func runTests(ctx context.Context, a *app, o testOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
-	sites, err := controller.Absolute(a.global.inventory)
-	if err != nil {
-		return err
-	}
-	files, err := testFiles(o.paths, a.global.inventory)
+	files, err := testbench.Files(o.paths, a.global.inventory)
 	if err != nil {
 		return err
 	}
 	began := a.Now()
-	jobs, err := o.jobs(ctx, a, files)
+	r := &testbench.Runner{
+		Program: testProgram{a}, Sites: a.global.inventory, Speed: o.speed, Timeout: o.timeout, Parallel: o.parallel,
+		Secrets: &a.secrets, Now: a.Now,
+	}
+	jobs, err := r.Collect(ctx, files, o.only, a.tell)
 	if err != nil {
 		return err
 	}
-	r := &testRunner{app: a, options: o, sites: sites}
 	live := !a.global.json && (o.format == testsForPeople || o.out != "")
 	var all report.Tests
-	for one := range r.results(ctx, jobs) {
+	for one := range r.Results(ctx, jobs) {
 		if ctx.Err() != nil {
 			break // what an interrupt has cut off has not failed
 		}

@@ -6,7 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/luafile"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
@@ -30,7 +34,7 @@ folder. If all PATHs are Lua files, they are checked for syntax errors and undef
 func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
-	if len(o.paths) > 0 && !slices.ContainsFunc(o.paths, func(path string) bool { return !isLua(path) }) {
+	if len(o.paths) > 0 && !slices.ContainsFunc(o.paths, func(path string) bool { return !luafile.Is(path) }) {
 		return validateLua(a, o.paths)
 	}
 	doc, err := a.load(ctx, o, false)
@@ -81,4 +85,27 @@ func outlooks(schedules []runbooks.Schedule, now time.Time) (all []outlook) {
 		all = append(all, outlook{s.Name, due, text})
 	}
 	return all
+}
+
+// validateLua is validate for Lua files.
+func validateLua(a *app, paths []string) error {
+	var problems diag.List
+	for _, path := range paths {
+		text, err := input.ReadFile(path, lua.MaxSource)
+		if err != nil {
+			return invalid("%w", err)
+		}
+		problems = append(problems, luafile.Check(path, input.Normalize(text))...)
+	}
+	if err := a.tell(diag.Sort(problems)); err != nil {
+		return err
+	}
+	if a.global.json {
+		return report.WriteObject(a.Out, map[string]any{"type": "valid", "files": paths, "runbooks": []string{}})
+	}
+	if a.global.quiet {
+		return nil
+	}
+	_, err := fmt.Fprintf(a.Out, "Valid: %s.\n", report.Count(len(paths), "script"))
+	return err
 }

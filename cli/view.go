@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -110,8 +111,8 @@ func (a *app) sinkWith(o report.Options) (event.Sink, *report.Terminal) {
 		o.Columns = a.Width
 		t := report.NewTerminal(a.Out, o)
 		return t, t
-	case a.practice != nil && a.practice.heard != nil:
-		return overheard{report.NewPlain(a.Out, o), a.practice.heard}, nil
+	case a.practice != nil && a.practice.Heard != nil:
+		return overheard{report.NewPlain(a.Out, o), a.practice.Heard}, nil
 	default:
 		return report.NewPlain(a.Out, o), nil
 	}
@@ -119,3 +120,15 @@ func (a *app) sinkWith(o report.Options) (event.Sink, *report.Terminal) {
 
 // readerBacklog is how many events wait for a slow reader before output lines are left out.
 const readerBacklog = 10_000
+
+// overheard is a report of a run that somebody else listens to.
+type overheard struct {
+	event.Sink
+	heard func(event.Event)
+}
+
+// Handle passes an event on.
+func (o overheard) Handle(ctx context.Context, e event.Event) error {
+	o.heard(e)
+	return o.Sink.Handle(ctx, e)
+}

@@ -1,4 +1,4 @@
-package cli
+package testbench
 
 import (
 	"context"
@@ -6,32 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 )
-
-// practice is a lab of this process that a command is run against. Whatever its words and its files say, it reaches nothing else
-// and tells nobody.
-type practice struct {
-	access lab.Access
-	clock  engine.Clock
-	pace   *pace
-	heard  func(event.Event) // told of all that happens in a run; may be nil
-}
-
-// overheard is a report of a run that somebody else listens to.
-type overheard struct {
-	event.Sink
-	heard func(event.Event)
-}
-
-// Handle passes an event on.
-func (o overheard) Handle(ctx context.Context, e event.Event) error {
-	o.heard(e)
-	return o.Sink.Handle(ctx, e)
-}
 
 // pace sets how fast the time of a lab goes. While a machine is asked for something it must not run ahead of the answer: programs
 // on the machines have time limits, too. While all that pxrun does is wait, it may fly.

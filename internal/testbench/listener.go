@@ -1,4 +1,4 @@
-package cli
+package testbench
 
 import (
 	"sync"
@@ -8,15 +8,15 @@ import (
 	"github.com/pxrun/pxrun/lua/luatest"
 )
 
-// testListener gathers from a run's events what tests ask about.
-type testListener struct {
+// listener gathers from a run's events what tests ask about.
+type listener struct {
 	mu       sync.Mutex
 	planning bool // the command only plans
 	changes  []string
 	readings []luatest.Reading
 }
 
-func (l *testListener) hear(e event.Event) {
+func (l *listener) hear(e event.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch b := e.Body.(type) {
@@ -42,7 +42,7 @@ func (l *testListener) hear(e event.Event) {
 }
 
 // outcome is how the command ended.
-func (l *testListener) outcome(exit int, output string) luatest.Outcome {
+func (l *listener) outcome(exit int, output string) luatest.Outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return luatest.Outcome{Exit: exit, Output: output, Changes: l.changes, Readings: l.readings}

@@ -1,4 +1,4 @@
-package cli
+package testbench
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 // build loads the site and makes its machines.
 func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	b := l.bench
-	l.site.paths = b.sites
+	l.paths = b.sites
 	var copied *snapshot.Snapshot
 	if o.Snapshot != "" {
 		if o.Fresh || ofCluster(o) {
@@ -33,27 +33,27 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 		if err := os.WriteFile(file, []byte(madeUpSite(o)), 0o600); err != nil {
 			return err
 		}
-		l.site.paths = []string{file}
+		l.paths = []string{file}
 	case o.Site != "":
-		l.site.paths = []string{b.place(o.Site)}
+		l.paths = []string{b.place(o.Site)}
 	case copied != nil && len(b.sites) == 0:
 		var err error
-		if l.site.paths, err = labsite.WriteInventory(copied, l.dir); err != nil {
+		if l.paths, err = labsite.WriteInventory(copied, l.dir); err != nil {
 			return err
 		}
 	case len(b.sites) == 0:
-		l.site.paths = []string{b.folder}
+		l.paths = []string{b.folder}
 	}
 	var told commandOutput
-	doc, err := l.app(nil, &told).loadForLab(ctx, l.site)
+	doc, err := b.runner.Program.Load(ctx, l.process(nil, &told), l.paths)
 	if err != nil {
 		if text := strings.TrimSpace(told.String()); text != "" {
-			return fmt.Errorf("%s:\n%s", explain(err), text)
+			return fmt.Errorf("%w:\n%s", err, text)
 		}
-		return errors.New(explain(err))
+		return err
 	}
 	l.doc = doc
-	b.app.secrets.Add(doc.Secrets...)
+	b.runner.Secrets.Add(doc.Secrets...)
 	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed)}
 	if copied != nil {
 		l.made, _, err = labsite.Copy(ctx, copied, doc.Site, options)

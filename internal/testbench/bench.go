@@ -1,15 +1,13 @@
-package cli
+package testbench
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -24,17 +22,16 @@ import (
 
 // Speeds of a test's lab. Nobody is late when pxrun says nothing to it, so that its time may fly then.
 const (
-	testSpeed = 60
-	idleSpeed = 2000
+	DefaultSpeed = 60
+	idleSpeed    = 2000
 )
 
-// testBench builds the labs of one test, and closes them.
-type testBench struct {
-	app    *app
+// bench builds the labs of one test, and closes them.
+type bench struct {
+	runner *Runner
 	dir    string   // of this test alone
 	folder string   // of the test's file
-	sites  []string // what -i names
-	speed  float64
+	sites  []string // those of the runner, as absolute paths
 
 	mu   sync.Mutex
 	labs []*testLab
@@ -42,7 +39,7 @@ type testBench struct {
 }
 
 // Close takes down all that the test has built.
-func (b *testBench) Close() error {
+func (b *bench) Close() error {
 	var failed error
 	for _, l := range b.labs {
 		failed = errors.Join(failed, l.close())
@@ -51,7 +48,7 @@ func (b *testBench) Close() error {
 }
 
 // place is a path as a test has written it.
-func (b *testBench) place(path string) string {
+func (b *bench) place(path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
@@ -60,21 +57,21 @@ func (b *testBench) place(path string) string {
 
 // testLab is a lab of a test.
 type testLab struct {
-	bench   *testBench
+	bench   *bench
 	dir     string            // of this lab alone
 	environ map[string]string // variables that its commands have besides
 	made    *lab.Lab
-	site    siteOptions
+	paths   []string // of its site
 	doc     *runbooks.Document
 	end     func() // closes made
-	kept    *practice
-	net     *network
+	kept    *Sandbox
+	net     Network
 	env     lua.Environment
 	tasks   int
 }
 
 // Build makes a lab: the machines of the site, grown to a cluster that has been there for long.
-func (b *testBench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, error) {
+func (b *bench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, error) {
 	b.mu.Lock()
 	l := &testLab{bench: b, dir: filepath.Join(b.dir, fmt.Sprint(len(b.labs))), environ: map[string]string{}}
 	b.labs = append(b.labs, l)
@@ -94,9 +91,9 @@ func (b *testBench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, 
 	if err != nil {
 		return nil, err
 	}
-	l.kept = &practice{access: access, pace: newPace(l.made, b.speed, idleSpeed)}
-	l.kept.clock = l.clock(l.kept.pace)
-	if l.net, err = l.app(l.kept, &commandOutput{}).network(ctx, l.doc, networkOptions{}, func(string) {}); err != nil {
+	l.kept = &Sandbox{Access: access, pace: newPace(l.made, b.runner.Speed, idleSpeed)}
+	l.kept.Clock = l.clock(l.kept.pace)
+	if l.net, err = b.runner.Program.Connect(ctx, l.process(l.kept, &commandOutput{}), l.doc); err != nil {
 		return nil, err
 	}
 	var cluster *inventory.Cluster
@@ -104,7 +101,7 @@ func (b *testBench) Build(ctx context.Context, o luatest.Options) (luatest.Lab, 
 		cluster = l.doc.Site.Clusters[0]
 	}
 	l.env = scripts.Reach(l.doc.Site, cluster, l.net.Conn, l.advance)
-	l.env.Now = l.kept.clock.Now
+	l.env.Now = l.kept.Clock.Now
 	return l, nil
 }
 
@@ -135,28 +132,13 @@ func closeWith(ctx context.Context, made *lab.Lab) (end func()) {
 	}
 }
 
-// app is the world of a command inside of a test: a state folder of its own, no terminal, and no network but the lab.
-func (l *testLab) app(to *practice, out *commandOutput) *app {
-	own := map[string]string{"PXRUN_STATE_DIR": filepath.Join(l.dir, "state"), "SSH_AUTH_SOCK": "", "LC_ALL": "C.UTF-8", "TERM": "dumb"}
-	maps.Copy(own, l.environ)
-	outer := l.bench.app
-	environ := slices.DeleteFunc(slices.Clone(outer.Environ), func(entry string) bool {
-		name, _, _ := strings.Cut(entry, "=")
-		_, replaced := own[name]
-		return replaced
-	})
-	for _, name := range slices.Sorted(maps.Keys(own)) {
-		environ = append(environ, name+"="+own[name])
+// process is that of a command on this lab, with a state folder of its own.
+func (l *testLab) process(to *Sandbox, out *commandOutput) Process {
+	env := map[string]string{
+		"PXRUN_STATE_DIR": filepath.Join(l.dir, "state"), "SSH_AUTH_SOCK": "", "LC_ALL": "C.UTF-8", "TERM": "dumb",
 	}
-	s := Streams{
-		Modules: outer.Modules,
-		In:      strings.NewReader(""), Out: out, Err: out, Width: func() int { return 0 }, Home: outer.Home, Now: outer.Now, Environ: environ,
-		Signals: func(chan<- os.Signal) func() { return func() {} },
-	}
-	if to != nil {
-		s.Now = to.clock.Now
-	}
-	return &app{Streams: s, practice: to, logger: slog.New(slog.DiscardHandler)}
+	maps.Copy(env, l.environ)
+	return Process{Env: env, Output: out, Sandbox: to}
 }
 
 // commandOutput is what a command writes to both of its streams.
@@ -186,7 +168,7 @@ func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome,
 		return luatest.Outcome{}, errors.New("there is no command")
 	}
 	line := words[:1:1]
-	for _, path := range l.site.paths {
+	for _, path := range l.paths {
 		line = append(line, "-i", path)
 	}
 	for i, word := range words[1:] {
@@ -194,29 +176,29 @@ func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome,
 			line = append(line, words[1+i:]...)
 			break
 		}
-		if !strings.HasPrefix(word, "-") && exists(l.bench.place(word)) {
+		if _, err := os.Stat(l.bench.place(word)); err == nil && !strings.HasPrefix(word, "-") {
 			word = l.bench.place(word)
 		}
 		line = append(line, word)
 	}
 	var out commandOutput
-	var listener testListener
+	var heard listener
 	kept := *l.kept
-	kept.heard = listener.hear
-	code := l.app(&kept, &out).main(ctx, line)
+	kept.Heard = heard.hear
+	code := l.bench.runner.Program.Run(ctx, l.process(&kept, &out), line)
 	l.bench.mu.Lock()
 	defer l.bench.mu.Unlock()
 	l.bench.last = out.String()
 	if ctx.Err() != nil {
 		return luatest.Outcome{}, context.Cause(ctx)
 	}
-	return listener.outcome(code, out.String()), nil
+	return heard.outcome(code, out.String()), nil
 }
 
 // AddFault plans a fault, or makes it happen.
 func (l *testLab) AddFault(_ context.Context, f luatest.Fault) (luatest.Planned, error) {
 	planned := lab.Fault{Kind: f.Kind, Target: f.Host, Value: f.Value, Match: f.Match, Phase: f.Phase, Nth: f.Nth, Every: f.Every, Chance: f.Chance, After: f.After}
-	if err := labsite.CheckFault(&planned, l.bench.app.global.inventory); err != nil {
+	if err := labsite.CheckFault(&planned, l.bench.runner.Sites); err != nil {
 		return nil, err
 	}
 	id, err := l.made.AddFault(planned)
