@@ -62,6 +62,7 @@ var rules = []struct {
 	{"internal/server/…", []string{"lab/…", "github.com/spf13/…"}, "the server knows no flags or lab"},
 	{"internal/labsite", []string{"lua/…", "internal/report", "internal/sshx", "github.com/spf13/…"}, "labs are built from plain values, for any caller"},
 	{"internal/testbench", []string{"internal/sshx", "github.com/spf13/…"}, "tests reach commands and hosts through the program that they are given"},
+	{"internal/lsp", []string{"internal/report", "internal/sshx", "internal/transport/…", "github.com/spf13/…"}, "the language server connects to nothing and knows no flags"},
 	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }

@@ -1,15 +1,7 @@
 package cli
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
-
-	"github.com/creachadair/jrpc2"
-	"github.com/creachadair/jrpc2/channel"
-	"github.com/creachadair/jrpc2/handler"
-	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/internal/lsp"
 	"github.com/spf13/cobra"
 )
 
@@ -21,50 +13,10 @@ func newLSPCommand(a *app) *cobra.Command {
 validate" does, completes blocks, arguments, modules and names, explains the word under the cursor, finds where it is declared, and formats.
 It connects to nothing and reads no secrets. The site is what -i names, or else the folder of the file. See docs/editors.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error { return runLSP(cmd.Context(), a, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return lsp.Serve(cmd.Context(), a.controller(networkOptions{}), o.request(a), a.In, a.Out)
+		},
 	}
 	o.flags(cmd.Flags())
 	return cmd
 }
-
-func runLSP(ctx context.Context, a *app, o siteOptions) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	s := &languageServer{app: a, site: o, language: runbooks.Language(a.Modules), open: map[string][]byte{}, told: map[string]bool{}}
-	server := jrpc2.NewServer(handler.Map{
-		"initialize":  handler.New(s.initialize),
-		"initialized": handler.New(ignore),
-		"shutdown":    handler.New(ignore),
-		"exit":        handler.New(func(context.Context, *jrpc2.Request) (any, error) { stop(); return nil, nil }), //nolint:nilnil // nobody hears an answer
-
-		"textDocument/didOpen":    handler.New(s.didOpen),
-		"textDocument/didChange":  handler.New(s.didChange),
-		"textDocument/didSave":    handler.New(s.didSave),
-		"textDocument/didClose":   handler.New(s.didClose),
-		"textDocument/completion": handler.New(s.completion),
-		"textDocument/hover":      handler.New(s.hover),
-		"textDocument/definition": handler.New(s.definition),
-		"textDocument/formatting": handler.New(s.formatting),
-	}, &jrpc2.ServerOptions{AllowPush: true, Concurrency: 1, DisableBuiltin: true, NewContext: func() context.Context { return ctx }})
-	s.notify = server.Notify
-	server.Start(channel.LSP(a.In, nopCloser{a.Out}))
-	ended := make(chan error, 1)
-	go func() { ended <- server.Wait() }() // after exit it still waits for the editor to close its side, which is nobody's affair any more
-	select {
-	case <-ctx.Done():
-		return nil
-	case err := <-ended:
-		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("language server: %w", err)
-		}
-		return nil
-	}
-}
-
-// ignore takes messages that need nothing but an answer.
-func ignore(context.Context, *jrpc2.Request) (any, error) { return nil, nil } //nolint:nilnil // the protocol's answer
-
-// nopCloser leaves standard output to the process.
-type nopCloser struct{ io.Writer }
-
-func (nopCloser) Close() error { return nil }

@@ -17,8 +17,6 @@ type siteOptions struct {
 	varFiles []string
 	// secretsOf are the runbooks whose secrets are needed; nil means all.
 	secretsOf []string
-	// unsaved are texts that an editor has not written yet, by path.
-	unsaved map[string][]byte
 }
 
 func (o *siteOptions) flags(f *pflag.FlagSet) {
@@ -41,7 +39,7 @@ func (a *app) loadForLab(ctx context.Context, o siteOptions) (*runbooks.Document
 
 // request is the site of the command line: its paths, then those of -i.
 func (o siteOptions) request(a *app) controller.Request {
-	return controller.Request{Files: slices.Concat(o.paths, a.global.inventory), Vars: o.vars, VarFiles: o.varFiles, SecretsOf: o.secretsOf, Unsaved: o.unsaved}
+	return controller.Request{Files: slices.Concat(o.paths, a.global.inventory), Vars: o.vars, VarFiles: o.varFiles, SecretsOf: o.secretsOf}
 }
 
 func (o siteOptions) files(a *app) []string { return o.request(a).Paths() }

@@ -1,4 +1,4 @@
-package cli
+package lsp
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 // checkLua publishes the problems of an open Lua file, and clears those of a closed one.
 func (s *languageServer) checkLua(ctx context.Context, path string) error {
 	text := runbooks.Normalize(s.open[path])
-	found := []lspProblem{}
+	found := []diagnostic{}
 	for _, d := range luafile.Check(path, text) {
 		if d.Subject != nil && d.Subject.Filename != path {
 			continue // a required file shows its own
@@ -23,7 +23,7 @@ func (s *languageServer) checkLua(ctx context.Context, path string) error {
 		_, problem := problemOf(d, map[string]*hcl.File{path: {Bytes: text}}, path)
 		found = append(found, problem)
 	}
-	return s.notify(ctx, "textDocument/publishDiagnostics", lspProblems{uriOf(path), found})
+	return s.notify(ctx, "textDocument/publishDiagnostics", publishParams{uriOf(path), found})
 }
 
 // candidates are the completions at an offset of a file.

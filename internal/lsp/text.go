@@ -1,4 +1,4 @@
-package cli
+package lsp
 
 import (
 	"bytes"
@@ -8,14 +8,14 @@ import (
 // Editors count lines from 0, and characters in UTF-16 units.
 
 // positionOf is the position of an offset in a text.
-func positionOf(text []byte, offset int) lspPosition {
+func positionOf(text []byte, offset int) position {
 	before := text[:min(max(offset, 0), len(text))]
 	start := bytes.LastIndexByte(before, '\n') + 1
-	return lspPosition{Line: bytes.Count(before, []byte("\n")), Character: units(before[start:])}
+	return position{Line: bytes.Count(before, []byte("\n")), Character: units(before[start:])}
 }
 
 // offsetOf is the offset of a position; one beyond the end of its line is that end.
-func offsetOf(text []byte, at lspPosition) int {
+func offsetOf(text []byte, at position) int {
 	offset := 0
 	for range at.Line {
 		next := bytes.IndexByte(text[offset:], '\n')

@@ -1,17 +1,17 @@
-package cli
+package lsp
 
 import (
 	"bytes"
 	"context"
 	"fmt"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/creachadair/jrpc2"
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/editor"
 	"github.com/pxrun/pxrun/internal/luafile"
 	"github.com/pxrun/pxrun/runbooks"
@@ -19,74 +19,16 @@ import (
 
 // languageServer answers an editor. Its methods are called one at a time, in the order of the editor's messages.
 type languageServer struct {
-	app      *app
-	site     siteOptions
-	language *runbooks.BlockType
-	notify   func(ctx context.Context, method string, params any) error
+	controller *controller.Controller
+	site       controller.Request
+	language   *runbooks.BlockType
+	notify     func(ctx context.Context, method string, params any) error
 	// open are the texts of the files that the editor has open, by path; told are the files for which it has problems.
 	open  map[string][]byte
 	told  map[string]bool
 	names editor.Names
 	own   bool // language has modules of the site
 }
-
-// The parts of the protocol that are used, with its own names.
-type (
-	lspPosition struct {
-		Line      int `json:"line"`
-		Character int `json:"character"`
-	}
-	lspRange struct {
-		Start lspPosition `json:"start"`
-		End   lspPosition `json:"end"`
-	}
-	lspDocument struct {
-		URI  string `json:"uri"`
-		Text string `json:"text"`
-	}
-	lspAt struct {
-		TextDocument lspDocument `json:"textDocument"`
-		Position     lspPosition `json:"position"`
-	}
-	lspChange struct {
-		TextDocument   lspDocument `json:"textDocument"`
-		ContentChanges []struct {
-			Text string `json:"text"`
-		} `json:"contentChanges"`
-	}
-	lspProblem struct {
-		Range    lspRange `json:"range"`
-		Severity int      `json:"severity"`
-		Source   string   `json:"source"`
-		Message  string   `json:"message"`
-	}
-	lspProblems struct {
-		URI         string       `json:"uri"`
-		Diagnostics []lspProblem `json:"diagnostics"`
-	}
-	lspEdit struct {
-		Range   lspRange `json:"range"`
-		NewText string   `json:"newText"`
-	}
-	lspText struct {
-		Kind  string `json:"kind"`
-		Value string `json:"value"`
-	}
-	lspLocation struct {
-		URI   string   `json:"uri"`
-		Range lspRange `json:"range"`
-	}
-	lspHover struct {
-		Contents lspText `json:"contents"`
-	}
-	lspItem struct {
-		Label         string  `json:"label"`
-		Kind          int     `json:"kind"`
-		Documentation lspText `json:"documentation"`
-		TextFormat    int     `json:"insertTextFormat"`
-		TextEdit      lspEdit `json:"textEdit"`
-	}
-)
 
 const wholeTexts = 1 // how changes are sent: all of the text
 
@@ -97,15 +39,15 @@ func (s *languageServer) initialize(context.Context, *jrpc2.Request) (any, error
 			"hoverProvider":    true, "definitionProvider": true, "documentFormattingProvider": true,
 			"completionProvider": map[string]any{"triggerCharacters": []string{`"`, ".", ":", "/"}},
 		},
-		"serverInfo": map[string]any{"name": "pxrun", "version": buildInfo().Version},
+		"serverInfo": map[string]any{"name": "pxrun", "version": s.controller.Version},
 	}, nil
 }
 
-func (s *languageServer) didOpen(ctx context.Context, p lspAt) error {
+func (s *languageServer) didOpen(ctx context.Context, p positionParams) error {
 	return s.changed(ctx, p.TextDocument.URI, []byte(p.TextDocument.Text))
 }
 
-func (s *languageServer) didChange(ctx context.Context, p lspChange) error {
+func (s *languageServer) didChange(ctx context.Context, p changeParams) error {
 	if len(p.ContentChanges) == 0 {
 		return nil
 	}
@@ -113,7 +55,7 @@ func (s *languageServer) didChange(ctx context.Context, p lspChange) error {
 }
 
 // didSave looks again: a file that is not open here, such as a module's, may be another by now.
-func (s *languageServer) didSave(ctx context.Context, p lspAt) error {
+func (s *languageServer) didSave(ctx context.Context, p positionParams) error {
 	path, err := pathOf(p.TextDocument.URI)
 	if err != nil {
 		return err
@@ -121,7 +63,7 @@ func (s *languageServer) didSave(ctx context.Context, p lspAt) error {
 	return s.check(ctx, path)
 }
 
-func (s *languageServer) didClose(ctx context.Context, p lspAt) error {
+func (s *languageServer) didClose(ctx context.Context, p positionParams) error {
 	path, err := pathOf(p.TextDocument.URI)
 	if err != nil {
 		return err
@@ -145,15 +87,15 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 		return s.checkLua(ctx, path)
 	}
 	site := s.site
-	site.paths = slices.Clone(site.paths)
-	if _, open := s.open[path]; len(s.app.global.inventory) == 0 {
-		site.paths = append(site.paths, filepath.Dir(path))
-	} else if open && !slices.ContainsFunc(s.app.global.inventory, func(p string) bool { return absolutePath(p) == path || absolutePath(p) == filepath.Dir(path) }) {
-		site.paths = append(site.paths, path)
+	covers := func(p string) bool { return absolutePath(p) == path || absolutePath(p) == filepath.Dir(path) }
+	if _, open := s.open[path]; len(site.Files) == 0 {
+		site.Files = []string{filepath.Dir(path)}
+	} else if open && !slices.ContainsFunc(site.Files, covers) {
+		site.Files = slices.Concat([]string{path}, site.Files)
 	}
-	site.unsaved = maps.Clone(s.open)
-	maps.DeleteFunc(site.unsaved, func(path string, _ []byte) bool { return luafile.Is(path) })
-	doc, problems, err := s.app.read(ctx, site, false)
+	site.Unsaved = maps.Clone(s.open)
+	maps.DeleteFunc(site.Unsaved, func(path string, _ []byte) bool { return luafile.Is(path) })
+	doc, problems, err := s.controller.Read(ctx, site, false)
 	if err != nil {
 		return err
 	}
@@ -164,7 +106,7 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	if len(doc.ModuleDecls) > 0 || s.own {
 		s.language, s.own = runbooks.Language(doc.Modules), len(doc.ModuleDecls) > 0
 	}
-	found := map[string][]lspProblem{path: {}}
+	found := map[string][]diagnostic{path: {}}
 	for _, d := range problems {
 		atBlock(d, doc.ModuleDecls)
 		file, problem := problemOf(d, doc.Files, path)
@@ -172,7 +114,7 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	}
 	for file := range s.told {
 		if found[file] == nil {
-			found[file] = []lspProblem{}
+			found[file] = []diagnostic{}
 		}
 	}
 	clear(s.told)
@@ -180,7 +122,7 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 		if len(found[file]) > 0 {
 			s.told[file] = true
 		}
-		if err := s.notify(ctx, "textDocument/publishDiagnostics", lspProblems{uriOf(file), found[file]}); err != nil {
+		if err := s.notify(ctx, "textDocument/publishDiagnostics", publishParams{uriOf(file), found[file]}); err != nil {
 			return err
 		}
 	}
@@ -199,8 +141,8 @@ func atBlock(d *hcl.Diagnostic, modules []runbooks.ModuleDecl) {
 }
 
 // problemOf is a problem as editors take it, and its file. One without a place is told at the beginning of the open file.
-func problemOf(d *hcl.Diagnostic, files map[string]*hcl.File, open string) (string, lspProblem) {
-	p := lspProblem{Severity: 1, Source: "pxrun", Message: d.Summary}
+func problemOf(d *hcl.Diagnostic, files map[string]*hcl.File, open string) (string, diagnostic) {
+	p := diagnostic{Severity: 1, Source: "pxrun", Message: d.Summary}
 	if d.Severity == hcl.DiagWarning {
 		p.Severity = 2
 	}
@@ -211,7 +153,7 @@ func problemOf(d *hcl.Diagnostic, files map[string]*hcl.File, open string) (stri
 		return open, p
 	}
 	text := files[d.Subject.Filename].Bytes
-	p.Range = lspRange{positionOf(text, d.Subject.Start.Byte), positionOf(text, d.Subject.End.Byte)}
+	p.Range = span{positionOf(text, d.Subject.Start.Byte), positionOf(text, d.Subject.End.Byte)}
 	return absolutePath(d.Subject.Filename), p
 }
 
@@ -235,23 +177,23 @@ var itemKinds = map[editor.ItemKind]int{editor.Attribute: 10, editor.Block: 7, e
 
 const snippet = 2 // the text of an item has places to fill in
 
-func (s *languageServer) completion(_ context.Context, p lspAt) ([]lspItem, error) {
+func (s *languageServer) completion(_ context.Context, p positionParams) ([]completionItem, error) {
 	text, err := s.text(p.TextDocument.URI)
 	if err != nil {
 		return nil, err
 	}
 	offset := offsetOf(text, p.Position)
 	place := editor.At(text, offset)
-	begun := lspRange{positionOf(text, offset-len(place.Word)), p.Position}
-	items := []lspItem{}
+	begun := span{positionOf(text, offset-len(place.Word)), p.Position}
+	items := []completionItem{}
 	path, _ := pathOf(p.TextDocument.URI) // text has read it
 	for _, i := range s.candidates(path, text, offset) {
-		items = append(items, lspItem{i.Label, itemKinds[i.Kind], lspText{"markdown", i.Doc}, snippet, lspEdit{begun, i.Insert}})
+		items = append(items, completionItem{i.Label, itemKinds[i.Kind], markup{"markdown", i.Doc}, snippet, textEdit{begun, i.Insert}})
 	}
 	return items, nil
 }
 
-func (s *languageServer) hover(_ context.Context, p lspAt) (*lspHover, error) {
+func (s *languageServer) hover(_ context.Context, p positionParams) (*hoverResult, error) {
 	text, err := s.text(p.TextDocument.URI)
 	if err != nil {
 		return nil, err
@@ -260,11 +202,11 @@ func (s *languageServer) hover(_ context.Context, p lspAt) (*lspHover, error) {
 	if explained == "" || luafile.Is(p.TextDocument.URI) {
 		return nil, nil //nolint:nilnil // the protocol's answer when there is nothing to say
 	}
-	return &lspHover{lspText{"markdown", explained}}, nil
+	return &hoverResult{markup{"markdown", explained}}, nil
 }
 
 // definition is where the word under the cursor is declared: in a file of the site, or a Lua file.
-func (s *languageServer) definition(_ context.Context, p lspAt) (*lspLocation, error) {
+func (s *languageServer) definition(_ context.Context, p positionParams) (*location, error) {
 	text, err := s.text(p.TextDocument.URI)
 	if err != nil {
 		return nil, err
@@ -279,25 +221,25 @@ func (s *languageServer) definition(_ context.Context, p lspAt) (*lspLocation, e
 		if info, err := os.Stat(at.Filename); err != nil || !info.Mode().IsRegular() {
 			return nil, nil //nolint:nilnil,nilerr // as above
 		}
-		return &lspLocation{URI: uri}, nil
+		return &location{URI: uri}, nil
 	}
 	if text, err = s.text(uri); err != nil {
 		return nil, err
 	}
-	return &lspLocation{uri, lspRange{positionOf(text, at.Start.Byte), positionOf(text, at.End.Byte)}}, nil
+	return &location{uri, span{positionOf(text, at.Start.Byte), positionOf(text, at.End.Byte)}}, nil
 }
 
 // formatting replaces the text by its standard form. A file with syntax errors stays as it is.
-func (s *languageServer) formatting(_ context.Context, p lspAt) ([]lspEdit, error) {
+func (s *languageServer) formatting(_ context.Context, p positionParams) ([]textEdit, error) {
 	text, err := s.text(p.TextDocument.URI)
 	if err != nil {
 		return nil, err
 	}
 	formatted, problems := runbooks.Format(text, "")
 	if problems.HasErrors() || bytes.Equal(formatted, text) || luafile.Is(p.TextDocument.URI) {
-		return []lspEdit{}, nil
+		return []textEdit{}, nil
 	}
-	return []lspEdit{{lspRange{End: positionOf(text, len(text))}, string(formatted)}}, nil
+	return []textEdit{{span{End: positionOf(text, len(text))}, string(formatted)}}, nil
 }
 
 func absolutePath(path string) string {
@@ -305,16 +247,4 @@ func absolutePath(path string) string {
 		return abs
 	}
 	return path
-}
-
-func pathOf(uri string) (string, error) {
-	u, err := url.Parse(uri)
-	if err != nil || u.Scheme != "file" {
-		return "", jrpc2.Errorf(jrpc2.InvalidParams, "%q is not a local file", uri)
-	}
-	return filepath.Clean(filepath.FromSlash(u.Path)), nil
-}
-
-func uriOf(path string) string {
-	return (&url.URL{Scheme: "file", Path: filepath.ToSlash(path)}).String()
 }
