@@ -6,13 +6,11 @@ import (
 	_ "time/tzdata" // windows name time zones, and small machines have no list of them
 
 	"github.com/pxrun/pxrun/cli"
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/modules"
 )
 
 func main() {
 	if os.Getenv("GOGC") == "" {
 		tuneCollector(os.Args[1:])
 	}
-	os.Exit(cli.Main(os.Args[1:], cli.SystemStreams(module.NewRegistry(modules.All()...))))
+	os.Exit(cli.Main(os.Args[1:], cli.SystemStreams()))
 }

@@ -12,11 +12,13 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules"
 	"github.com/spf13/cobra"
 )
 
@@ -48,6 +50,9 @@ type globals struct {
 
 // Main runs the command line and returns the exit code.
 func Main(args []string, s Streams) int {
+	if len(s.Modules.Names()) == 0 {
+		s.Modules = module.NewRegistry(modules.All()...)
+	}
 	return (&app{Streams: s}).main(context.Background(), args)
 }
 

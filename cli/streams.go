@@ -17,7 +17,7 @@ import (
 
 // Streams is the world outside as the commands see it. Nothing in this package uses the process's own.
 type Streams struct {
-	// Modules are the built-in ones. Who runs commands decides which there are.
+	// Modules are the built-in ones. If there is none, Main takes all of pxrun's.
 	Modules  module.Registry
 	In       io.Reader
 	Out, Err io.Writer
@@ -48,8 +48,16 @@ type Streams struct {
 	SurviveBrokenPipe func()
 }
 
-// SystemStreams are those of the process, for a program with these modules.
-func SystemStreams(modules module.Registry) Streams {
+// SystemStreams are those of the process, for a program with the modules of these registries. Of two modules with
+// one name, the later counts. Without a registry, the program has all of pxrun's modules.
+func SystemStreams(registries ...module.Registry) Streams {
+	var modules module.Registry
+	for _, r := range registries {
+		for _, name := range r.Names() {
+			m, _ := r.Get(name)
+			modules = modules.With(m)
+		}
+	}
 	environ := loginEnviron()
 	return Streams{
 		Modules: modules,

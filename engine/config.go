@@ -87,7 +87,7 @@ type PausePoint struct {
 	// Handover asks whether manual work on the host is done, not whether the host may start.
 	Handover bool
 	// Releases are the hosts that a yes lets start.
-	Releases []string
+	Releases event.HostList
 	// Again says that an earlier process has asked the same question under this number, and may have been answered.
 	Again bool
 }

@@ -103,7 +103,7 @@ func (p position) soaking(h event.HostTerms) bool {
 // a takeover, which then ends as the earlier process would have; a person gets a new one.
 func (p position) stillAsked(h event.HostTerms) bool {
 	q := h.Attempt.Question
-	return q != nil && !q.Handover && slices.Contains(q.Releases, p.host) && (p.unattended || p.now.Before(q.Until))
+	return q != nil && !q.Handover && slices.Contains(q.Releases.Names(), p.host) && (p.unattended || p.now.Before(q.Until))
 }
 
 func (p position) rejection() (event.HostTerms, bool) {
@@ -128,7 +128,7 @@ func (p position) question() event.Paused {
 	if p.block.Pause != BeforeHost {
 		releases = append(releases, without(p.left, p.host)...)
 	}
-	q := event.Paused{Block: p.block.Name, Releases: releases, Until: p.now.Add(p.block.pauseLimit())}
+	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: p.now.Add(p.block.pauseLimit())}
 	q.Reason = "an approval is needed before " + strings.Join(releases, ", ")
 	if h, rejected := p.rejection(); rejected {
 		q.Reason += fmt.Sprintf("; it lifts the rejection by %s", h.RejectedBy)

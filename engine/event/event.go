@@ -187,7 +187,7 @@ type (
 		Number int  `json:"number,omitempty"`
 		Again  bool `json:"again,omitempty"`
 		// Releases are the hosts that a yes lets start.
-		Releases []string `json:"releases,omitempty"`
+		Releases HostList `json:"releases,omitempty"`
 	}
 	// Continued is a rolling block that goes on. By is who let it.
 	Continued struct {

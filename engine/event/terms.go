@@ -205,7 +205,7 @@ func (t *Terms) approved(block, host string) {
 	if a.Question, a.WorkDone = nil, q.Handover; q.Handover {
 		return
 	}
-	for _, released := range append([]string{host}, q.Releases...) {
+	for _, released := range append([]string{host}, q.Releases.Names()...) {
 		t.at(block, released).Approved = true
 	}
 	t.each(func(h *HostTerms) {

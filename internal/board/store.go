@@ -185,7 +185,8 @@ func (st *Store) update(ctx context.Context, change func(b *schedule.Board, now 
 		if err := change(b, now); err != nil || bytes.Equal(before, encode(b)) {
 			return err
 		}
-		b.Trim(now)
+		b.Trim()
+		b.TrimOutbox(now)
 		old := b.Revision
 		b.Revision = revision
 		r, err := st.write(ctx, old, revision, encode(b))

@@ -129,7 +129,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		defer cancel()
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
-			Releases: p.Releases, Again: p.Again,
+			Releases: p.Releases.Names(), Again: p.Again,
 		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q)

@@ -81,8 +81,11 @@ func (b Blackout) Covers(t time.Time) (name string, ok bool) {
 	return "", false
 }
 
-// Next is when the first period between t and limit begins; the zero time if none does.
-func (b Blackout) Next(t, limit time.Time) (first time.Time) {
+// Next is when the first period after t begins; the zero time if none does within ten years.
+func (b Blackout) Next(t time.Time) time.Time { return b.NextBefore(t, t.AddDate(10, 0, 0)) }
+
+// NextBefore is when the first period between t and limit begins; the zero time if none does.
+func (b Blackout) NextBefore(t, limit time.Time) (first time.Time) {
 	for _, p := range b {
 		for begins := range p.near(t, limit) {
 			if begins.After(t) && begins.Before(limit) {

@@ -176,11 +176,17 @@ const (
 	maxOutcomes   = 400 // of all schedules together
 )
 
-// Trim shortens the histories of a board with many schedules, and drops the messages that are not to be sent any more.
-func (b *Board) Trim(now time.Time) {
-	open := map[string]bool{}
+// Trim shortens the histories of a board with many schedules.
+func (b *Board) Trim() {
 	for _, e := range b.Schedules {
 		e.keepLast(max(1, maxOutcomes/len(b.Schedules)))
+	}
+}
+
+// TrimOutbox drops the messages that are not to be sent any more.
+func (b *Board) TrimOutbox(now time.Time) {
+	open := map[string]bool{}
+	for _, e := range b.Schedules {
 		if q := e.Question; q != nil && q.By == "" {
 			open[q.Message] = true
 		}

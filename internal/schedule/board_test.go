@@ -14,7 +14,7 @@ func TestAFullBoardFitsIntoAFileOfPmxcfs(t *testing.T) {
 	for i := range 200 * historyLength {
 		b.Entry(fmt.Sprint(i % 200)).Settle(Outcome{Ended: due, Status: Missed, Reason: strings.Repeat("x", 1000)})
 	}
-	b.Trim(due)
+	b.Trim()
 	text, err := json.Marshal(b)
 	require.NoError(t, err)
 	require.Less(t, len(text), 512<<10)

@@ -39,7 +39,7 @@ func TestCalendarEventsAreBlackouts(t *testing.T) {
 		got, _ := b.Covers(utc(t, at))
 		require.Equal(t, want, got, at)
 	}
-	require.Equal(t, utc(t, "2027-03-27 23:00"), b.Next(utc(t, "2027-02-01 00:00"), utc(t, "2030-01-01 00:00")).UTC())
+	require.Equal(t, utc(t, "2027-03-27 23:00"), b.Next(utc(t, "2027-02-01 00:00")).UTC())
 }
 
 func TestACalendarIsReadWholeOrNotAtAll(t *testing.T) {
@@ -142,7 +142,7 @@ func TestZonesOfTheFileAreRead(t *testing.T) {
 		require.NoError(t, err, used)
 		for _, want := range []string{"2027-03-21 01:30", "2027-03-28 01:30", "2027-04-04 00:30", "2027-10-31 00:30", "2027-11-07 01:30"} {
 			at := utc(t, want)
-			assert.Equal(t, at, b.Next(at.Add(-oneDay), at.Add(oneDay)).UTC(), used)
+			assert.Equal(t, at, b.NextBefore(at.Add(-oneDay), at.Add(oneDay)).UTC(), used)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (s Schedule) Deadline(due, now time.Time) (end time.Time) {
 		end = due.Add(s.Window)
 		limit = end
 	}
-	if begins := s.Blackout.Next(now, limit); !begins.IsZero() {
+	if begins := s.Blackout.NextBefore(now, limit); !begins.IsZero() {
 		end = begins
 	}
 	return end.In(s.Location)
