@@ -30,8 +30,12 @@ RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
 CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
 LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
+# The Go API stays compatible with this commit.
+API_RELEASE := fe67627
+APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
+
 .DEFAULT_GOAL := help
-.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate verify cover bench e2e demo demo-night clean
+.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e demo demo-night clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -83,7 +87,11 @@ generate: ## write the reference pages that come from the code
 	$(PLAIN) $(GO) generate ./...
 	$(PLAIN) $(GO) $(TEST) ./cli -run TestReference -update
 
-verify: generate ## check that generated files, formatting and dependencies are current
+api: ## check that the Go API is compatible with the last release
+	$(PLAIN) GOBIN='$(CURDIR)/bin' $(GO) install $(APIDIFF)
+	$(PLAIN) $(GO) run ./tools/apicheck -apidiff '$(CURDIR)/bin/apidiff' -release $(API_RELEASE) -accepted tools/apicheck/accepted.txt
+
+verify: generate api ## check that generated files, formatting and dependencies are current, and the Go API
 	$(PLAIN) $(GO) run . fmt --check examples
 	$(GO) mod verify
 	$(GO) mod tidy -diff
