@@ -67,6 +67,7 @@ func (n *node) shown(changes []module.Change) []module.Change {
 func (n *node) shownOne(c module.Change) module.Change {
 	if n.task.Sensitive {
 		c.Before, c.After, c.Shown = nil, nil, ""
+		c.Facts = nil // without the values, the summary is all that a saved plan can compare
 	}
 	return c
 }

@@ -131,6 +131,9 @@ func (n *node) hookChanges(ctx context.Context, t *target, asked *call, h *Hook,
 				c.ID += "[" + asked.item + "]"
 			}
 			c.Summary, c.Host, c.Hook = h.Name+": "+c.Summary, host.Name, side
+			if c.Facts != nil {
+				c.Facts = append([]any{h.Name}, c.Facts...)
+			}
 			if c.Shown != "" {
 				c.Shown = h.Name + ": " + c.Shown
 			}

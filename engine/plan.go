@@ -25,7 +25,8 @@ type Plan struct {
 	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
 	ErrorsCaught bool `json:"-"`
 
-	digest string // of a plan that was loaded; its texts may have been redacted since
+	// The digests of a plan that was loaded; its texts may have been redacted since. Older files have no factsDigest.
+	digest, factsDigest string
 }
 
 // TaskPlan is one task of a plan. In a rolling block there is one for each task with all hosts of the block.

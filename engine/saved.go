@@ -14,7 +14,8 @@ import (
 // saved is the stored form of a plan: what people read, and digests of what it means.
 type saved struct {
 	*Plan
-	Digest string `json:"digest"`
+	Digest      string `json:"digest"`
+	FactsDigest string `json:"facts_digest,omitempty"`
 }
 
 // Save writes the plan for a later apply. redact takes secrets out of texts; nil means that there are none.
@@ -26,7 +27,7 @@ func (p *Plan) Save(w io.Writer, redact func(string) string) error {
 	if err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	if err := enc.Encode(saved{shown, p.Digest()}); err != nil {
+	if err := enc.Encode(saved{shown, p.Digest(), p.facts()}); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
 	return nil
@@ -44,7 +45,7 @@ func LoadPlan(r io.Reader) (*Plan, error) {
 	if s.Digest == "" {
 		return nil, fmt.Errorf("this is not a saved plan: it has no digest")
 	}
-	s.digest = s.Digest
+	s.digest, s.factsDigest = s.Digest, s.FactsDigest
 	return s.Plan, nil
 }
 
@@ -92,29 +93,41 @@ func redactTree(v any, keep []string, redact func(string) string) any {
 	return v
 }
 
-// Digest identifies what the plan would do: two plans of one digest change the same things in the same way. Times and
-// the wording of reasons are no part of it.
+// Digest identifies a plan with the texts of its changes: two plans of one digest change the same things in the same way.
+// Times are no part of it. To compare plans of different versions of pxrun, use Same.
 func (p *Plan) Digest() string {
 	if p.digest != "" {
 		return p.digest
 	}
+	return p.sum(changeDigest)
+}
+
+// facts is the digest without the wording; "" for a file that has none.
+func (p *Plan) facts() string {
+	if p.digest != "" {
+		return p.factsDigest
+	}
+	return p.sum(factsDigest)
+}
+
+func (p *Plan) sum(digest func(module.Change) string) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%d\x00%s\x00%s\x00%s\x00", p.Format, p.Runbook, p.Cluster, p.Source)
 	for _, t := range p.Tasks {
 		fmt.Fprintf(h, "task %s %s %t %t\x00", t.Step, t.Module, t.Skipped != "", t.Deferred != "")
 		for _, hp := range t.Hosts {
-			fmt.Fprintf(h, "%s\x00", hp.digest())
+			fmt.Fprintf(h, "%s\x00", hp.sum(digest))
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func (h HostPlan) digest() string {
+func (h HostPlan) sum(digest func(module.Change) string) string {
 	h.Changes = acts(h.Changes)
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", h.Host, h.Item, h.status())
 	for _, c := range h.Changes {
-		fmt.Fprintf(sum, "%s\x00", changeDigest(c))
+		fmt.Fprintf(sum, "%s\x00", digest(c))
 	}
 	return hex.EncodeToString(sum.Sum(nil))
 }
@@ -123,7 +136,11 @@ func (h HostPlan) digest() string {
 // plan that was stored has the digest of the one that was made.
 func changeDigest(c module.Change) string {
 	c.Shown = "" // older plans have none
-	data, err := json.Marshal(c)
+	return valueDigest(c)
+}
+
+func valueDigest(v any) string {
+	data, err := json.Marshal(v)
 	if err != nil {
 		return "unreadable " + err.Error()
 	}
@@ -141,7 +158,14 @@ func (p *Plan) Same(now *Plan) error {
 	if p.Digest() == now.Digest() {
 		return nil
 	}
-	if now = now.alignedWith(p); p.Digest() == now.Digest() {
+	now = now.alignedWith(p)
+	if p.facts() == now.facts() {
+		return nil
+	}
+	switch reworded := now.merged(p, withSavedWording); {
+	case p.Digest() != reworded.Digest():
+		now = reworded // so that rewordings are not listed as differences
+	case p.facts() == "":
 		return nil
 	}
 	stale := &StaleError{}

@@ -12,23 +12,29 @@ import (
 // undos are run and tracked, the wording of why a change is a forecast, and the absence of tasks that change nothing. The saved digest covers
 // these, and cannot be computed again from a redacted file. The copy is only for comparing.
 func (p *Plan) alignedWith(saved *Plan) *Plan {
-	aligned, known := *p, saved.changesByKey()
-	aligned.digest, aligned.Tasks = "", nil
+	aligned := p.merged(saved, alignChange)
+	aligned.Tasks = slices.DeleteFunc(aligned.Tasks, func(t TaskPlan) bool {
+		return t.changesNothing() && !slices.ContainsFunc(saved.Tasks, func(s TaskPlan) bool { return s.Step == t.Step })
+	})
+	return aligned
+}
+
+// merged copies p, with each change merged with its counterpart in the saved plan, or with a zero change if it has none.
+func (p *Plan) merged(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
+	merged, known := *p, saved.changesByKey()
+	merged.digest, merged.Tasks = "", nil
 	for _, t := range p.Tasks {
-		if t.changesNothing() && !slices.ContainsFunc(saved.Tasks, func(s TaskPlan) bool { return s.Step == t.Step }) {
-			continue
-		}
 		t.Hosts = slices.Clone(t.Hosts)
 		for i := range t.Hosts {
 			h := &t.Hosts[i]
 			h.Changes = slices.Clone(h.Changes)
 			for j, c := range h.Changes {
-				h.Changes[j] = alignChange(c, known[changeKey{t.Step, h.Host, h.Item, c.ID}])
+				h.Changes[j] = merge(c, known[changeKey{t.Step, h.Host, h.Item, c.ID}])
 			}
 		}
-		aligned.Tasks = append(aligned.Tasks, t)
+		merged.Tasks = append(merged.Tasks, t)
 	}
-	return &aligned
+	return &merged
 }
 
 func alignChange(c, saved module.Change) module.Change {
@@ -78,9 +84,7 @@ func (p *Plan) changedDetails(now *Plan) (lines []string) {
 }
 
 func changedDetail(was, now module.Change) string {
-	differ := func(a, b any) bool {
-		return changeDigest(module.Change{Before: a}) != changeDigest(module.Change{Before: b})
-	}
+	differ := func(a, b any) bool { return valueDigest(a) != valueDigest(b) }
 	switch {
 	case differ(was.Before, now.Before):
 		return "it starts from another state"

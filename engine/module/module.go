@@ -73,6 +73,9 @@ type Spec struct {
 	Replans bool
 	// PinsPackages says that the module upgrades to the exact versions of its run: see PackageKeeper.
 	PinsPackages bool
+	// ExplicitFacts says that no change of the module has a fact only in its texts: see Change.Facts. The texts can then be
+	// reworded without making saved plans stale.
+	ExplicitFacts bool
 }
 
 // Module is one built-in. Make it with Define.
@@ -108,9 +111,15 @@ type Change struct {
 	Host    string `json:"host"`
 	Summary string `json:"summary"` // "join pve3 to cluster lab"
 	// Shown, if set, is displayed instead of Summary: a command with its quoting. Saved plans do not digest it.
-	Shown  string `json:"shown,omitempty"`
-	Action Action `json:"action"`
-	Risk   Risk   `json:"risk,omitempty"`
+	Shown string `json:"shown,omitempty"`
+	// Facts are the values that Summary or Final show and that no other field has, such as a command or a migration's mode.
+	// A saved plan compares them instead of the texts. A string must appear in the text as it is; any other value must be
+	// JSON-able. With nil, and without Spec.ExplicitFacts, the texts themselves are compared.
+	Facts []any `json:"-"`
+	// Prose names the keys of Before and After whose values are explanations. With Facts, their wording is not compared.
+	Prose  []string `json:"-"`
+	Action Action   `json:"action"`
+	Risk   Risk     `json:"risk,omitempty"`
 	// Before and After are what is shown, JSON-able, with secrets already masked. Texts that span lines are shown as a
 	// diff.
 	Before any `json:"before,omitempty"`

@@ -45,6 +45,7 @@ func (a *crushSettings) validate(at string) error {
 func cephCrush() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_crush", Summary: "Place hosts in datacenters, rooms or racks of the CRUSH map", Doc: crushDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[crushSettings, cephOut]{
 		Probes: func(t module.Target, _ crushSettings) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args crushSettings) ([]module.Change, error) {
@@ -102,6 +103,7 @@ func (w *world) crush(a crushSettings) []module.Change {
 	}
 	c := module.Change{
 		ID: w.actor() + "/" + kindCrush + "/" + a.Kind, Host: w.actor(), Action: module.Update, Summary: p.summary(), Before: before, After: after,
+		Facts: []any{p.kind, p.hosts, p.to},
 	}
 	if len(before) > 0 && !w.mayMove(&c, p, gate) {
 		return nil

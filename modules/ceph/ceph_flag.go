@@ -44,6 +44,7 @@ func (a *flagArgs) Validate() error {
 func cephFlag() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_flag", Summary: "Set or unset a flag such as noout, for the cluster or one node", Doc: flagDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[flagArgs, cephOut]{
 		Probes: func(t module.Target, _ flagArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args flagArgs) ([]module.Change, error) {

@@ -40,6 +40,7 @@ func (a *fsArgs) Validate() error {
 func cephFS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_fs", Summary: "Create a CephFS", Doc: fsDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[fsArgs, cephOut]{
 		Probes: func(t module.Target, _ fsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {

@@ -67,6 +67,7 @@ func (a *initArgs) Validate() error {
 func cephInit() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_init", Summary: "Create a whole Ceph cluster: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[initArgs, cephOut]{
 		Probes: func(t module.Target, _ initArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args initArgs) ([]module.Change, error) {

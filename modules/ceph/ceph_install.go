@@ -45,6 +45,7 @@ func (a *installArgs) Validate() error { return a.validate() }
 func cephInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_install", Summary: "Install Ceph on nodes, all at once", Doc: installDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[installArgs, cephOut]{
 		Probes: func(t module.Target, _ installArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args installArgs) ([]module.Change, error) {
@@ -184,6 +185,7 @@ func (w *world) installChange(host string, s software) module.Change {
 	case n.Flag:
 		c.Summary = fmt.Sprintf("finish the installation of Ceph %s on %s", s.Version, host)
 		c.Before = map[string]any{"state": ceph.InstallFlag + " was left behind by an installation that was cut off"}
+		c.Prose = []string{"state"}
 	}
 	if s.Repository != "manual" && (pve.RepoWish{Product: "ceph-" + s.Version, Kind: n.Repository}).Mirrored(n.Sources) {
 		remedy := `repository = "manual" keeps it`

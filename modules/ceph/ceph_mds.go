@@ -34,6 +34,7 @@ func checkMDS(argument string, nodes inventory.Refs) error {
 func cephMDS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mds", Summary: "Create metadata servers for CephFS", Doc: mdsDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[mdsArgs, cephOut]{
 		Probes: func(t module.Target, _ mdsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args mdsArgs) ([]module.Change, error) {
@@ -84,6 +85,7 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMDS, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove metadata server " + id,
+			Facts:  []any{id},
 			Before: map[string]any{"metadata server": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMDS(ctx, t, host, id) },
 		})
 	}

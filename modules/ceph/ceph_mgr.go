@@ -19,6 +19,7 @@ type mgrArgs struct {
 func cephMgr() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[mgrArgs, cephOut]{
 		Probes: func(t module.Target, _ mgrArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args mgrArgs) ([]module.Change, error) {
@@ -77,6 +78,7 @@ func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.C
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMgr, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove manager " + id,
+			Facts:  []any{id},
 			Before: map[string]any{"manager": id}, Apply: func(ctx context.Context, t module.Target) error { return removeDaemon(ctx, t, host, "mgr", id) },
 		})
 	}

@@ -28,6 +28,7 @@ type monArgs struct {
 func cephMon() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mon", Summary: "Create Ceph monitors, one after the other", Doc: monDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[monArgs, cephOut]{
 		Probes: func(t module.Target, _ monArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args monArgs) ([]module.Change, error) {
@@ -254,6 +255,7 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMon, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove monitor " + id,
+			Facts:  []any{id},
 			Before: map[string]any{"monitor": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMonitor(ctx, t, host, actor, id) },
 		})
 	}

@@ -110,6 +110,7 @@ func checkWipe(word string) error {
 func cephOSD() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_osd", Summary: "Create OSDs on disks, or remove them", Doc: osdDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[osdArgs, cephOut]{
 		Probes: func(t module.Target, _ osdArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args osdArgs) ([]module.Change, error) {

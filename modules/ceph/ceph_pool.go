@@ -109,6 +109,7 @@ func (s *poolSettings) validate(at string) error {
 func cephPool() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_pool", Summary: "Create a Ceph pool and keep its settings", Doc: poolDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[poolArgs, cephOut]{
 		Probes: func(t module.Target, _ poolArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {

@@ -28,6 +28,7 @@ func cephUpgradeDaemons() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_upgrade_daemons", Summary: "Restart Ceph's daemons on the newly installed release, in order", Doc: upgradeDaemonsDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[upgradeDaemonsArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradeDaemonsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
@@ -110,6 +111,7 @@ func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Chan
 	return module.Change{
 		ID: host + "/ceph-restart/" + name, Host: host, Action: module.Update, Risk: module.RiskDisruptive, Final: u.noWayBack(),
 		Summary: fmt.Sprintf("restart %s on %s", listed(batch), host),
+		Facts:   []any{listed(batch), u.step.From, u.step.To},
 		Apply: func(ctx context.Context, t module.Target) error {
 			due, err := u.awaitTurn(ctx, t, batch)
 			if err != nil || len(due) == 0 {

@@ -38,7 +38,8 @@ const (
 func cephUpgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(cephRelease), Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
-		PinsPackages: true,
+		PinsPackages:  true,
+		ExplicitFacts: true,
 	}, module.Funcs[upgradePackagesArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradePackagesArgs) []module.Probe {
 			list := probes(t)
@@ -230,6 +231,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 	renames := repositoryRenames(sources, in.step.To)
 	c := module.Change{
 		ID: host + "/ceph-download", Host: host, Action: module.Update, Group: "download", Summary: fmt.Sprintf("download Ceph %s on %s", in.step.To, host),
+		Facts: []any{in.step.To},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if _, err := output(ctx, t, host, switchRepositories(renames)); err != nil {
 				return fmt.Errorf("%s: switch Ceph's repository: %s", host, said(err))
@@ -273,6 +275,7 @@ func (in installer) installation(host string, s packages.State) module.Change {
 		ID: host + "/ceph-packages", Host: host, Action: module.Update, Group: "install", Summary: fmt.Sprintf("install Ceph %s on %s", in.step.To, host),
 		Before: map[string]any{"ceph": s.Installed["ceph-common"]}, After: map[string]any{"ceph": in.step.To},
 		Final: in.noWayBack(), Undoes: []string{host + "/ceph-download"},
+		Facts: []any{in.step.From},
 		Apply: func(ctx context.Context, t module.Target) error { return in.installOn(ctx, t, host) },
 	}
 }

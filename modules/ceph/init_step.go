@@ -71,6 +71,7 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	return w.plan([]module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("make the Ceph cluster on network %s", n.Network.Masked()), After: after,
+		Facts: []any{n.Network.Masked().String()},
 		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})
 }
@@ -179,6 +180,7 @@ func (w *world) finishInit() []module.Change {
 	return []module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Update, Summary: "finish making the Ceph cluster: write the administrator's key",
 		Before: map[string]any{"state": "/etc/pve/ceph.conf is there, the key is not: pveceph init was cut off"},
+		Prose:  []string{"state"},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return makeCluster(ctx, t, host, []string{"pveceph", "init"})
 		},

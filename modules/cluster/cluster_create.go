@@ -52,6 +52,7 @@ type clusterOut struct {
 func clusterCreate() module.Module {
 	return module.Define(module.Spec{
 		Name: "cluster_create", Summary: "Create a cluster on its first node", Doc: clusterCreateDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[clusterCreateArgs, clusterOut]{
 		Probes: func(t module.Target, _ clusterCreateArgs) []module.Probe { return probes(t) },
 		Plan:   planCreate,
@@ -123,6 +124,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 	case d.restart:
 		return []module.Change{{
 			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish making cluster %q: start corosync on %s", name, first),
+			Facts: []any{name},
 			Apply: func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
 		}}, nil
 	}
@@ -149,6 +151,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 	argv := createArgv(name, want, args)
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
+		Facts: []any{name},
 		After: describeCreate(name, want, args),
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil

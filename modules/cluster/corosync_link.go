@@ -44,6 +44,7 @@ type corosyncLinkOut struct {
 func corosyncLink() module.Module {
 	return module.Define(module.Spec{
 		Name: "corosync_link", Summary: "Add and change the cluster's links, one at a time, as the inventory has them", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[corosyncLinkArgs, corosyncLinkOut]{
 		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe { return probes(t) },
 		Plan:   planLinks,

@@ -124,6 +124,7 @@ type datacenterOut struct {
 func datacenter() module.Module {
 	return module.Define(module.Spec{
 		Name: "datacenter", Summary: "Set individual cluster-wide options", Doc: datacenterDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[datacenterArgs, datacenterOut]{
 		Probes: func(t module.Target, _ datacenterArgs) []module.Probe {
 			list := members.Probes(t)
@@ -183,6 +184,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	}
 	return []module.Change{{
 		ID: "datacenter/options", Host: host, Action: module.Update, Summary: "set " + strings.Join(names, ", ") + " of the datacenter", Before: before, After: after,
+		Facts:     []any{names},
 		Predicted: v.Coming, Apply: func(ctx context.Context, t module.Target) error { return setDatacenter(ctx, t, host, a) },
 	}}, nil
 }

@@ -49,6 +49,7 @@ func (a *nodeJoinArgs) resumes() bool { return a.Resume == nil || *a.Resume }
 func nodeJoin() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_join", Summary: "Make nodes members of the cluster, one after the other", Doc: nodeJoinDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe { return probes(t) },
 		Plan:   planJoin,
@@ -153,6 +154,7 @@ func (j *joining) change(s joinStep) module.Change {
 			c.Before = map[string]any{"state": string(s.phase), "seen": s.saw}
 		}
 		c.After = j.describe(s)
+		c.Facts = []any{j.cluster}
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
 	case stepDeviceOff:
 		c.Summary, c.Action = fmt.Sprintf("take the QDevice %s off while nodes join", s.device), module.Delete

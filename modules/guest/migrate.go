@@ -104,6 +104,7 @@ type migrateOut struct {
 func migrate() module.Module {
 	return module.Define(module.Spec{
 		Name: "migrate", Summary: "Move guests to another node", Doc: migrateDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[migrateArgs, migrateOut]{
 		Probes: func(t module.Target, _ migrateArgs) []module.Probe { return probes(t) },
 		Plan:   planMigrate,

@@ -171,6 +171,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 			ID: changeID(g.ID), Host: from, Action: module.Update, Group: "migrate",
 			Slots:   map[string]int{"from " + from: args.Parallel, "to " + s.Target: args.Parallel},
 			Summary: fmt.Sprintf("move %s from %s to %s, %s", g, from, s.Target, s.Way),
+			Facts:   []any{g.String(), s.Target, string(s.Way), s.ByHA},
 			Before:  place{Node: from}, After: s.place(args.speed()), Varies: true,
 			Apply: func(ctx context.Context, t module.Target) error {
 				return s.mover(w.actor, args).Run(ctx, t)

@@ -51,6 +51,7 @@ type moveDiskOut struct {
 func moveDisk() module.Module {
 	return module.Define(module.Spec{
 		Name: "move_disk", Summary: "Move a guest's disk to another storage", Doc: moveDiskDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[moveDiskArgs, moveDiskOut]{
 		Probes: func(t module.Target, _ moveDiskArgs) []module.Probe { return probes(t) },
 		Plan:   planMoveDisk,
@@ -206,6 +207,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	}
 	move := module.Change{
 		ID: diskID(args), Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("move %s of %s from %s to %s", args.Disk, g, v.Storage, args.Storage),
+		Facts:  []any{args.Disk, g.String(), v.Storage, args.Storage},
 		Before: disk{Volume: v.File, Size: guest.FormatBytes(v.Size)}, After: after, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			return (&diskMover{actor: w.actor, guest: g, volume: v, args: args}).move(ctx, t)
@@ -219,6 +221,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	return []module.Change{
 		{
 			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive, Summary: fmt.Sprintf("shut %s down while %s is copied", g, args.Disk),
+			Facts: []any{g.String(), args.Disk},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
 				Script: `pct status "$1" | grep -q running || pct start "$1"`, Argv: []string{id}, Mutates: true, Timeout: 2 * time.Minute,
 			}},
@@ -229,6 +232,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 		move,
 		{
 			ID: up, Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("start %s", g), Undoes: []string{down},
+			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return w.containerTo(ctx, t, g, true, "pct", "start", id)
 			},

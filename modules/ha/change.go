@@ -14,6 +14,7 @@ type step struct {
 	risk          module.Risk
 	before, after any
 	predicted     string
+	facts         []any
 	// first waits for what the commands need. nil: nothing.
 	first func(ctx context.Context, t module.Target, host string) error
 	// commands are arguments of ha-manager, run in their order.
@@ -34,6 +35,7 @@ func (w *world) changes(steps []step) []module.Change {
 		}
 		out[i] = module.Change{
 			ID: "ha/" + s.id, Host: host, Summary: s.summary, Action: s.action, Risk: s.risk, Before: s.before, After: s.after, Predicted: s.predicted,
+			Facts: s.facts,
 			Apply: func(ctx context.Context, t module.Target) error {
 				if s.first != nil {
 					if err := s.first(ctx, t, host); err != nil {

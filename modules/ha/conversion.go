@@ -49,18 +49,21 @@ func (w *world) conversionBegun() bool {
 }
 
 // conversionLoss says what the conversion makes final.
-func conversionLoss(groups []savedGroup) string {
+func conversionLoss(unused []string) string {
 	text := "Proxmox VE replaces the HA groups with rules once all nodes run 9"
-	var unused []string
+	if len(unused) > 0 {
+		text += ", and deletes those that no resource uses: " + strings.Join(unused, ", ")
+	}
+	return text + "."
+}
+
+func unusedGroups(groups []savedGroup) (unused []string) {
 	for _, g := range groups {
 		if len(g.Resources) == 0 {
 			unused = append(unused, g.Name)
 		}
 	}
-	if len(unused) > 0 {
-		text += ", and deletes those that no resource uses: " + strings.Join(unused, ", ")
-	}
-	return text + "."
+	return unused
 }
 
 // differences lists how the rules place the group's members otherwise than the group did. Members that have left HA do not count.

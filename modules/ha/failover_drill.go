@@ -74,6 +74,7 @@ type failoverDrillOut struct {
 func failoverDrill(turns *turns) module.Module {
 	return module.Define(module.Spec{
 		Name: "failover_drill", Summary: "Cut a node off, and measure how soon its HA guests run elsewhere", Doc: failoverDrillDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
+		ExplicitFacts: true,
 	}, module.Funcs[failoverDrillArgs, failoverDrillOut]{
 		Plan: func(ctx context.Context, t module.Target, args failoverDrillArgs) ([]module.Change, error) {
 			return planDrill(ctx, t, args, turns)
@@ -269,10 +270,10 @@ exec systemctl start corosync`
 
 func drillChange(args failoverDrillArgs, guests []string, predicted string, turns *turns) module.Change {
 	node := args.Node[0]
-	how := "stop corosync on " + node
+	how, fence := "stop corosync on "+node, map[string]string{}
 	undo := &module.Undo{Host: node, Summary: "start corosync on " + node, State: node + " is cut off from the cluster", Command: transport.Command{Script: backInCluster, Mutates: true, Timeout: time.Minute}}
 	if args.Fence != nil {
-		how = "cut the power of " + node
+		how, fence["address"] = "cut the power of "+node, args.Fence.Address
 		// The password of its controller is not stored: until somebody has switched it on, the node does not answer, and this stays listed.
 		undo.Summary = "give " + node + " its power back (at its controller, " + args.Fence.Address + ") and see it in the cluster"
 		undo.State = node + " is powered off at its management controller, " + args.Fence.Address
@@ -282,6 +283,7 @@ func drillChange(args failoverDrillArgs, guests []string, predicted string, turn
 		Undo: undo, Undoes: []string{node + "/drill"},
 		ID: node + "/drill", Host: node, Action: module.Run, Risk: module.RiskDisruptive, Imperative: true, Predicted: predicted,
 		Summary: how + ", measure until its HA guests run elsewhere, bring it back",
+		Facts:   []any{fence},
 		After:   map[string]any{"ha_guests": guests, "target": args.Target.String()},
 		Apply:   func(ctx context.Context, t module.Target) error { return runDrill(ctx, t, args, turns) },
 	}

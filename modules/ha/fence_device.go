@@ -56,7 +56,8 @@ type fenceDeviceOut struct {
 func fenceDevice(turns *turns) module.Module {
 	return module.Define(module.Spec{
 		Name: "fence_device", Summary: "Check a node's management controller, or switch its power", Doc: fenceDeviceDoc, Scope: module.PerHost, Risk: module.RiskDestructive,
-		MayBeAway: true,
+		MayBeAway:     true,
+		ExplicitFacts: true,
 	}, module.Funcs[fenceDeviceArgs, fenceDeviceOut]{
 		Plan: func(ctx context.Context, t module.Target, args fenceDeviceArgs) ([]module.Change, error) {
 			return planFence(ctx, t, args, turns)
@@ -173,6 +174,7 @@ func (d device) switchOn(turns *turns) module.Change {
 func (d device) revive(turns *turns) module.Change {
 	c := d.switchOn(turns)
 	c.Summary += ", and see it back in the cluster"
+	c.Facts = []any{true} // it waits for the cluster too
 	apply := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		before := d.before(ctx, t)

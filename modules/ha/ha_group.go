@@ -57,6 +57,7 @@ type haGroupOut struct {
 func haGroup() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_group", Summary: "Choose the nodes on which HA guests run", Doc: haGroupDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
 		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return probes(t) },
 		Plan:   planGroup,

@@ -25,6 +25,7 @@ var savedGroupsProbe = transport.Command{Script: `cd /etc/pve/priv && if [ -e "$
 func haGroupsSave() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_groups_save", Summary: "Save the HA groups before Proxmox VE 9 converts them to rules", Doc: groupsSaveDoc, Scope: module.PerCluster, Serves: true,
+		ExplicitFacts: true,
 	}, module.Funcs[struct{}, struct{}]{
 		Probes: func(t module.Target, _ struct{}) []module.Probe { return conversionProbes(t) },
 		Plan:   planGroupsSave,

@@ -29,6 +29,7 @@ const conversionGate = "HA groups become rules"
 func haMigrated() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_migrated", Summary: "Wait until Proxmox VE 9 has converted the HA groups, and compare the rules with them", Doc: migratedDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[migratedArgs, struct{}]{
 		Probes: func(t module.Target, _ migratedArgs) []module.Probe { return conversionProbes(t) },
 		Plan:   planMigrated,
@@ -59,7 +60,8 @@ func planMigrated(ctx context.Context, t module.Target, args migratedArgs) ([]mo
 		},
 	}
 	if len(w.Groups) > 0 {
-		change.Final = conversionLoss(groups)
+		unused := unusedGroups(groups)
+		change.Final, change.Facts = conversionLoss(unused), []any{unused}
 	}
 	if w.coming == "" && len(w.Groups) > 0 {
 		if len(w.Resources) == 0 { // the HA manager is idle (CRM.pm, can_get_active)

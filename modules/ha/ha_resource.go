@@ -50,6 +50,7 @@ type haResourceOut struct {
 func haResource() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_resource", Summary: "Put guests under high availability", Doc: haResourceDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[haResourceArgs, haResourceOut]{
 		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haResourceArgs) ([]module.Change, error) {
@@ -102,9 +103,11 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 	case args.Ensure == "absent" && !there:
 		return nil, nil
 	case args.Ensure == "absent":
-		effects := append([]string{"take " + sid + " out of HA", "it keeps running"}, w.purge(sid)...)
+		purged := w.purge(sid)
+		effects := append([]string{"take " + sid + " out of HA", "it keeps running"}, purged...)
 		return []step{{
 			id: sid, action: module.Delete, summary: strings.Join(effects, "; "), before: shownResource(have),
+			facts:    []any{purged},
 			commands: [][]string{{"remove", sid}}, goal: goal{sid, removed},
 		}}, nil
 	}
@@ -237,6 +240,7 @@ func (w *world) runs(s *step, guest ha.Guest, state string) {
 	switch {
 	case state == "started" && guest.Running == "stopped":
 		s.summary += ", which starts it"
+		s.facts = []any{true}
 	case (state == "stopped" || state == "disabled") && guest.Running == "running":
 		s.summary += ", which stops it"
 		s.risk = module.RiskDisruptive

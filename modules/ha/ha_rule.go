@@ -67,6 +67,7 @@ type haRuleOut struct {
 func haRule() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_rule", Summary: "Keep guests under high availability on nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
 		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haRuleArgs) ([]module.Change, error) {

@@ -30,6 +30,7 @@ func (a bootReadyArgs) rules() gates.BootRules {
 func bootReady() module.Module {
 	return module.Define(module.Spec{
 		Name: "boot_ready", Summary: "Check that a node will come back from its next restart, and repair what is safe to repair", Doc: bootReadyDoc, Serves: true,
+		ExplicitFacts: true,
 	}, module.Funcs[bootReadyArgs, struct{}]{Plan: planBootReady})
 }
 
@@ -38,6 +39,7 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 	change := module.Change{ID: host + "/boot", Host: host, Action: module.Update, Apply: args.repair}
 	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Host == host && !p.CacheOnly }) {
 		change.Summary, change.Predicted = "check boot loader, kernel, drivers and NIC names", "earlier tasks change the node first"
+		change.Facts = []any{args.Repair}
 		if args.Repair {
 			change.Summary += ", and repair what is safe"
 		}

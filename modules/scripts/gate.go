@@ -44,6 +44,7 @@ func (a gateArgs) ScriptWarnings() []*schema.Error {
 func newGate() module.Module {
 	return module.Define(module.Spec{
 		Name: "gate", Summary: "Ask a Lua script whether the run may continue", Doc: gateDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[gateArgs, struct{}]{Plan: planGate})
 }
 
@@ -80,6 +81,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 func (g *question) later(why string) []module.Change {
 	return []module.Change{{
 		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "ask the gate " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
+		Facts: []any{nameOf(g.args.Script)},
 		Apply: func(ctx context.Context, t module.Target) error { return newQuestion(t, g.args, g.script).wait(ctx, t) },
 	}}
 }

@@ -37,6 +37,7 @@ func (a luaArgs) ScriptWarnings() []*schema.Error { return unsetGlobals(a.Script
 func newLua() module.Module {
 	return module.Define(module.Spec{
 		Name: "lua", Summary: "Run a Lua script that may change hosts", Doc: luaDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[luaArgs, struct{}]{Plan: planLua})
 }
 
@@ -49,6 +50,7 @@ func planLua(_ context.Context, t module.Target, a luaArgs) ([]module.Change, er
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/script", Host: host, Action: module.Run, Summary: "run " + filepath.Base(string(a.Script)), Imperative: true,
+		Facts: []any{filepath.Base(string(a.Script))},
 		Apply: func(ctx context.Context, t module.Target) error { return a.run(ctx, t, script) },
 	}}, nil
 }

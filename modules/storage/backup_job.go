@@ -156,6 +156,7 @@ type backupJobOut struct {
 func backupJob() module.Module {
 	return module.Define(module.Spec{
 		Name: "backup_job", Summary: "Schedule backups, and check that each guest has a recent one", Doc: backupJobDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[backupJobArgs, backupJobOut]{
 		Probes: func(t module.Target, _ backupJobArgs) []module.Probe { return probes(t) },
 		Plan:   planBackupJob,

@@ -82,6 +82,7 @@ type replicationOut struct {
 func replication() module.Module {
 	return module.Define(module.Spec{
 		Name: "replication", Summary: "Keep a copy of a guest's disks on another node", Doc: replicationDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[replicationArgs, replicationOut]{
 		Probes: func(t module.Target, _ replicationArgs) []module.Probe { return probes(t) },
 		Plan:   planReplication,
@@ -229,6 +230,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		}
 		change.Action, change.After = module.Create, after
 		change.Summary = fmt.Sprintf("replicate guest %d from %s to %s (job %s)", a.Guest, d.source, d.target, id)
+		change.Facts = []any{a.Guest}
 		change.Apply = func(ctx context.Context, t module.Target) error { return createReplication(ctx, t, a, id) }
 	case d.job.Removing != "":
 		return nil, module.Refusals{{

@@ -30,6 +30,7 @@ type storageOut struct {
 func storageModule() module.Module {
 	return module.Define(module.Spec{
 		Name: "storage", Summary: "Declare a storage of the cluster, and verify that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[storageArgs, storageOut]{
 		Probes: func(t module.Target, _ storageArgs) []module.Probe { return probes(t) },
 		Plan:   planStorage,
@@ -171,6 +172,7 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.Coming,
+		Facts: []any{describe(a)},
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
 	}}
 }
@@ -204,6 +206,7 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
+		Facts:  []any{stale},
 		Before: before, After: after, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return update(ctx, t, actor, a, diffs, stale) },
 	}}, nil
@@ -289,6 +292,7 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 	actor := w.Actor(storage.NodesOf(have, w.Nodes))
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Delete, Summary: fmt.Sprintf("remove the entry of storage %s (%s); what is on it stays", a.ID, have.Type),
+		Facts:  []any{have.Type},
 		Before: have.Values, Risk: module.RiskDisruptive, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a.ID) },
 	}}, nil

@@ -21,6 +21,7 @@ type assertArgs struct {
 func newAssert() module.Module {
 	return module.Define(module.Spec{
 		Name: "assert", Summary: "Refuse to continue unless conditions hold", Doc: assertDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[assertArgs, struct{}]{Plan: planAssert})
 }
 

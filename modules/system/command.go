@@ -66,6 +66,7 @@ func (a commandArgs) Validate() error {
 func newCommand() module.Module {
 	return module.Define(module.Spec{
 		Name: "command", Summary: "Run a command on each host", Doc: commandDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[commandArgs, commandResult]{
 		Probes: func(t module.Target, a commandArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planCommand,
@@ -84,6 +85,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
+		Facts: []any{a.name()},
 		Shown: a.shown(),
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)

@@ -81,6 +81,7 @@ func onPmxcfs(p string) bool { return p == "/etc/pve" || strings.HasPrefix(p, "/
 func newFile() module.Module {
 	return module.Define(module.Spec{
 		Name: "file", Summary: "Keep a file, directory or link as it is described", Doc: fileDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[fileArgs, fileResult]{
 		Probes: func(t module.Target, a fileArgs) []module.Probe { return probesOf(t, a.probe()) },
 		Plan:   planFile,
@@ -115,6 +116,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
+		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, map[string]string{"state": a.State}},
 		Before: before, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}, nil

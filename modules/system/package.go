@@ -42,6 +42,7 @@ func (a packageArgs) Validate() error {
 func newPackage() module.Module {
 	return module.Define(module.Spec{
 		Name: "package", Summary: "Install or remove Debian packages", Doc: packageDoc, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[packageArgs, packageResult]{
 		Probes: func(t module.Target, a packageArgs) []module.Probe { return probesOf(t, a.request().Probe()) },
 		Plan: func(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {

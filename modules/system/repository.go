@@ -54,6 +54,7 @@ type repositoryOut struct {
 func newRepository() module.Module {
 	return module.Define(module.Spec{
 		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and verify that they can be read", Doc: repositoryDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[repositoryArgs, repositoryOut]{
 		Probes: func(t module.Target, _ repositoryArgs) []module.Probe { return probesOf(t, repositoryProbe()) },
 		Plan:   planRepository,

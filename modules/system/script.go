@@ -46,6 +46,7 @@ func (a scriptArgs) Validate() error {
 func newScript() module.Module {
 	return module.Define(module.Spec{
 		Name: "script", Summary: "Run a local script on each host", Doc: scriptDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[scriptArgs, struct{}]{
 		Probes: func(t module.Target, a scriptArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planScript,
@@ -64,6 +65,7 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
+		Facts: []any{a.name()},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
 		},

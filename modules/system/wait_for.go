@@ -52,6 +52,7 @@ const waitLimit = 5 * time.Minute
 func newWaitFor() module.Module {
 	return module.Define(module.Spec{
 		Name: "wait_for", Summary: "Wait until a port, path, service or command meets a condition", Doc: waitForDoc,
+		ExplicitFacts: true,
 	}, module.Funcs[waitForArgs, struct{}]{
 		Probes: func(t module.Target, a waitForArgs) []module.Probe { return probesOf(t, reads(a.looks())...) },
 		Plan:   planWaitFor,
@@ -69,6 +70,7 @@ func planWaitFor(ctx context.Context, t module.Target, a waitForArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/wait", Host: host, Summary: "wait until " + a.String(), Action: module.Run,
+		Facts: []any{a.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return a.wait(ctx, t) },
 	}}, nil
 }

@@ -124,6 +124,7 @@ func drain(ownBootID, ownMachine func() string) module.Module {
 	return module.DefineRoller(module.Spec{
 		Name: "drain", Summary: "Take a node out of service, migrate its running guests and verify that each arrived", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
+		ExplicitFacts: true,
 	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)
 }
 

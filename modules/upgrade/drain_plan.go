@@ -132,6 +132,7 @@ func (e emptying) note(l ledger) module.Change {
 	}
 	return module.Change{
 		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("write down what runs on %s, and where it goes", e.node) + listed("left running until the node goes down", left),
+		Facts:      []any{left},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "forget what ran on " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
 			Script: unclaimLedgerScript, Argv: []string{l.claim()}, Mutates: true, Timeout: time.Minute,
@@ -222,6 +223,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 		}
 	}
 	c.Summary += listed("stopped for the move", restarted)
+	c.Facts = []any{restarted}
 	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.unlocked}
 	c.Apply = f.run
@@ -241,6 +243,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		ID: e.id(g), Host: e.node, Action: module.Update, Group: e.node + "/drain",
 		Slots:   map[string]int{"from " + e.node: out, "to " + p.To: max(out/2, 1)},
 		Summary: fmt.Sprintf("move %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
+		Facts: []any{g.String(), string(p.Way)},
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
 			m.options.Ignore = e.args.IgnoreOptions
@@ -333,6 +336,7 @@ func (e emptying) stop(g guest.Guest) module.Change {
 		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: e.node + "/stop",
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
+		Facts: []any{g.String()},
 		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
 		}, Apart: true, Guest: e.startedHere(g)},

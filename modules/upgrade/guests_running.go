@@ -34,6 +34,7 @@ func guestsRunning() module.Module {
 	return lossReporter{module.Define(module.Spec{
 		Name: "guests_running", Summary: "Check that the guests running at the start of the run still run; restart those that the run stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
 		Plan: func(ctx context.Context, t module.Target, args guestsRunningArgs) ([]module.Change, error) {
 			if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "drain" }) {
@@ -230,6 +231,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 		out = append(out, module.Change{
 			ID: "guests/" + g.SID(), Host: g.Node, Action: module.Update, Group: "guests", Slots: map[string]int{"start on " + g.Node: 2},
 			Summary: fmt.Sprintf("start %s on %s again: it ran before, and %s", g, g.Node, l.cause), Before: "stopped", After: "running",
+			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error { return startAgain(ctx, t, g, a.Start) },
 		})
 	}

@@ -46,7 +46,8 @@ func (a *handoverArgs) Validate() error {
 func handover() module.Module {
 	return module.Define(module.Spec{
 		Name: handoverModule, Summary: "Verify that the cluster can do without a drained node, and wait while a person works on it", Doc: handoverDoc,
-		Risk: module.RiskDisruptive,
+		Risk:          module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[handoverArgs, struct{}]{Plan: planHandover})
 }
 

@@ -62,7 +62,8 @@ const majorGate = "upgrade to Proxmox VE 9"
 func majorDownload() module.Module {
 	return module.Define(module.Spec{
 		Name: "major_download", Summary: "Simulate, judge and download the upgrade to Proxmox VE 9, without changing the node's sources", Doc: majorDownloadDoc,
-		Serves: true,
+		Serves:        true,
+		ExplicitFacts: true,
 	}, module.Funcs[MajorArgs, struct{}]{
 		Probes: func(t module.Target, _ MajorArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorDownload,

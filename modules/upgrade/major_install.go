@@ -34,7 +34,8 @@ func (a *majorInstallArgs) Validate() error {
 func majorInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: string(majorUpgrade), Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
-		PinsPackages: true,
+		PinsPackages:  true,
+		ExplicitFacts: true,
 	}, module.Funcs[majorInstallArgs, struct{}]{
 		Probes: func(t module.Target, _ majorInstallArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorInstall,
@@ -73,6 +74,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "what is left is known when dpkg has finished"
 		if job, running := s.Live.Running(Job); running {
 			install.Summary = "wait for the installation of Proxmox VE 9 that run " + job.Run + " has begun"
+			install.Facts = []any{job.Run}
 		}
 		return oneNodeOnly(t, install, last)
 	case s.Staging, s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0:

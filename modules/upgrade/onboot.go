@@ -45,6 +45,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 		out = append(out, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
 			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: somebody stopped it during the run", g, e.node),
+			Facts:   []any{g.String()},
 			Undo: &module.Undo{
 				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(), Minor: true, Command: restoreOnbootCommand(g), Apart: true,
 				ByHand: fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
@@ -88,6 +89,7 @@ func (f filling) restoreOnboot() []module.Change {
 		id, what := onbootID(f.node, g.SID()), "turn on onboot of "+g.String()+" again"
 		out = append(out, module.Change{
 			ID: id + "/restore", Host: f.node, Action: module.Update, Summary: what, Undoes: []string{id},
+			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return runOn(ctx, t, g.Node, what, restoreOnbootCommand(g))
 			},

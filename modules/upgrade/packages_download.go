@@ -31,7 +31,8 @@ type downloadOut struct {
 func packagesDownload() module.Module {
 	return module.Define(module.Spec{
 		Name: "packages_download", Summary: "Fetch the package lists and the packages of an upgrade, and install nothing", Doc: downloadDoc,
-		Serves: true,
+		Serves:        true,
+		ExplicitFacts: true,
 	}, module.Funcs[downloadArgs, downloadOut]{
 		Probes: func(t module.Target, _ downloadArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planDownload,
@@ -85,6 +86,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 			return nil, rs
 		}
 		c.Summary = fmt.Sprintf("download %s, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download()))
+		c.Facts = []any{len(s.Missing), s.Download()}
 	case !s.Upgrade.Nothing() && !s.Stocked() && !s.Interrupted:
 		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, whatever is published meanwhile"
 	default:
@@ -95,6 +97,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 	}
 	if s.Terms.Tested != nil && !s.Terms.Pinned {
 		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has run", testedFirst(s)
+		c.Facts = []any{s.Terms.Tested.By}
 	}
 	c.Before, c.After = versions(s.Upgrade)
 	c.Varies = true

@@ -70,6 +70,7 @@ func reboot(ownBootID func() string) module.Module {
 	r := rebooter{ownBootID}
 	return module.Define(module.Spec{
 		Name: "reboot", Summary: "Restart a node once if needed and if the cluster tolerates it, and wait for it to return", Doc: rebootDoc, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
 	}, module.Funcs[rebootArgs, rebootOut]{
 		Probes: func(t module.Target, args rebootArgs) []module.Probe {
 			host := t.Host().Name
@@ -276,7 +277,8 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 	if d.pin {
 		changes = append(changes, module.Change{
 			ID: host + "/pin", Host: host, Action: module.Update, Summary: fmt.Sprintf("pin kernel %s for the next start of %s, %s for those after it", next, host, s.Running),
-			Undo: unpinUndo(host), Prepares: true,
+			Facts: []any{fmt.Sprint(next), fmt.Sprint(s.Running)},
+			Undo:  unpinUndo(host), Prepares: true,
 			Apply: func(ctx context.Context, t module.Target) error {
 				return pinKernels(ctx, t, host, s.BootID, s.Running, next)
 			},
@@ -286,6 +288,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		c := module.Change{
 			ID: host + "/reboot", Host: host, Action: module.Reboot, Risk: module.RiskDisruptive, Predicted: d.predicted,
 			Summary: "restart " + host + ": " + strings.Join(d.reasons, "; "),
+			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
 			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args) },
 		}

@@ -38,6 +38,7 @@ func release() module.Module {
 	return module.Define(module.Spec{
 		Name: "release", Summary: "Return a drained node to service: Ceph, HA, stopped guests, and guests that migrate back", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
+		ExplicitFacts: true,
 	}, module.Funcs[releaseArgs, releaseOut]{Plan: planRelease, Read: readRelease})
 }
 
@@ -201,6 +202,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
 				Summary: fmt.Sprintf("start %s on %s: it was moved there, and does not run any more", g, g.Node), Before: "stopped", After: "running",
+				Facts: []any{g.String(), g.Node},
 				Apply: func(ctx context.Context, t module.Target) error { return startAgain(ctx, t, g, f.args.Start) },
 			})
 			continue
@@ -227,6 +229,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 		out = append(out, module.Change{
 			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + f.node: max(f.args.Parallel, 2)},
 			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, ignoreID(f.node, d.SID)},
+			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error { return f.start(ctx, t, g, d) },
 		})
 	}
@@ -311,6 +314,7 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
 		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
 		Summary: fmt.Sprintf("bring %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
+		Facts: []any{g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return f.bringHome(ctx, t, g) },
 	}
 }

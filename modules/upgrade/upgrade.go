@@ -68,7 +68,8 @@ type upgradeOut struct {
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
-		PinsPackages: true,
+		PinsPackages:  true,
+		ExplicitFacts: true,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planUpgrade,
@@ -95,6 +96,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 	if job, ok := s.Running(Job); ok {
 		c := upgradeChange(t, args, s)
 		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade that run %s has begun", job.Run), "it is at work"
+		c.Facts = []any{job.Run}
 		return []module.Change{c}, nil
 	}
 	var changes []module.Change
@@ -184,13 +186,14 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		after["restart"] = strings.Join(reasons, "; ")
 	}
 	c.Before, c.After, c.Varies = before, after, true
+	c.Prose = []string{"effects", "restart"}
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)
 	}
 	if tested := s.Terms.Tested; tested != nil && !s.Terms.Pinned && (s.Estimated() || s.ListAge > args.MaxAge || refreshPlanned(t, host)) {
 		if c.Predicted = testedFirst(s); s.Upgrade.Nothing() {
-			c.Summary = "upgrade packages to the versions of " + tested.By
+			c.Summary, c.Facts = "upgrade packages to the versions of "+tested.By, []any{tested.By}
 		}
 		return c
 	}

@@ -40,6 +40,7 @@ func (a upgradeCheckArgs) limits() packages.Limits {
 func upgradeCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: checkModule, Summary: "Check, before any node is drained, that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
+		ExplicitFacts: true,
 	}, module.Funcs[upgradeCheckArgs, struct{}]{
 		Probes: func(t module.Target, _ upgradeCheckArgs) []module.Probe {
 			var list []module.Probe

@@ -42,6 +42,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
+		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
 		Before: have.versionsOf(todo.names), After: todo.wanted, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host) },
 	}

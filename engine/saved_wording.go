@@ -1,0 +1,110 @@
+package engine
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// factsDigest covers what a change does, without its wording. The keys are part of the stored format.
+func factsDigest(c module.Change) string {
+	facts := map[string]any{
+		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,
+		"predicted": c.Predicted != "", "repair": c.Repair, "final": c.Final != "", "imperative": c.Imperative,
+		"group": c.Group, "hook": c.Hook, "facts": c.Facts,
+	}
+	texts := []string{c.Summary, c.Final}
+	if c.Undo != nil {
+		facts["undo"], texts = c.Undo.Host, append(texts, c.Undo.Summary)
+	}
+	if c.Facts == nil {
+		facts["texts"] = texts
+	} else {
+		blank := func(string, string) string { return "" }
+		facts["before"], facts["after"] = mapProse(c.Before, c.Prose, blank), mapProse(c.After, c.Prose, blank)
+	}
+	return valueDigest(facts)
+}
+
+// mapProse copies Before or After, with other texts for the given keys.
+func mapProse(values any, keys []string, replace func(key, text string) string) any {
+	fields, ok := values.(map[string]any)
+	if !ok || len(keys) == 0 {
+		return values
+	}
+	fields = maps.Clone(fields)
+	for _, key := range keys {
+		if text, ok := fields[key].(string); ok {
+			fields[key] = replace(key, text)
+		}
+	}
+	return fields
+}
+
+// withSavedWording gives a change the texts of its saved counterpart where they are only worded differently. A file without a
+// facts digest is compared this way: its digest covers the old texts, and the file itself holds them.
+func withSavedWording(c, saved module.Change) module.Change {
+	if c.Facts == nil || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
+		return c
+	}
+	c.Summary, c.Final = oldWording(c.Summary, saved.Summary), oldWording(c.Final, saved.Final)
+	if c.Undo != nil && saved.Undo != nil {
+		undo := *c.Undo
+		undo.Summary = oldWording(undo.Summary, saved.Undo.Summary)
+		c.Undo = &undo
+	}
+	from := func(values any) func(key, text string) string {
+		return func(key, text string) string {
+			old, _ := fieldsOf(values)[key].(string)
+			return oldWording(text, old)
+		}
+	}
+	c.Before, c.After = mapProse(c.Before, c.Prose, from(saved.Before)), mapProse(c.After, c.Prose, from(saved.After))
+	return c
+}
+
+// mentions reports whether a text has all facts that are strings, each as whole words.
+func mentions(text string, facts []any) bool {
+	for _, fact := range facts {
+		words, _ := fact.([]string)
+		if word, ok := fact.(string); ok {
+			words = []string{word}
+		}
+		for _, w := range words {
+			found, _ := regexp.MatchString(`(^|[^\w-])`+regexp.QuoteMeta(w)+`($|[^\w-])`, text) // invalid UTF-8 is not found
+			if w != "" && !found {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// oldWording returns old if text can be a rewording of it, and text otherwise. The old text may show a fact that no longer
+// holds, so the two must have the same numbers and as many clauses, and neither may be the other with something left out.
+func oldWording(text, old string) string {
+	clauses := func(s string) int { return strings.Count(s, ": ") + strings.Count(s, "; ") }
+	if strings.Contains(old, secret.Masked) || clauses(text) != clauses(old) || !slices.Equal(numbered(text), numbered(old)) ||
+		subsequence(text, old) || subsequence(old, text) {
+		return text
+	}
+	return old
+}
+
+var numberedWord = regexp.MustCompile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
+
+// numbered are the words with a digit, such as IDs, versions and sizes, in their order.
+func numbered(text string) []string { return numberedWord.FindAllString(text, -1) }
+
+func subsequence(part, whole string) bool {
+	for i := 0; i < len(whole) && part != ""; i++ {
+		if whole[i] == part[0] {
+			part = part[1:]
+		}
+	}
+	return part == ""
+}
