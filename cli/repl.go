@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/lineedit"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/sourcegraph/conc"
@@ -49,7 +51,7 @@ func runRepl(ctx context.Context, a *app, o runOptions) error {
 	r := &repl{app: a, check: o.Script.Check, signals: controller.NewInterrupts()}
 	c := a.controller(o.network)
 	if c.Prompter != nil {
-		c.Prompter = prompter{a, func(_ context.Context, question string) (string, error) { return r.lines.ask(question) }}
+		c.Prompter = prompter{a, r.ask}
 	}
 	return c.Interact(ctx, o.request(a), r.signals, func(p *controller.Prompt) (err error) {
 		r.Prompt = p
@@ -60,12 +62,25 @@ func runRepl(ctx context.Context, a *app, o runOptions) error {
 	})
 }
 
+// lines reads from the terminal, or else what comes from a file or pipe.
+func (a *app) lines() (lineedit.Reader, error) {
+	if !a.InTerminal || a.Raw == nil {
+		return lineedit.Pipe(a.In), nil
+	}
+	dir, err := a.stateDir()
+	if err != nil {
+		return nil, err
+	}
+	tty := lineedit.Terminal{In: a.In, Out: a.Out, Raw: a.Raw, Width: a.Width}
+	return lineedit.Edit(tty, filepath.Join(dir, "repl_history"), a.secrets.Redact)
+}
+
 // repl is a prompt under way.
 type repl struct {
 	*controller.Prompt
 	app     *app
 	check   bool
-	lines   lineReader
+	lines   lineedit.Reader
 	signals *controller.Interrupts
 }
 
@@ -76,9 +91,9 @@ func (r *repl) loop() error {
 	failed := false
 	text := ""
 	for r.Context().Err() == nil {
-		line, err := r.lines.read(text != "", r.Lua.Complete)
+		line, err := r.lines.Read(text != "", r.Lua.Complete)
 		switch {
-		case errors.Is(err, errLineCut):
+		case errors.Is(err, lineedit.ErrCancelled):
 			text = ""
 			continue
 		case errors.Is(err, io.EOF):
@@ -108,6 +123,14 @@ func (r *repl) loop() error {
 		}
 	}
 	return nil
+}
+
+func (r *repl) ask(_ context.Context, question string) (string, error) {
+	answer, err := r.lines.Ask(question)
+	if err != nil {
+		return "", errNobody
+	}
+	return answer, nil
 }
 
 func (r *repl) greet() {

@@ -1,48 +1,53 @@
-package cli
+package lineedit
 
 import (
 	"bufio"
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/term"
 )
 
-// lineReader gives the lines that somebody writes for the prompt.
-type lineReader interface {
-	// read gives a line without its end; more says that it goes on with the one before. errLineCut is a line that was given up,
+// Reader gives the lines that somebody writes for the prompt.
+type Reader interface {
+	// Read gives a line without its end; more says that it goes on with the one before. ErrCancelled is a line that was given up,
 	// io.EOF the end of them all.
-	read(more bool, complete func(string) (int, []string)) (string, error)
-	// ask gives the answer to a question, in small letters.
-	ask(question string) (string, error)
+	Read(more bool, complete func(string) (int, []string)) (string, error)
+	// Ask gives the answer to a question, in lower case, and keeps it out of the history. Only a terminal answers.
+	Ask(question string) (string, error)
 }
 
-// errLineCut is a line that an interrupt ended before it was sent.
-var errLineCut = errors.New("the line was cancelled")
+// ErrCancelled is a line that an interrupt ended before it was sent.
+var ErrCancelled = errors.New("the line was cancelled")
 
-// lines reads from the terminal, with editing and history, or else what comes from a file or pipe.
-func (a *app) lines() (lineReader, error) {
-	if !a.InTerminal || a.Raw == nil {
-		return piped{bufio.NewReader(a.In)}, nil
-	}
-	dir, err := a.stateDir()
+// Terminal is where a person types.
+type Terminal struct {
+	In  io.Reader
+	Out io.Writer
+	// Raw hands every key over as it is typed, until restore is called.
+	Raw func() (restore func() error, err error)
+	// Width tells the number of columns; 0 if that is not known.
+	Width func() int
+}
+
+// Edit reads from a terminal. Lines pass redact before they are added to the history file.
+func Edit(tty Terminal, historyFile string, redact func(string) string) (Reader, error) {
+	past, err := openHistory(historyFile, redact)
 	if err != nil {
 		return nil, err
 	}
-	past, err := openHistory(filepath.Join(dir, "repl_history"), a.secrets.Redact)
-	if err != nil {
-		return nil, err
-	}
-	return &lineEditor{app: a, past: past}, nil
+	return &lineEditor{tty: tty, past: past}, nil
 }
+
+// Pipe reads from a file or pipe, and shows no prompt.
+func Pipe(in io.Reader) Reader { return piped{bufio.NewReader(in)} }
 
 // piped are lines that nobody types.
 type piped struct{ from *bufio.Reader }
 
-func (p piped) read(bool, func(string) (int, []string)) (string, error) {
+func (p piped) Read(bool, func(string) (int, []string)) (string, error) {
 	line, err := p.from.ReadString('\n')
 	if errors.Is(err, io.EOF) && line != "" {
 		err = nil
@@ -50,12 +55,12 @@ func (p piped) read(bool, func(string) (int, []string)) (string, error) {
 	return strings.TrimRight(line, "\r\n"), err
 }
 
-func (piped) ask(string) (string, error) { return "", errNobody }
+func (piped) Ask(string) (string, error) { return "", io.EOF }
 
 // lineEditor is a prompt with editing, history and completion. The terminal gives every key only while a line is written, so that
 // Ctrl-C is an interrupt as long as one runs.
 type lineEditor struct {
-	app      *app
+	tty      Terminal
 	past     *history
 	terminal *term.Terminal
 	keys     *keys
@@ -74,7 +79,7 @@ func (k *keys) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (e *lineEditor) read(more bool, complete func(string) (int, []string)) (string, error) {
+func (e *lineEditor) Read(more bool, complete func(string) (int, []string)) (string, error) {
 	prompt := "> "
 	if more {
 		prompt = ">> "
@@ -82,22 +87,22 @@ func (e *lineEditor) read(more bool, complete func(string) (int, []string)) (str
 	return e.line(prompt, e.past, complete)
 }
 
-func (e *lineEditor) ask(question string) (string, error) {
+func (e *lineEditor) Ask(question string) (string, error) {
 	line, err := e.line(question+" ", nothing{}, nil)
 	if err != nil {
-		return "", errNobody
+		return "", err
 	}
 	return strings.ToLower(strings.TrimSpace(line)), nil
 }
 
 func (e *lineEditor) line(prompt string, past term.History, complete func(string) (int, []string)) (string, error) {
-	restore, err := e.app.Raw()
+	restore, err := e.tty.Raw()
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = restore() }()
 	if e.terminal == nil {
-		e.keys = &keys{Reader: e.app.In, Writer: e.app.Out}
+		e.keys = &keys{Reader: e.tty.In, Writer: e.tty.Out}
 		e.terminal = term.NewTerminal(e.keys, "")
 	}
 	if i := strings.LastIndexByte(prompt, '\n'); i >= 0 { // the terminal counts the columns of one line
@@ -107,7 +112,7 @@ func (e *lineEditor) line(prompt string, past term.History, complete func(string
 	e.terminal.SetPrompt(prompt)
 	e.terminal.History = past
 	e.terminal.AutoCompleteCallback = e.completing(complete)
-	if width := e.app.Width(); width > 0 {
+	if width := e.tty.Width(); width > 0 {
 		_ = e.terminal.SetSize(width, 24) // the height is of no account
 	}
 	line, err := e.terminal.ReadLine()
@@ -115,9 +120,9 @@ func (e *lineEditor) line(prompt string, past term.History, complete func(string
 		err = nil
 	}
 	if errors.Is(err, io.EOF) {
-		_, _ = fmt.Fprint(e.app.Out, "\r\n")
+		_, _ = fmt.Fprint(e.tty.Out, "\r\n")
 		if e.keys.cut {
-			err = errLineCut
+			err = ErrCancelled
 		}
 		e.terminal = nil // what was written of the line is gone with it
 	}
@@ -139,7 +144,7 @@ func (e *lineEditor) completing(complete func(string) (int, []string)) func(stri
 		}
 		common := commonStart(words)
 		if common == line[from:pos] && len(words) > 1 {
-			_, _ = fmt.Fprintln(e.terminal, columns(words, e.app.Width()))
+			_, _ = fmt.Fprintln(e.terminal, columns(words, e.tty.Width()))
 		}
 		return line[:from] + common + line[pos:], from + len(common), true
 	}
