@@ -64,6 +64,7 @@ var rules = []struct {
 	{"internal/testbench", []string{"internal/sshx", "github.com/spf13/…"}, "tests reach commands and hosts through the program that they are given"},
 	{"internal/lsp", []string{"internal/report", "internal/sshx", "internal/transport/…", "github.com/spf13/…"}, "the language server connects to nothing and knows no flags"},
 	{"internal/lineedit", []string{"internal/…", "engine/…", "lua/…", "runbooks"}, "the line editor knows only its terminal"},
+	{"internal/output", []string{"internal/controller", "internal/journal", "runbooks", "github.com/spf13/…"}, "output knows reports and writers, not what a command does"},
 	{"cli", []string{"internal/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "runbooks", "modules/…", "inventory", "internal/…", "cli"}, "a simulator that shares pxrun's code shares its mistakes"},
 }

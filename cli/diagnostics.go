@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -19,7 +20,7 @@ func (a *app) writeProblems(problems diag.List) error {
 		p.Summary, p.Detail = a.secrets.Redact(p.Summary), a.secrets.Redact(p.Detail)
 	}
 	if !a.global.json {
-		return a.writeMasked(a.Err, a.lookOn(a.ErrTerminal), func(w io.Writer, l report.Look) error {
+		return output.Masked(a.Err, &a.secrets, a.lookOn(a.ErrTerminal), func(w io.Writer, l report.Look) error {
 			return report.Diagnostics(w, problems, a.source, l)
 		})
 	}

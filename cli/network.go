@@ -10,6 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/internal/output"
+	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/sshx"
 	"github.com/pxrun/pxrun/internal/testbench"
@@ -41,7 +43,7 @@ type network struct {
 	dialer  *sshx.Dialer
 	sandbox *testbench.Sandbox // of a test; else nil
 	close   func()             // of a lab made for this command; may be nil
-	trace   *tracing
+	trace   *output.Tracer
 
 	mu    sync.Mutex
 	conns map[string]transport.Conn
@@ -50,7 +52,7 @@ type network struct {
 // network prepares connections; nothing is connected yet. With --lab only the way to dial differs, with one more key and
 // one more file of known hosts.
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
-	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracing(), sandbox: a.practice}
+	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice}
 	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial}
 	if a.InTerminal {
 		cfg.Prompt = func(_ context.Context, question string) (secret.String, error) {
@@ -111,7 +113,7 @@ func (n *network) Open(ctx context.Context, h inventory.Host) (transport.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return n.trace.connected(h, conn, time.Since(began)), nil
+	return n.trace.Connected(h, conn, time.Since(began)), nil
 }
 
 // Conn returns the connection to a host, and makes it first if there is none.
@@ -147,4 +149,12 @@ func (n *network) Close() error {
 		n.close()
 	}
 	return err
+}
+
+// tracer is what the flags call for. JSON has no place for it.
+func (a *app) tracer() *output.Tracer {
+	if a.level() < report.Trace || a.global.json {
+		return nil
+	}
+	return &output.Tracer{Out: a.Err, Secrets: &a.secrets, Look: func() report.Look { return a.lookOn(a.ErrTerminal) }}
 }

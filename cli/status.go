@@ -10,10 +10,14 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
 )
+
+// overviewTimeout leaves a node time to report that pmxcfs and Ceph hang.
+const overviewTimeout = 30 * time.Second
 
 // statusOptions are the flags of status.
 type statusOptions struct {
@@ -144,7 +148,7 @@ func writeStatusObjects(out io.Writer, all []controller.ClusterStatus) error {
 }
 
 func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) error {
-	err := a.writeMasked(out, a.look(), func(w io.Writer, l report.Look) error { return report.Status(w, r, l) })
+	err := output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Status(w, r, l) })
 	for i, p := range left {
 		if i == 0 {
 			_, _ = fmt.Fprintln(out, "\nTemporary changes (if their run has ended, revert them with pxrun release):")
@@ -152,4 +156,26 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))
 	}
 	return err
+}
+
+func reportClusters(all []controller.ClusterStatus) []report.Cluster {
+	clusters := make([]report.Cluster, len(all))
+	for i, s := range all {
+		clusters[i] = report.Cluster(s)
+	}
+	return clusters
+}
+
+func (a *app) overview() *output.Overview {
+	return &output.Overview{Look: a.look(), Secrets: &a.secrets}
+}
+
+// streamOverview writes a line for each cluster as it is read.
+func (a *app) streamOverview(ctx context.Context, s statusReader) error {
+	var all []controller.ClusterStatus
+	var readErr error
+	writeErr := a.overview().Stream(a.Out, func(ready func(report.Cluster)) {
+		all, readErr = s.read(ctx, func(status controller.ClusterStatus) { ready(report.Cluster(status)) })
+	})
+	return cmp.Or(readErr, writeErr, exitWith(controller.StatusCode(all)))
 }

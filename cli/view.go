@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/report"
 )
 
@@ -66,7 +68,7 @@ func (v *view) Plan(p *engine.Plan) error {
 }
 
 func (a *app) writePlan(p *engine.Plan) error {
-	return a.writeMasked(a.Out, a.look(), func(w io.Writer, l report.Look) error { return report.Plan(w, p, l) })
+	return output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Plan(w, p, l) })
 }
 
 func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }
@@ -106,7 +108,7 @@ func (a *app) sinkWith(o report.Options) (event.Sink, *report.Terminal) {
 	case a.global.json:
 		return event.Buffered(report.NewJSON(a.Out), readerBacklog), nil
 	case a.global.quiet:
-		return newQuietOutput(a.Out, a.Err, o), nil
+		return output.Quiet(a.Out, a.Err, o), nil
 	case a.OutTerminal && !a.still && a.Env("TERM") != "dumb":
 		o.Columns = a.Width
 		t := report.NewTerminal(a.Out, o)
@@ -131,4 +133,22 @@ type overheard struct {
 func (o overheard) Handle(ctx context.Context, e event.Event) error {
 	o.heard(e)
 	return o.Sink.Handle(ctx, e)
+}
+
+// outputLog is the file of an output.Fallback in the run's folder.
+const outputLog = "output.log"
+
+// surviveLostOutput keeps a run going when nobody reads its output any more.
+func (a *app) surviveLostOutput(run *journal.Run) {
+	if a.SurviveBrokenPipe == nil {
+		return
+	}
+	a.SurviveBrokenPipe()
+	if earlier, ok := a.Out.(*output.Fallback); ok { // a tick makes several runs, and each has its own file
+		a.Out = earlier.Out
+	}
+	path := filepath.Join(run.Dir(), outputLog)
+	a.Out = &output.Fallback{Out: a.Out, Path: path, Strict: run.Meta().Command == "run", Announce: func(cause error) {
+		_, _ = fmt.Fprintf(a.Err, "! %v; the rest goes to %s\n  The run continues. See: pxrun runs show %s%s\n", cause, path, run.ID(), a.stateFlag())
+	}}
 }

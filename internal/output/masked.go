@@ -1,24 +1,25 @@
-package cli
+package output
 
 import (
 	"io"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // unlimited is a width at which nothing is wrapped or cut.
 const unlimited = 1 << 24
 
-// writeMasked writes a report of values that are not redacted yet. Wrapping, cutting and colours could split a secret,
+// Masked writes a report of values that are not redacted yet. Wrapping, cutting and colours could split a secret,
 // so a report that holds one is written without them.
-func (a *app) writeMasked(out io.Writer, look report.Look, render func(io.Writer, report.Look) error) error {
+func Masked(out io.Writer, secrets *secret.Redactor, look report.Look, render func(io.Writer, report.Look) error) error {
 	var text strings.Builder
-	if !a.secrets.Empty() {
+	if !secrets.Empty() {
 		if err := render(&text, report.Look{Unicode: look.Unicode, Width: unlimited}); err != nil {
 			return err
 		}
-		if masked := a.secrets.Redact(text.String()); masked != text.String() {
+		if masked := secrets.Redact(text.String()); masked != text.String() {
 			_, err := io.WriteString(out, masked)
 			return err
 		}
@@ -27,6 +28,6 @@ func (a *app) writeMasked(out io.Writer, look report.Look, render func(io.Writer
 	if err := render(&text, look); err != nil {
 		return err
 	}
-	_, err := io.WriteString(out, a.secrets.Redact(text.String()))
+	_, err := io.WriteString(out, secrets.Redact(text.String()))
 	return err
 }

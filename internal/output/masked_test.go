@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"io"
@@ -17,17 +17,17 @@ import (
 func TestANarrowTerminalDoesNotSplitASecret(t *testing.T) {
 	const phrase = "CORRECT HORSE BATTERY-STAPLE"
 	const line = "some words before " + phrase + " and after"
-	var a app
-	a.secrets.Add(secret.New(phrase))
+	var secrets secret.Redactor
+	secrets.Add(secret.New(phrase))
 	change := module.Change{Host: "a", Summary: line, After: map[string]any{"key": line}}
 	plan := &engine.Plan{Tasks: []engine.TaskPlan{{Step: "s", Hosts: []engine.HostPlan{{Host: "a", Changes: []module.Change{change}}}}}}
 	place := diag.Range{Start: hcl.Pos{Line: 1, Byte: 28}, End: hcl.Pos{Line: 1, Byte: 33}}
 	for width := 24; width < 80; width++ {
 		var out strings.Builder
-		require.NoError(t, a.writeMasked(&out, report.Look{Width: width, Color: true}, func(w io.Writer, l report.Look) error {
+		require.NoError(t, Masked(&out, &secrets, report.Look{Width: width, Color: true}, func(w io.Writer, l report.Look) error {
 			return report.Plan(w, plan, l)
 		}))
-		require.NoError(t, a.writeMasked(&out, report.Look{Width: width, Color: true}, func(w io.Writer, l report.Look) error {
+		require.NoError(t, Masked(&out, &secrets, report.Look{Width: width, Color: true}, func(w io.Writer, l report.Look) error {
 			return report.Diagnostics(w, diag.Error("Wrong", line, place), func(string) []byte { return []byte(line) }, l)
 		}))
 		require.NotRegexp(t, "CORR|ORS|BATT|APLE", out.String())

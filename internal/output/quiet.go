@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"context"
@@ -10,19 +10,20 @@ import (
 	"github.com/pxrun/pxrun/internal/report"
 )
 
-// quietOutput is the report for -q. A Lua runbook has standard output to itself, so that what it prints can be redirected into a file.
-type quietOutput struct {
+// quiet gives a Lua runbook standard output to itself, so that what it prints can be redirected into a file.
+type quiet struct {
 	event.Sink
 	out       io.Writer
 	forScript event.Sink
 }
 
-func newQuietOutput(out, errs io.Writer, o report.Options) *quietOutput {
-	return &quietOutput{Sink: report.NewQuiet(out, o), out: out, forScript: report.NewQuiet(errs, o)}
+// Quiet makes the report for -q.
+func Quiet(out, errs io.Writer, o report.Options) event.Sink {
+	return &quiet{Sink: report.NewQuiet(out, o), out: out, forScript: report.NewQuiet(errs, o)}
 }
 
 // Handle writes what a script prints, and passes other events on.
-func (q *quietOutput) Handle(ctx context.Context, e event.Event) error {
+func (q *quiet) Handle(ctx context.Context, e event.Event) error {
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		if b.Command == "run" || strings.HasSuffix(b.Runbook, ".lua") {
