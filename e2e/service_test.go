@@ -105,7 +105,7 @@ runbook "r" {
   }
 }
 `)
-	a.pxrun("plan", "site.hcl").exits(0).says("e2e-web", "may bring it")
+	a.pxrun("plan", "site.hcl").exits(0).says("e2e-web", "may create it")
 	a.apply()
 	require.Equal(t, "start\n", h.read("/run/web"))
 	h.write("/etc/e2e-web.conf", "drift\n")

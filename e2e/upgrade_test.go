@@ -59,7 +59,7 @@ func TestUpgradeOfAHost(t *testing.T) {
 	require.Contains(t, []int{1, 5}, r.exit, r.text())
 	require.Equal(t, "iF  3.0\n", version())
 	h.sh("touch /run/mended")
-	a.pxrun("plan", "site.hcl").exits(0).says("finish what dpkg has begun with dpkg --configure -a (not finished: e2e-tool)")
+	a.pxrun("plan", "site.hcl").exits(0).says("complete the interrupted installation with dpkg --configure -a (not finished: e2e-tool)")
 	a.apply()
 	require.Equal(t, "ii  3.0\n", version())
 	a.unchanged()

@@ -64,7 +64,7 @@ func TestAfterInstallsWhatStagingHasRunWhenTheRepositoryHasMovedOn(t *testing.T)
 
 func TestAfterRefusesWhatStagingHasNotRunAlsoInAResume(t *testing.T) {
 	for name, c := range map[string]struct{ staged, later, saw, allow string }{
-		"Debian has dropped it": {"libc", "libc6=2.41-13", "libc6 2.41-12+deb13u1 cannot be had", "libc6"},
+		"Debian has dropped it": {"libc", "libc6=2.41-13", "libc6 2.41-12+deb13u1 is not available", "libc6"},
 		"it was not booted":     {"kernel", "libc6=2.41-13", "a kernel that cluster staging has not booted", "proxmox-kernel-6.17.4-1-pve-signed"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -87,7 +87,7 @@ var controlFaults = []single{
 	{
 		name: "a person takes the next node into maintenance", shape: three(both),
 		what: maintains(isDown("pve1"), "pve2"),
-		code: partly, says: []string{"refused: drain pve2", "in maintenance, and not by pxrun", "ha-manager status", "pxrun resume"}, stands: "pve1 new, pve2 maintenance", // its node affinity brings vm 101 back
+		code: partly, says: []string{"refused: drain pve2", "put into maintenance outside pxrun", "ha-manager status", "pxrun resume"}, stands: "pve1 new, pve2 maintenance", // its node affinity brings vm 101 back
 	},
 	{
 		name: "a person takes the node into maintenance that is out", shape: three(),

@@ -144,7 +144,7 @@ var guestFaults = []single{
 		what: when(isDown("pve1"), func(m *mix) {
 			m.fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
 		}),
-		code: partly, says: []string{"bring vm 100 (guest100) back from pve3", "migration aborted", "pve1 failed", "pxrun resume"},
+		code: partly, says: []string{"migrate vm 100 (guest100) back from pve3", "migration aborted", "pve1 failed", "pxrun resume"},
 		stands: "100 on pve3, 102 on pve3, pve1 new, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
 	},
 	{

@@ -157,6 +157,6 @@ var cephFaults = []single{
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-flag", Value: "noout"}) }),
-		code: partly, says: []string{"noout is set on the whole cluster by somebody else, and stays", "saw: Ceph reports: OSDMAP_FLAGS: noout flag(s) set", "pxrun resume"}, stands: "noout, pve1 new",
+		code: partly, says: []string{"noout is set on the whole cluster outside this run, and stays", "saw: Ceph reports: OSDMAP_FLAGS: noout flag(s) set", "pxrun resume"}, stands: "noout, pve1 new",
 	},
 }

@@ -153,7 +153,7 @@ func TestAVersionThatIsGoneIsRefusedBeforeTheFirstDrain(t *testing.T) {
 		ann := w.controller()
 		code, out := ann.upgrade("--arg", "soak=1s")
 		require.Equal(t, refused, code, out)
-		require.Contains(t, out, "libc6 2.41-12+deb13u1 cannot be had, apt would install 2.41-12+deb13u2")
+		require.Contains(t, out, "libc6 2.41-12+deb13u1 is not available, apt would install 2.41-12+deb13u2")
 		require.Contains(t, out, "allow_other_versions")
 		drained, _ := w.watch.turns("pve1")
 		require.False(t, drained)

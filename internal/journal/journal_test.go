@@ -322,7 +322,7 @@ func TestARunThatIsOverCanBeKeptFromBeingTakenUp(t *testing.T) {
 	s := &journal.Store{Dir: t.TempDir()}
 	run, err := s.Create(journal.Meta{Command: "apply", Controller: "ann@desk"})
 	require.NoError(t, err)
-	require.False(t, s.Dead(run.ID(), "ann@desk"), "it is at work")
+	require.False(t, s.Dead(run.ID(), "ann@desk"), "it is still running")
 	_, err = s.Bar(run.ID())
 	var busy *journal.BusyError
 	require.ErrorAs(t, err, &busy)

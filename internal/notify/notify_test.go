@@ -72,7 +72,7 @@ func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 	)})
 	story(t, s, event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
-		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2"}},
+		Left:  []module.Undo{{Host: "pve1", Summary: "disable maintenance mode on pve2"}},
 	}})
 	slices.Sort(b.sent)
 	failed := "pxrun: weekly on lab failed at pve2: temporary changes are in place; "

@@ -88,13 +88,13 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 	run := notify.Run{Schedule: "night", By: "schedule night (pxrun@ops)", Flags: " -i /site --state-dir /s", SharedFlags: " -i /site"}
 	done := event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Steps: []event.StepSummary{{Step: "weekly/evacuate", Hosts: []event.HostSummary{{Host: "pve2", Done: []string{"x"}, Error: "no room\nmore"}}}},
-		Left:  []module.Undo{{Host: "pve1", Summary: "end the maintenance of pve2", State: "pve2 is in maintenance"}},
+		Left:  []module.Undo{{Host: "pve1", Summary: "disable maintenance mode on pve2", State: "pve2 is in maintenance"}},
 	}}
 	require.Equal(t, []string{"failed+leftover | pxrun: weekly on prod failed at pve2: pve2 is in maintenance; fix the cause, then resume | " + strings.Join([]string{
 		"The run failed at pve2; pve2 is in maintenance. Fix the cause, then resume: pxrun resume 01RUN -i /site",
 		"weekly/evacuate on pve2: no room",
 		"To revert the temporary changes instead: pxrun release 01RUN -i /site",
-		"Left in place on pve1; to revert: end the maintenance of pve2",
+		"Left in place on pve1; to revert: disable maintenance mode on pve2",
 		"Not done: pve2.", "1 change in 0s.",
 		"Started by schedule night (pxrun@ops).",
 		"Details, on that machine: pxrun runs show 01RUN -i /site --state-dir /s",

@@ -365,7 +365,7 @@ func TestARuleIsMadeForAClass(t *testing.T) {
 	})
 	s.on("pveceph pool set vm --crush_rule fast", func() (string, string, int) { s.pools[1]["crush_rule"] = 1; return "", "", 0 })
 	changes := testkit.Converge(t, cephPool(), s.target(), "crush_rule = \"fast\"\ndevice_class = \"nvme\"")
-	require.Equal(t, []string{"make CRUSH rule fast", "change pool vm"}, testkit.Summaries(changes))
+	require.Equal(t, []string{"create CRUSH rule fast", "change pool vm"}, testkit.Summaries(changes))
 	require.Equal(t, module.RiskDisruptive, changes[1].Risk, "another rule moves the pool's data")
 }
 

@@ -92,14 +92,14 @@ func (w *world) flag(a flagArgs) []module.Change {
 		Before: map[string]any{a.Flag: !wanted}, After: map[string]any{a.Flag: wanted},
 	}
 	if !wanted {
-		c.Action, c.Summary = module.Delete, fmt.Sprintf("take %s back on %s", a.Flag, where)
+		c.Action, c.Summary = module.Delete, fmt.Sprintf("unset %s on %s", a.Flag, where)
 		c.Undoes = []string{c.ID}
 	}
 	if a.Flag == "pause" && wanted {
 		c.Risk = module.RiskDisruptive // all reads and writes stop
 	}
 	if a.Temporary {
-		c.Undo = &module.Undo{Host: actor, Summary: fmt.Sprintf("take %s back on %s", a.Flag, where), State: a.Flag + " is set on " + where, Command: transport.Command{
+		c.Undo = &module.Undo{Host: actor, Summary: fmt.Sprintf("unset %s on %s", a.Flag, where), State: a.Flag + " is set on " + where, Command: transport.Command{
 			Argv: append([]string{"timeout", "-k", "2", "30", "ceph", "--connect-timeout", "10"}, flagCommand(a.Flag, host, false)...), Mutates: true, Timeout: quickTimeout,
 		}, Anywhere: true}
 	}

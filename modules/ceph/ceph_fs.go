@@ -60,7 +60,7 @@ func cephFS() module.Module {
 
 // filesystem plans a CephFS and its storage.
 func (w *world) filesystem(name string, s fsSettings) []module.Change {
-	gate := "make CephFS " + name
+	gate := "create CephFS " + name
 	if !w.answers(gate) {
 		return nil
 	}

@@ -92,7 +92,7 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 		return nil // what follows would only complain of the same
 	}
 	changes = append(changes, w.monitors(mons, a.Addresses, &a.networks)...)
-	if len(w.refusals) > 0 || !w.answers("make the Ceph cluster") {
+	if len(w.refusals) > 0 || !w.answers("create the Ceph cluster") {
 		return nil
 	}
 	mgrs := mons

@@ -110,7 +110,7 @@ func (w *world) startMonitors(hosts []string) []module.Change {
 // lacksMonitor reports whether a monitor must be made on a node. States in between are refused: they hold data, or stand
 // for it.
 func (w *world) lacksMonitor(host string) bool {
-	gate := "make a monitor on " + host
+	gate := "create a monitor on " + host
 	if !w.need(host, gate) {
 		return false
 	}
@@ -146,7 +146,7 @@ func (w *world) lacksMonitor(host string) bool {
 }
 
 func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Change, bool) {
-	gate := "make a monitor on " + host
+	gate := "create a monitor on " + host
 	public := w.public(n)
 	if !w.installed(host, gate) || !w.linked(host, gate) || !w.writable(host, gate) || !w.reaches(host, gate, "public network", public) {
 		return module.Change{}, false
@@ -165,7 +165,7 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 		return module.Change{}, false
 	}
 	return module.Change{
-		ID: host + "/" + kindMon, Host: host, Action: module.Create, Summary: "make a monitor on " + host, After: after,
+		ID: host + "/" + kindMon, Host: host, Action: module.Create, Summary: "create a monitor on " + host, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
 	}, true
 }

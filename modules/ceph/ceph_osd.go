@@ -168,7 +168,7 @@ type osdWishes struct {
 
 // osds plans an OSD on each disk that is not one yet. Those of a node are made one after the other, nodes beside each other.
 func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Change {
-	const gate = "make OSDs"
+	const gate = "create OSDs"
 	if len(disks) == 0 {
 		w.warn("", "no disks are named: neither in the inventory (osds = [...]) nor in the task")
 		return nil
@@ -180,7 +180,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 	var creates, mends []module.Change
 	data := w.dataDisks(disks)
 	for _, d := range disks {
-		gate := fmt.Sprintf("make an OSD of %s", d.Device)
+		gate := fmt.Sprintf("create an OSD on %s", d.Device)
 		if !w.need(d.host, gate) {
 			continue
 		}

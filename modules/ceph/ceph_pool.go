@@ -154,7 +154,7 @@ func (s poolSettings) wanted(data, metadata bool, have ceph.Pool) ceph.Wanted {
 
 // pool plans the CRUSH rule, the pool and its storage.
 func (w *world) pool(name string, s poolSettings) []module.Change {
-	gate := "make pool " + name
+	gate := "create pool " + name
 	if !w.answers(gate) {
 		return nil
 	}

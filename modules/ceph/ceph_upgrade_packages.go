@@ -23,7 +23,7 @@ var upgradePackagesDoc string
 type upgradePackagesArgs struct {
 	upgradeArgs
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
-	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
+	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
 
@@ -206,7 +206,7 @@ func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
 		c, _ := s.Upgrade.Find(name)
 		if !in.step.Includes(name, c.To) {
 			return &ceph.Obstacle{
-				Saw: fmt.Sprintf("apt would not upgrade %s to %s", name, in.step.To), Want: "all of Ceph's packages on offer",
+				Saw: fmt.Sprintf("apt would not upgrade %s to %s", name, in.step.To), Want: "all Ceph packages available",
 				Look: "apt-cache policy " + name + "; apt-mark showhold", Fix: "remove holds and pins of Ceph's packages, and check that the repository has " + in.step.To,
 			}
 		}

@@ -72,7 +72,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 		after["copies"] = want.Over()
 	}
 	return w.plan([]module.Change{{
-		ID: actor + "/" + kindRule + "/" + want.Name, Host: actor, Action: module.Create, Summary: "make CRUSH rule " + want.Name, After: after,
+		ID: actor + "/" + kindRule + "/" + want.Name, Host: actor, Action: module.Create, Summary: "create CRUSH rule " + want.Name, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return makeRule(ctx, t, actor, want) },
 	}})
 }

@@ -37,7 +37,7 @@ func TestLabCephOnTwoSites(t *testing.T) {
 	}
 	got := tgt.Converge(cephInit(), labSites)
 	require.Contains(t, got, "place hosts in the CRUSH map: pve1, pve2 in datacenter north; pve3, pve4 in datacenter south")
-	require.Contains(t, got, "make CRUSH rule per_site")
+	require.Contains(t, got, "create CRUSH rule per_site")
 	require.Empty(t, strings.Join(tgt.Warnings(), "\n"))
 	require.Contains(t, tgt.Must("pve1", "ceph -s -f json"), `"status":"HEALTH_OK"`)
 	pgs := tgt.Must("pve1", "ceph pg dump pgs_brief -f json 2>/dev/null")
@@ -81,7 +81,7 @@ func TestLabRuleWhileTheMapChanges(t *testing.T) {
 	tgt.Must("pve1", "ceph osd crush rule create-replicated one default osd; ceph osd crush rule rm one; ceph osd crush rule create-replicated two default osd")
 	const args = "name = \"racks\"\nsize = 2\ncrush_rule = \"per_rack\"\nfailure_domain = \"rack\"\ncopies_per_domain = 2\ndevice_class = \"ssd\""
 	_ = tgt.Converge(cephCrush(), "kind = \"rack\"\nlocations = { pve1 = \"r1\", pve2 = \"r1\", pve3 = \"r2\" }")
-	require.Equal(t, []string{"make CRUSH rule per_rack", "make pool racks"}, tgt.Converge(cephPool(), args))
+	require.Equal(t, []string{"create CRUSH rule per_rack", "create pool racks"}, tgt.Converge(cephPool(), args))
 	require.Contains(t, tgt.Must("pve1", "ceph osd crush rule dump per_rack -f json"), `"item_name":"default~ssd"`)
 	require.Contains(t, tgt.Must("pve1", "ceph osd crush rule ls"), "two")
 	_, err := tgt.Plan(cephPool(), strings.Replace(args, "copies_per_domain = 2", "", 1))

@@ -64,7 +64,7 @@ func (w *world) daemons(kind string, hosts []string, coming func(host string) bo
 	words := map[string]string{"mgr": "manager", "mds": "metadata server"}
 	var changes []module.Change
 	for _, host := range hosts {
-		gate := "make a " + words[kind] + " on " + host
+		gate := "create a " + words[kind] + " on " + host
 		if coming(host) || !w.need(host, gate) {
 			continue
 		}

@@ -31,7 +31,7 @@ func (n networks) validate() error {
 // initialise plans pveceph init, which is run exactly once. On a cluster that is there it would overwrite the networks of
 // running daemons (reference §8.2), so differences are refused and never applied.
 func (w *world) initialise(n networks, mons []string) []module.Change {
-	const gate = "make the Ceph cluster"
+	const gate = "create the Ceph cluster"
 	if why, bad := w.Unread["conf"]; bad {
 		w.refuse(w.From, gate, "/etc/pve/ceph.conf could not be read: "+why, "a node whose /etc/pve answers", "timeout 5 cat /etc/pve/ceph.conf", "")
 		return nil
@@ -70,7 +70,7 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 		}
 	}
 	return w.plan([]module.Change{{
-		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("make the Ceph cluster on network %s", n.Network.Masked()), After: after,
+		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("create the Ceph cluster on network %s", n.Network.Masked()), After: after,
 		Facts: []any{n.Network.Masked().String()},
 		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})
@@ -146,7 +146,7 @@ func makeCluster(ctx context.Context, t module.Target, host string, argv []strin
 		return err
 	}
 	if before.Conf.Inited() && len(argv) > 2 {
-		return &module.Refusal{Host: host, Gate: "make the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " has appeared", Want: "none", Look: "cat /etc/pve/ceph.conf", Fix: "plan again"}
+		return &module.Refusal{Host: host, Gate: "create the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " has appeared", Want: "none", Look: "cat /etc/pve/ceph.conf", Fix: "plan again"}
 	}
 	if err := run(ctx, t, host, argv...); err != nil {
 		return fmt.Errorf("%s: pveceph init: %s", host, said(err))
@@ -167,7 +167,7 @@ func (w *world) finishInit() []module.Change {
 	if w.Keyring {
 		return nil
 	}
-	const gate = "finish making the Ceph cluster"
+	const gate = "finish creating the Ceph cluster"
 	if mons := w.Conf.Daemons("mon"); len(mons) > 0 {
 		w.refuse("", gate, "/etc/pve/priv/ceph.client.admin.keyring is missing, and there are monitors: "+strings.Join(mons, ", "), "the administrator's key",
 			"ls -l /etc/pve/priv", "take the key from a monitor: ceph -n mon. -k /var/lib/ceph/mon/ceph-<id>/keyring auth get client.admin")
@@ -178,7 +178,7 @@ func (w *world) finishInit() []module.Change {
 		return nil
 	}
 	return []module.Change{{
-		ID: host + "/" + kindInit, Host: host, Action: module.Update, Summary: "finish making the Ceph cluster: write the administrator's key",
+		ID: host + "/" + kindInit, Host: host, Action: module.Update, Summary: "finish creating the Ceph cluster: write the administrator's key",
 		Before: map[string]any{"state": "/etc/pve/ceph.conf is there, the key is not: pveceph init was cut off"},
 		Prose:  []string{"state"},
 		Apply: func(ctx context.Context, t module.Target) error {
@@ -196,7 +196,7 @@ func (w *world) sameNetworks(n networks) {
 		if have == "" {
 			have = "none"
 		}
-		w.refuse("", "make the Ceph cluster", fmt.Sprintf("its %s is %s, and the runbook says %s", what, have, want.Masked()), "the network that the cluster was made with", look,
+		w.refuse("", "create the Ceph cluster", fmt.Sprintf("its %s is %s, and the runbook says %s", what, have, want.Masked()), "the network that the cluster was made with", look,
 			"correct the runbook: pxrun never changes the networks of a running cluster, since init would overwrite them under running daemons")
 	}
 	differ("public network", n.Network, w.Conf.PublicNetwork)

@@ -158,7 +158,7 @@ func driftIsMended(t *testing.T, tgt *labkit.Target) {
 	require.Contains(t, strings.Join(warnings, "\n"), "is down and left so: ceph-osd@1 was stopped, it did not fail")
 	require.Equal(t, []string{"start ceph-osd@1 on pve2"}, tgt.Converge(cephInit(), labBase+"start_stopped = true\n"))
 	tgt.Must("pve3", "pveceph mgr destroy pve3")
-	require.Equal(t, []string{"make a manager on pve3"}, tgt.Converge(cephInit(), labBase))
+	require.Equal(t, []string{"create a manager on pve3"}, tgt.Converge(cephInit(), labBase))
 	require.Equal(t, []string{"give osd.0 the device class nvme"}, tgt.Converge(cephOSD(), on("pve1", "A", `class = "nvme"`)))
 }
 
@@ -198,7 +198,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 	used("nvme-ACME_pve1-N=mounted")
 	wipe := permit(t, tgt, "pve1")
 	refuse(strings.Replace(wipe, "wipe =", "db_device = \"/dev/disk/by-id/nvme-ACME_pve1-N\"\n  wipe =", 1), "for the OSD's database")
-	require.Equal(t, []string{"WIPE ata-ACME_pve1-B on pve1 and make an OSD of it"}, tgt.Converge(cephOSD(), wipe))
+	require.Equal(t, []string{"WIPE ata-ACME_pve1-B on pve1 and create an OSD on it"}, tgt.Converge(cephOSD(), wipe))
 	require.Empty(t, tgt.Converge(cephOSD(), wipe), "an OSD of the cluster is not wiped")
 
 	before := ""
@@ -317,7 +317,7 @@ func poolsOfEveryKind(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
 	tgt.Converge(cephOSD(), on("pve1", "B", `class = "nvme"`)+on("pve2", "B", `class = "nvme"`)+on("pve3", "B", `class = "nvme"`))
 	got := tgt.Converge(cephPool(), "name = \"fast\"\ncrush_rule = \"nvme_only\"\ndevice_class = \"nvme\"\ntarget_size_ratio = 0.2\nstorage = true")
-	require.Equal(t, []string{"make CRUSH rule nvme_only", "make pool fast", "register storage fast"}, got)
+	require.Equal(t, []string{"create CRUSH rule nvme_only", "create pool fast", "register storage fast"}, got)
 	tgt.Converge(cephPool(), "name = \"ec\"\nstorage = true\nerasure_coding {\n  k = 2\n  m = 1\n}")
 	require.Contains(t, tgt.Must("pve2", "cat /etc/pve/storage.cfg"), "data-pool ec-data")
 	require.Equal(t, []string{"change pool fast"}, tgt.Converge(cephPool(), "name = \"fast\"\ntarget_size = \"1T\"\npg_num_min = 16\nautoscale = \"warn\""))
@@ -332,7 +332,7 @@ func osdsAndDaemonsAreTakenAway(t *testing.T, tgt *labkit.Target) {
 	tgt.Converge(cephOSD(), on("pve1", "B"))
 	got := tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [3]\ncleanup = true")
 	require.Equal(t, []string{"remove osd.3 from pve1, when its data is elsewhere"}, got)
-	require.Equal(t, []string{"make an OSD of ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), on("pve1", "B")), "the disk is clean")
+	require.Equal(t, []string{"create an OSD on ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), on("pve1", "B")), "the disk is clean")
 	_, err := tgt.Plan(cephOSD(), "ensure = \"absent\"\nids = [1]")
 	require.ErrorContains(t, err, "would find 2 places")
 	tgt.Converge(cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\"]")

@@ -50,11 +50,11 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	}
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
-		Summary: fmt.Sprintf("make an OSD of %s on %s", path.Base(d.Device), d.host), After: after,
+		Summary: fmt.Sprintf("create an OSD on %s on %s", path.Base(d.Device), d.host), After: after,
 	}
 	wipe := m.Found != ceph.Free
 	if wipe {
-		c.Summary = fmt.Sprintf("WIPE %s on %s and make an OSD of it", path.Base(d.Device), d.host)
+		c.Summary = fmt.Sprintf("WIPE %s on %s and create an OSD on it", path.Base(d.Device), d.host)
 		c.Risk = module.RiskDestructive
 		c.Before = map[string]any{"destroyed": strings.Join(contents(m), "; ")}
 	}
@@ -146,7 +146,7 @@ func (m making) make(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	gate := fmt.Sprintf("make an OSD of %s", m.Device)
+	gate := fmt.Sprintf("create an OSD on %s", m.Device)
 	switch {
 	case found.Found == ceph.HasOSD:
 		return m.await(ctx, t) // somebody else has made it, or an earlier run of this program

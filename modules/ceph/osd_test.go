@@ -47,17 +47,17 @@ func TestDisks(t *testing.T) {
 		risk  module.Risk
 		saw   []string // of the refusal
 	}{
-		{name: "empty", args: one(sdc), plan: "make an OSD of ata-ACME_pve1-sdc on pve1"},
-		{name: "with a database", args: one(sdc, dbLine), plan: "make an OSD of ata-ACME_pve1-sdc on pve1"},
-		{name: "beside other databases", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "db:0" }, plan: "make an OSD of ata-ACME_pve1-sdc on pve1"},
+		{name: "empty", args: one(sdc), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
+		{name: "with a database", args: one(sdc, dbLine), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
+		{name: "beside other databases", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "db:0" }, plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
 		{name: "already an OSD", args: one(byIDOf("pve1", "sdb"))},
 		{name: "already an OSD, and wipe", args: one(byIDOf("pve1", "sdb"), word)},
 		{name: "a file system", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"/dev/sdc (960.2 GB, ACME, serial pve1-sdc): ext4 on sdc", "if nothing on it is needed: wipe = \"ext4-"}},
-		{name: "a file system, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and make an OSD of it", risk: module.RiskDestructive},
+		{name: "a file system, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "partitions", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "part" }, saw: []string{"partition sdc1"}},
 		{name: "mounted, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "mounted" }, saw: []string{"sdc in use as /mnt/data", "take it out of use first"}},
 		{name: "an OSD of a cluster that is no more", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, saw: []string{"osd.7, which the cluster does not know"}},
-		{name: "an OSD of a cluster that is no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and make an OSD of it", risk: module.RiskDestructive},
+		{name: "an OSD of a cluster that is no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "pulled out", args: one(sdc), given: func(_ *site, n *fake) { delete(n.disks, "sdc") }, saw: []string{"the node has no " + sdc, "if the disk was replaced"}},
 		{name: "an OSD's disk pulled out and replaced", args: one(byIDOf("pve1", "sdb")), given: func(s *site, n *fake) {
 			s.osds[0].up, s.osds[0].device = false, "sdb=ACME_pve1-sdb"
@@ -72,11 +72,11 @@ func TestDisks(t *testing.T) {
 		{name: "cut off, and wipe", args: one(sdc, word), given: func(s *site, n *fake) {
 			n.disks["sdc"] = "osd:9"
 			s.osds = append(s.osds, fakeOSD{id: 9})
-		}, plan: "WIPE ata-ACME_pve1-sdc on pve1 and make an OSD of it", risk: module.RiskDestructive},
+		}, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"it holds the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
-		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and make an OSD of it", risk: module.RiskDestructive},
+		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" was written for other content than the disk has now`, `if nothing on it is needed: wipe = "ext4-`}},
-		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "make an OSD of ata-ACME_pve1-sdc on pve1"},
+		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
 		{name: "a database on a disk that is in use", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "ext4" }, saw: []string{"for the OSD's database: ext4 on nvme0n1", "never wiped"}},
 		{name: "a database on an OSD's disk", args: one(sdc, fmt.Sprintf("db_device = %q", byIDOf("pve1", "sdb"))), saw: []string{"osd-block"}},
 		{name: "a database on a disk that is gone", args: one(sdc, dbLine), given: func(_ *site, n *fake) { delete(n.disks, "nvme0n1") }, saw: []string{"the node has no " + db}},

@@ -34,13 +34,13 @@ func TestAWholeClusterFromNothing(t *testing.T) {
 	changes := testkit.Plan(t, cephInit(), withDisks(s.target(), s.order...), whole)
 	require.Equal(t, []string{
 		"install Ceph squid on pve1", "install Ceph squid on pve2", "install Ceph squid on pve3",
-		"make the Ceph cluster on network 10.0.3.0/24",
-		"make a monitor on pve1", "make a monitor on pve2", "make a monitor on pve3",
-		"make a manager on pve2", "make a manager on pve3",
-		"make an OSD of ata-ACME_pve1-sdb on pve1", "make an OSD of ata-ACME_pve1-sdc on pve1", "make an OSD of ata-ACME_pve2-sdb on pve2",
-		"make an OSD of ata-ACME_pve2-sdc on pve2", "make an OSD of ata-ACME_pve3-sdb on pve3", "make an OSD of ata-ACME_pve3-sdc on pve3",
-		"make pool vm", "register storage vm",
-		"make a metadata server on pve1", "make a metadata server on pve2", "make CephFS cephfs",
+		"create the Ceph cluster on network 10.0.3.0/24",
+		"create a monitor on pve1", "create a monitor on pve2", "create a monitor on pve3",
+		"create a manager on pve2", "create a manager on pve3",
+		"create an OSD on ata-ACME_pve1-sdb on pve1", "create an OSD on ata-ACME_pve1-sdc on pve1", "create an OSD on ata-ACME_pve2-sdb on pve2",
+		"create an OSD on ata-ACME_pve2-sdc on pve2", "create an OSD on ata-ACME_pve3-sdb on pve3", "create an OSD on ata-ACME_pve3-sdc on pve3",
+		"create pool vm", "register storage vm",
+		"create a metadata server on pve1", "create a metadata server on pve2", "create CephFS cephfs",
 	}, testkit.Summaries(changes))
 	for _, c := range changes {
 		require.Empty(t, c.Predicted, c.Summary)
@@ -48,7 +48,7 @@ func TestAWholeClusterFromNothing(t *testing.T) {
 		switch {
 		case strings.HasPrefix(c.Summary, "install"):
 			require.Equal(t, kindInstall, c.Group)
-		case strings.HasPrefix(c.Summary, "make an OSD"):
+		case strings.HasPrefix(c.Summary, "create an OSD"):
 			require.Equal(t, kindOSD, c.Group)
 			require.Contains(t, c.After.(map[string]any)["disk"], "960.2 GB, ACME, serial "+c.Host)
 		default:
@@ -84,7 +84,7 @@ func TestDriftIsMended(t *testing.T) {
 			s.nodes["pve2"].daemons["mon.pve2"], s.quorum = "inactive", []string{"pve1", "pve3"}
 		}, []string{"start ceph-mon@pve2 on pve2"}},
 		{"a manager that does not run", func(s *site) { s.nodes["pve3"].daemons["mgr.pve3"] = "failed" }, []string{"start ceph-mgr@pve3 on pve3"}},
-		{"a manager that is gone", func(s *site) { delete(s.nodes["pve3"].daemons, "mgr.pve3") }, []string{"make a manager on pve3"}},
+		{"a manager that is gone", func(s *site) { delete(s.nodes["pve3"].daemons, "mgr.pve3") }, []string{"create a manager on pve3"}},
 		{"an OSD that failed", func(s *site) { s.nodes["pve1"].daemons["osd.0"], s.osds[0].up = "failed", false }, []string{"start ceph-osd@0 on pve1"}},
 		{"a class", func(s *site) { s.osds[1].class = "hdd" }, []string{"give osd.1 the device class ssd"}},
 		{"a pool's copies", func(s *site) { s.pools[1]["size"] = 2 }, []string{"change pool vm"}},
@@ -93,7 +93,7 @@ func TestDriftIsMended(t *testing.T) {
 		{"a monitor that is missing", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum = s.confMons[:2], s.quorum[:2]
-		}, []string{"make a monitor on pve3"}},
+		}, []string{"create a monitor on pve3"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -69,7 +69,7 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	}
 	argv = append(argv, "--add_storages", "0")
 	return module.Change{
-		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Create, Summary: "make pool " + name, After: after,
+		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Create, Summary: "create pool " + name, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
 	}, true
 }
@@ -152,7 +152,7 @@ func appeared(ctx context.Context, t module.Target, actor, name string, parts []
 	case err != nil && differs == "":
 		return false, err
 	case err != nil:
-		return false, &module.Refusal{Host: actor, Gate: "make pool " + name, Saw: differs, Want: "none, or one as the runbook has it", Look: "ceph osd pool ls detail", Fix: "plan again: what differs is shown then"}
+		return false, &module.Refusal{Host: actor, Gate: "create pool " + name, Saw: differs, Want: "none, or one as the runbook has it", Look: "ceph osd pool ls detail", Fix: "plan again: what differs is shown then"}
 	}
 	return differs == "none", nil
 }

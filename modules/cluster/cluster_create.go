@@ -123,14 +123,14 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 		return nil, nil
 	case d.restart:
 		return []module.Change{{
-			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish making cluster %q: start corosync on %s", name, first),
+			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish creating cluster %q: start corosync on %s", name, first),
 			Facts: []any{name},
 			Apply: func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
 		}}, nil
 	}
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == first }) {
 		return nil, module.Refusals{{
-			Host: first, Gate: "create cluster " + name, Saw: "the first node is not among the hosts of this run", Want: "the node on which the cluster is made",
+			Host: first, Gate: "create cluster " + name, Saw: "the first node is not among the hosts of this run", Want: "the node on which the cluster is created",
 			Fix: "run without --limit, or name another node in the task",
 		}}
 	}

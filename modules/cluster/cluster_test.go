@@ -91,7 +91,7 @@ func TestCreateFinishesWhatWasWritten(t *testing.T) {
 	}
 	require.Equal(t, []string{`join pve2 to cluster "lab"`}, testkit.Summaries(testkit.Plan(t, nodeJoin(), target, ``)))
 	changes := testkit.Converge(t, clusterCreate(), w.target(), ``)
-	require.Equal(t, []string{`finish making cluster "lab": start corosync on pve1`}, testkit.Summaries(changes))
+	require.Equal(t, []string{`finish creating cluster "lab": start corosync on pve1`}, testkit.Summaries(changes))
 }
 
 func TestCreateThatFailsWithExitZero(t *testing.T) {

@@ -69,7 +69,7 @@ func (r *deviceRun) off(ctx context.Context, t module.Target, host string) error
 		return err
 	}
 	if conf.Device != nil {
-		if refusals := deviceGates("take the QDevice off", members, conf); len(refusals) > 0 {
+		if refusals := deviceGates("remove the QDevice", members, conf); len(refusals) > 0 {
 			return refusals
 		}
 		job := detached("qdevice-remove-"+r.cluster, "pvecm", "qdevice", "remove")
@@ -79,7 +79,7 @@ func (r *deviceRun) off(ctx context.Context, t module.Target, host string) error
 			err = result.Err(transport.Command{Argv: []string{"pvecm", "qdevice", "remove"}})
 		}
 		if err != nil {
-			return fmt.Errorf("%s: take the QDevice off: %w", host, err)
+			return fmt.Errorf("%s: remove the QDevice: %w", host, err)
 		}
 	}
 	// The flags still speak of a QDevice afterwards: only the configuration tells (reference §3.8).
@@ -301,7 +301,7 @@ func forgetDevice(ctx context.Context, t module.Target, host string) error {
 // the note in place when the number of nodes does not allow it.
 func undoDeviceOff(host, device string) *module.Undo {
 	return &module.Undo{
-		Host: host, Summary: fmt.Sprintf("set the QDevice %s up again", device), State: "the cluster has no QDevice",
+		Host: host, Summary: fmt.Sprintf("set up the QDevice %s again", device), State: "the cluster has no QDevice",
 		Command: transport.Command{
 			Script: strings.TrimSpace(`
 cd /

@@ -225,7 +225,7 @@ func (v *deviceView) absent() []deviceStep {
 	owner := v.members[0].Host
 	if v.conf.Device != nil {
 		if v.growing == "" {
-			v.refusals = append(v.refusals, deviceGates("take the QDevice off", v.members, v.conf)...)
+			v.refusals = append(v.refusals, deviceGates("remove the QDevice", v.members, v.conf)...)
 		}
 		steps = append(steps, deviceStep{kind: stepDeviceOff, host: owner, device: v.conf.Device.Host})
 	} else {
@@ -259,7 +259,7 @@ func growth(t module.Target, conf *pve.CorosyncConf) (count int, why string) {
 		}
 	}
 	if creates {
-		why = "the cluster is made by an earlier task"
+		why = "the cluster is created by an earlier task"
 	}
 	return len(names), why
 }

@@ -90,7 +90,7 @@ func (a arbiterState) loginRefusal() *module.Refusal {
 	}
 	switch {
 	case a.UID != "0":
-		r.Saw, r.Want, r.Look = "commands run with user id "+a.UID, "root, to install corosync-qnetd and to let a node in", "id"
+		r.Saw, r.Want, r.Look = "commands run with user id "+a.UID, "root, to install corosync-qnetd and to authorize a node's key", "id"
 		r.Fix = `set ssh.user = "root", or become = "sudo"`
 	case a.RootBy == "no" || a.RootBy == "forced-commands-only":
 		r.Saw = "sshd says PermitRootLogin " + a.RootBy

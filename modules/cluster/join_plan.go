@@ -109,7 +109,7 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 		return nil, j.refusals
 	}
 	if j.created != "" {
-		why := fmt.Sprintf("cluster %q is made by an earlier task", j.cluster)
+		why := fmt.Sprintf("cluster %q is created by an earlier task", j.cluster)
 		for i := range fresh {
 			fresh[i].predicted = why
 			fresh[i].keys = nil // whether they are new to the cluster is known when it exists
@@ -297,11 +297,11 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		return
 	}
 	if _, err := netip.ParseAddr(conf.Device.Host); err != nil {
-		j.refuse("", "take the QDevice off", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "").Override = `qdevice = "leave_off"`
+		j.refuse("", "remove the QDevice", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "").Override = `qdevice = "leave_off"`
 	}
 	for _, step := range joins {
 		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" {
-			j.refuse(step.host, "take the QDevice off", "the package corosync-qdevice is not installed, so that it could not be set up again", "the package on every node",
+			j.refuse(step.host, "remove the QDevice", "the package corosync-qdevice is not installed, so that it could not be set up again", "the package on every node",
 				"dpkg-query -W corosync-qdevice", "install it with a package task before this one").Override = `qdevice = "leave_off"`
 		}
 	}

@@ -38,7 +38,7 @@ func TestJoinIsForecastWhileTheClusterIsPlanned(t *testing.T) {
 	changes := testkit.Plan(t, nodeJoin(), target, ``)
 	require.Equal(t, []string{`join pve2 to cluster "lab"`, `join pve3 to cluster "lab"`}, testkit.Summaries(changes))
 	for _, c := range changes {
-		require.Equal(t, `cluster "lab" is made by an earlier task`, c.Predicted)
+		require.Equal(t, `cluster "lab" is created by an earlier task`, c.Predicted)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestDeviceIsTakenOffAndPutBack(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	changes := testkit.Converge(t, nodeJoin(), w.target(), ``)
 	require.Equal(t, []string{
-		"take the QDevice 192.0.2.50 off while nodes join", `join pve3 to cluster "lab"`, `join pve4 to cluster "lab"`, "set the QDevice 192.0.2.50 up again",
+		"remove the QDevice 192.0.2.50 while nodes join", `join pve3 to cluster "lab"`, `join pve4 to cluster "lab"`, "set up the QDevice 192.0.2.50 again",
 	}, testkit.Summaries(changes))
 	require.Equal(t, "192.0.2.50", w.nodes["pve4"].conf.device)
 	require.Empty(t, w.nodes["pve1"].note)
@@ -248,7 +248,7 @@ func TestDeviceStaysOffWithAnOddNumberOfNodes(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	target := w.target()
 	changes := testkit.Converge(t, nodeJoin(), target, ``)
-	require.Equal(t, []string{"take the QDevice 192.0.2.50 off while nodes join", `join pve3 to cluster "lab"`, "forget the note of a QDevice that was taken off"}, testkit.Summaries(changes))
+	require.Equal(t, []string{"remove the QDevice 192.0.2.50 while nodes join", `join pve3 to cluster "lab"`, "delete the record of a removed QDevice"}, testkit.Summaries(changes))
 	require.Contains(t, target.Warnings(), ": with 3 nodes the QDevice 192.0.2.50 stays off: Proxmox VE supports one for even numbers only")
 }
 
@@ -257,7 +257,7 @@ func TestDeviceOfARunThatDiedIsPutBack(t *testing.T) {
 	w.form("lab", "pve1", "pve2")
 	w.nodes["pve1"].note = `{"host":"192.0.2.50"}`
 	changes := testkit.Converge(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"set the QDevice 192.0.2.50 up again"}, testkit.Summaries(changes))
+	require.Equal(t, []string{"set up the QDevice 192.0.2.50 again"}, testkit.Summaries(changes))
 }
 
 func TestDeviceThatCouldNotBePutBackIsNotTakenOff(t *testing.T) {
@@ -265,7 +265,7 @@ func TestDeviceThatCouldNotBePutBackIsNotTakenOff(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	w.nodes["pve4"].packages = []string{"proxmox-ve"}
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"pve4: take the QDevice off"}, gates(t, err))
+	require.Equal(t, []string{"pve4: remove the QDevice"}, gates(t, err))
 	_, err = testkit.TryPlan(t, nodeJoin(), w.target(), `qdevice = "leave_off"`)
 	require.NoError(t, err)
 }

@@ -157,7 +157,7 @@ func (j *joining) change(s joinStep) module.Change {
 		c.Facts = []any{j.cluster}
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
 	case stepDeviceOff:
-		c.Summary, c.Action = fmt.Sprintf("take the QDevice %s off while nodes join", s.device), module.Delete
+		c.Summary, c.Action = fmt.Sprintf("remove the QDevice %s while nodes join", s.device), module.Delete
 		c.Before = map[string]any{"qdevice": s.device}
 		c.Undo = undoDeviceOff(s.host, s.device)
 		c.Apply = func(ctx context.Context, t module.Target) error {
@@ -167,12 +167,12 @@ func (j *joining) change(s joinStep) module.Change {
 			return device.off(ctx, t, s.host)
 		}
 	case stepDeviceOn:
-		c.Summary = fmt.Sprintf("set the QDevice %s up again", s.device)
+		c.Summary = fmt.Sprintf("set up the QDevice %s again", s.device)
 		c.After = map[string]any{"qdevice": s.device}
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return device.on(ctx, t, s.host, s.device) }
 	case stepForget:
-		c.Summary, c.Action = "forget the note of a QDevice that was taken off", module.Delete
+		c.Summary, c.Action = "delete the record of a removed QDevice", module.Delete
 		c.Implied = true
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return forgetDevice(ctx, t, s.host) }

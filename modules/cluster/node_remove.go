@@ -33,7 +33,7 @@ func (a *nodeRemoveArgs) Validate() error {
 	case pve.CheckNodeName(a.Node) != nil:
 		return schema.At("node", pve.CheckNodeName(a.Node))
 	case a.Confirm != a.Node:
-		return schema.At("confirm", fmt.Errorf("write confirm = %q to say that %s is off for good", a.Node, a.Node))
+		return schema.At("confirm", fmt.Errorf("write confirm = %q to confirm that %s is permanently off", a.Node, a.Node))
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
@@ -166,7 +166,7 @@ func (v *removal) changes(actor string) []module.Change {
 	for _, s := range v.deviceSteps(actor) {
 		c := s.change(device, qdeviceArgs{})
 		if s.kind == stepDeviceOff {
-			c.Summary = fmt.Sprintf("take the QDevice %s off, since all nodes are online then", s.device)
+			c.Summary = fmt.Sprintf("remove the QDevice %s while all nodes are online", s.device)
 			if len(v.others())%2 == 0 {
 				c.Undo = undoDeviceOff(s.host, s.device)
 			}

@@ -203,7 +203,7 @@ func compareClocks(clocks []clock, most time.Duration) []problem {
 		}
 		found = append(found, problem{
 			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock is %s off that of %s", apart.Round(time.Millisecond), middle.host), want: "at most " + most.String(), look: "chronyc tracking; date",
-			cure: "let chrony set it: chronyc makestep",
+			cure: "step it with chrony: chronyc makestep",
 		})
 	}
 	return found

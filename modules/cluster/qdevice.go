@@ -139,7 +139,7 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 			return steps, nil
 		}
 		// Of a cluster that is not whole nothing can be said.
-		if v.refusals = deviceGates("see the QDevice vote", v.members, v.conf); len(v.refusals) > 0 {
+		if v.refusals = deviceGates("verify that the QDevice votes", v.members, v.conf); len(v.refusals) > 0 {
 			return nil, nil
 		}
 	}
@@ -264,7 +264,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 		c.Summary = "start corosync-qdevice on " + s.host + ", now and at each boot"
 		c.Apply = func(ctx context.Context, t module.Target) error { return startUnit(ctx, t, s.host, "corosync-qdevice") }
 	case stepTrust:
-		c.Action, c.Summary = module.Create, fmt.Sprintf("let root of %s log in to %s by key", s.host, args.Arbiter[0])
+		c.Action, c.Summary = module.Create, fmt.Sprintf("authorize the SSH key of root at %s on %s", s.host, args.Arbiter[0])
 		c.After = map[string]any{"authorized_keys": "root's id_rsa.pub of " + s.host + " on " + args.Arbiter[0], "known_hosts": s.device + " on " + s.host}
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			return trustArbiter(ctx, t, s.host, args.Arbiter[0], s.device)
@@ -281,19 +281,19 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 		c.Summary = "reset the failed state of corosync-qdevice on " + s.host
 		c.Apply = func(ctx context.Context, t module.Target) error { return resetDaemon(ctx, t, s.host) }
 	case stepProve:
-		c.Summary = "see the QDevice vote on every node"
+		c.Summary = "verify that the QDevice votes on every node"
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.votes(ctx, t) }
 	case stepDeviceOff:
-		c.Action, c.Summary = module.Delete, "take the QDevice "+s.device+" off"
+		c.Action, c.Summary = module.Delete, "remove the QDevice "+s.device
 		c.Before = map[string]any{"qdevice": s.device}
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.off(ctx, t, s.host) }
 	case stepDeviceOn:
-		c.Action, c.Summary = module.Create, "set the QDevice "+s.device+" up"
+		c.Action, c.Summary = module.Create, "set up the QDevice "+s.device
 		c.After = map[string]any{"qdevice": s.device, "algorithm": "ffsplit", "votes": 1}
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)} // of a run that was cut off while it was off
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.on(ctx, t, s.host, s.device) }
 	case stepForget:
-		c.Action, c.Summary = module.Delete, "forget the note of a QDevice that was taken off"
+		c.Action, c.Summary = module.Delete, "delete the record of a removed QDevice"
 		c.Implied = true
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return forgetDevice(ctx, t, s.host) }

@@ -65,7 +65,7 @@ func TestLabQDeviceFromNothing(t *testing.T) {
 	t.Parallel()
 	target := newArbiterLab(t, 2, "arbiter").grown()
 	require.Equal(t, []string{
-		"install corosync-qdevice", "install corosync-qdevice", "install corosync-qnetd", "let root of pve1 log in to arbiter by key", "set the QDevice 192.0.2.50 up",
+		"install corosync-qdevice", "install corosync-qdevice", "install corosync-qnetd", "authorize the SSH key of root at pve1 on arbiter", "set up the QDevice 192.0.2.50",
 	}, target.Converge(qdevice(), wantDevice))
 	target.proved(1)
 	out, err := qdevice().Read(t.Context(), target, testkit.Args(t, qdevice(), wantDevice))
@@ -73,9 +73,9 @@ func TestLabQDeviceFromNothing(t *testing.T) {
 	require.Equal(t, qdeviceOut{Device: "192.0.2.50", Algorithm: "ffsplit", Votes: 3, Expected: 3, Quorum: 2}, out)
 	require.Contains(t, target.on("arbiter", "cat /root/.ssh/authorized_keys"), "root@pve1")
 
-	require.Equal(t, []string{"take the QDevice 192.0.2.50 off"}, target.Converge(qdevice(), `ensure = "absent"`))
+	require.Equal(t, []string{"remove the QDevice 192.0.2.50"}, target.Converge(qdevice(), `ensure = "absent"`))
 	require.Nil(t, target.states()[0].Conf.Device)
-	require.Equal(t, []string{"set the QDevice 192.0.2.50 up"}, target.Converge(qdevice(), wantDevice), "packages and keys are still there")
+	require.Equal(t, []string{"set up the QDevice 192.0.2.50"}, target.Converge(qdevice(), wantDevice), "packages and keys are still there")
 }
 
 func TestLabNodesJoinAClusterWithAQDevice(t *testing.T) {
@@ -88,7 +88,7 @@ func TestLabNodesJoinAClusterWithAQDevice(t *testing.T) {
 	target.Converge(nodeJoin(), `nodes = ["pve2"]`)
 	target.Converge(qdevice(), wantDevice)
 	require.Equal(t, []string{
-		"take the QDevice 192.0.2.50 off while nodes join", `join pve3 to cluster "lab"`, `join pve4 to cluster "lab"`, "set the QDevice 192.0.2.50 up again",
+		"remove the QDevice 192.0.2.50 while nodes join", `join pve3 to cluster "lab"`, `join pve4 to cluster "lab"`, "set up the QDevice 192.0.2.50 again",
 	}, target.Converge(nodeJoin(), ``))
 	target.proved(2)
 	require.Empty(t, target.Converge(qdevice(), wantDevice))
@@ -127,8 +127,8 @@ func TestLabQDeviceForecasts(t *testing.T) {
 	changes, err := target.Plan(qdevice(), wantDevice)
 	require.NoError(t, err)
 	require.Len(t, changes, 5)
-	require.Equal(t, "the cluster is made by an earlier task", changes[4].Predicted)
-	require.Equal(t, "set the QDevice 192.0.2.50 up", changes[4].Summary)
+	require.Equal(t, "the cluster is created by an earlier task", changes[4].Predicted)
+	require.Equal(t, "set up the QDevice 192.0.2.50", changes[4].Summary)
 
 	changes, err = target.Plan(qdevice(), `ensure = "absent"`)
 	require.NoError(t, err)
@@ -257,7 +257,7 @@ func TestLabQDeviceArbiterAway(t *testing.T) {
 	require.NoError(t, target.Lab.ClearFault(0))
 	target.settled("arbiter")
 	require.Equal(t, []string{
-		"remove the certificates of an earlier QDevice from pve1", "remove the certificates of an earlier QDevice from pve2", "set the QDevice 192.0.2.50 up",
+		"remove the certificates of an earlier QDevice from pve1", "remove the certificates of an earlier QDevice from pve2", "set up the QDevice 192.0.2.50",
 	}, target.Converge(qdevice(), wantDevice))
 	target.proved(1)
 
@@ -273,30 +273,30 @@ func TestLabQDeviceIsMended(t *testing.T) {
 
 	target.on("arbiter", "systemctl disable --now corosync-qnetd")
 	target.silent()
-	require.Equal(t, []string{"start corosync-qnetd on arbiter, now and at each boot", "see the QDevice vote on every node"}, target.Converge(qdevice(), wantDevice))
+	require.Equal(t, []string{"start corosync-qnetd on arbiter, now and at each boot", "verify that the QDevice votes on every node"}, target.Converge(qdevice(), wantDevice))
 
 	target.on("pve2", "systemctl disable --now corosync-qdevice")
-	require.Equal(t, []string{"start corosync-qdevice on pve2, now and at each boot", "see the QDevice vote on every node"}, target.Converge(qdevice(), wantDevice))
+	require.Equal(t, []string{"start corosync-qdevice on pve2, now and at each boot", "verify that the QDevice votes on every node"}, target.Converge(qdevice(), wantDevice))
 
 	target.on("pve2", "systemctl disable --now corosync-qdevice; apt-get remove -y corosync-qdevice")
-	require.Equal(t, []string{"install corosync-qdevice", "start corosync-qdevice on pve2, now and at each boot", "see the QDevice vote on every node"}, target.Converge(qdevice(), wantDevice))
+	require.Equal(t, []string{"install corosync-qdevice", "start corosync-qdevice on pve2, now and at each boot", "verify that the QDevice votes on every node"}, target.Converge(qdevice(), wantDevice))
 
 	// The arbiter was installed anew: it does not know the cluster's certificates.
 	target.on("arbiter", "systemctl stop corosync-qnetd; rm -rf /etc/corosync/qnetd; systemctl start corosync-qnetd")
 	target.silent()
 	changes, err := target.Plan(qdevice(), wantDevice+"\nquorum_timeout = \"20s\"")
 	require.NoError(t, err)
-	require.Equal(t, []string{"see the QDevice vote on every node"}, testkit.Summaries(changes))
+	require.Equal(t, []string{"verify that the QDevice votes on every node"}, testkit.Summaries(changes))
 	require.ErrorContains(t, target.Apply(changes), "does not vote")
 	require.Contains(t, strings.Join(target.Warnings(), "\n"), "replace = true sets it up again; without it the cluster tolerates the loss of 0 nodes")
-	require.Equal(t, []string{"take the QDevice 192.0.2.50 off", "set the QDevice 192.0.2.50 up"}, target.Converge(qdevice(), wantDevice+"\nreplace = true"))
+	require.Equal(t, []string{"remove the QDevice 192.0.2.50", "set up the QDevice 192.0.2.50"}, target.Converge(qdevice(), wantDevice+"\nreplace = true"))
 	target.proved(1)
 
 	// Another arbiter.
 	target.refused(qdevice(), `arbiter = "other"`, "the QDevice that is configured is on 192.0.2.50")
 	summaries := target.Converge(qdevice(), "arbiter = \"other\"\nreplace = true")
-	require.Equal(t, "take the QDevice 192.0.2.50 off", summaries[0])
-	require.Equal(t, "set the QDevice 192.0.2.51 up", summaries[len(summaries)-1])
+	require.Equal(t, "remove the QDevice 192.0.2.50", summaries[0])
+	require.Equal(t, "set up the QDevice 192.0.2.51", summaries[len(summaries)-1])
 	target.proved(1)
 }
 

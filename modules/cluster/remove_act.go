@@ -118,18 +118,18 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 	}
 	switch l.Kind {
 	case pve.LeftGroup:
-		c.Summary = fmt.Sprintf("take %s out of HA group %s", node, l.ID)
+		c.Summary = fmt.Sprintf("remove %s from HA group %s", node, l.ID)
 		c.After = map[string]any{"nodes": l.Rest}
 		command(func(now pve.Leftover) []string { return []string{"ha-manager", "groupset", l.ID, "--nodes", now.Rest} })
 	case pve.LeftRule:
 		kind, rule, _ := strings.Cut(l.ID, "/")
-		c.Summary = fmt.Sprintf("take %s out of HA rule %s", node, rule)
+		c.Summary = fmt.Sprintf("remove %s from HA rule %s", node, rule)
 		c.After = map[string]any{"nodes": l.Rest}
 		command(func(now pve.Leftover) []string {
 			return []string{"ha-manager", "rules", "set", kind, rule, "--nodes", now.Rest}
 		})
 	case pve.LeftStorage:
-		c.Summary = fmt.Sprintf("take %s out of storage %s", node, l.ID)
+		c.Summary = fmt.Sprintf("remove %s from storage %s", node, l.ID)
 		c.After = map[string]any{"nodes": l.Rest}
 		command(func(now pve.Leftover) []string { return []string{"pvesm", "set", l.ID, "--nodes", now.Rest} })
 	case pve.LeftReplication:
@@ -141,7 +141,7 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 		c.Before = map[string]any{"keys": keyNames(l.Lines)}
 		drop("/etc/pve/priv/authorized_keys")
 	case pve.LeftKnownHost:
-		c.Action, c.Summary = module.Delete, fmt.Sprintf("forget the host keys of %s", node)
+		c.Action, c.Summary = module.Delete, fmt.Sprintf("remove the host keys of %s", node)
 		drop("/etc/pve/priv/known_hosts")
 	case pve.LeftFiles:
 		c.Action, c.Summary, c.Risk = module.Delete, "remove all but lrm_status from /etc/pve/nodes/"+node, module.RiskDestructive
@@ -181,7 +181,7 @@ cat >/run/pxrun-drop.$$
 trap 'rm -f /run/pxrun-drop.$$' EXIT
 grep -avxFf /run/pxrun-drop.$$ "$1" >"$t" || [ $? -eq 1 ]
 case $1 in
-*/authorized_keys) if ! [ -s "$t" ]; then rm -f "$t"; echo "no key would be left: nobody could log in any more" >&2; exit 1; fi ;;
+*/authorized_keys) if ! [ -s "$t" ]; then rm -f "$t"; echo "no key would be left, so no login would be possible" >&2; exit 1; fi ;;
 esac
 mv "$t" "$1"
 `

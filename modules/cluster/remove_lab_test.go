@@ -54,7 +54,7 @@ func TestLabNodeIsRemoved(t *testing.T) {
 		"one key of root@pve4 in /etc/pve/priv/authorized_keys", "one line about pve4 in /etc/pve/priv/known_hosts", "/etc/pve/nodes/pve4",
 	}}, out)
 
-	require.Equal(t, []string{"remove the keys of root@pve4", "forget the host keys of pve4", "remove /etc/pve/nodes/pve4"}, target.Converge(nodeRemove(), removePve4+"\nclean = true"))
+	require.Equal(t, []string{"remove the keys of root@pve4", "remove the host keys of pve4", "remove /etc/pve/nodes/pve4"}, target.Converge(nodeRemove(), removePve4+"\nclean = true"))
 	require.NotContains(t, target.on("pve2", "cat /etc/pve/priv/authorized_keys"), "root@pve4")
 	require.Contains(t, target.on("pve2", "cat /etc/pve/priv/authorized_keys"), "root@pve1")
 	require.Equal(t, "pve1\npve2\npve3", target.on("pve2", "ls /etc/pve/nodes"))
@@ -137,7 +137,7 @@ func TestLabTheOtherOfTwoNodesIsRemoved(t *testing.T) {
 	target.Converge(qdevice(), wantDevice)
 	target.gone("pve2")
 	require.Equal(t, []string{
-		`remove pve2 from cluster "lab"`, "take the QDevice 192.0.2.50 off, since all nodes are online then", "forget the note of a QDevice that was taken off",
+		`remove pve2 from cluster "lab"`, "remove the QDevice 192.0.2.50 while all nodes are online", "delete the record of a removed QDevice",
 		"remove the keys of root@pve2", "remove /etc/pve/nodes/pve2",
 	}, target.Converge(nodeRemove(), "node = \"pve2\"\nconfirm = \"pve2\"\nclean = true"))
 	s := target.states()[0]
@@ -195,7 +195,7 @@ func TestLabListsThatNameARemovedNode(t *testing.T) {
 	target.on("pve1", "printf 'local: 100-0\\n\\ttarget pve4\\n\\tschedule */15\\n\\tsource pve1\\n\\n' >/etc/pve/replication.cfg")
 	target.gone("pve4")
 	summaries := target.Converge(nodeRemove(), removePve4+"\nclean = true")
-	for _, want := range []string{"take pve4 out of HA rule keep", "take pve4 out of storage extra", "delete replication job 100-0 to pve4"} {
+	for _, want := range []string{"remove pve4 from HA rule keep", "remove pve4 from storage extra", "delete replication job 100-0 to pve4"} {
 		require.Contains(t, summaries, want)
 	}
 	require.NotContains(t, target.on("pve1", "cat /etc/pve/ha/rules.cfg /etc/pve/storage.cfg"), "pve4")

@@ -115,7 +115,7 @@ func (v *removal) gate() module.Refusals {
 	}
 	switch alive := v.alive(); {
 	case len(seen) > 0:
-		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "), "a node that is off for good: drained, its Ceph daemons and replication jobs removed, then powered off", "cat /etc/pve/.members",
+		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "), "a node that is permanently off: drained, its Ceph daemons and replication jobs removed, then powered off", "cat /etc/pve/.members",
 			"power it off first: removing a running node takes its corosync down and may cost the cluster its quorum")
 	case alive != nil:
 		out = append(out, alive)

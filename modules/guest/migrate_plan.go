@@ -155,7 +155,7 @@ func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
 		to := args.target(id)
 		out = append(out, module.Change{
 			ID: changeID(id), Host: w.actor, Action: module.Update, Summary: fmt.Sprintf("move guest %d to %s", id, to), After: place{Node: to},
-			Predicted: "the guest does not exist yet: an earlier task may bring it",
+			Predicted: "the guest does not exist yet: an earlier task may create it",
 			Apply:     func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", id) },
 		})
 	}

@@ -93,7 +93,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	if !there && len(t.Planned()) > 0 {
 		return []module.Change{{
 			ID: diskID(args), Host: w.actor, Action: module.Update, Summary: gate, After: disk{Volume: args.Storage + ":…"},
-			Predicted: "the guest does not exist yet: an earlier task may bring it",
+			Predicted: "the guest does not exist yet: an earlier task may create it",
 			Apply:     func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", args.Guest) },
 		}}, nil
 	}

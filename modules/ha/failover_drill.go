@@ -275,14 +275,14 @@ func drillChange(args failoverDrillArgs, guests []string, predicted string, turn
 	if args.Fence != nil {
 		how, fence["address"] = "cut the power of "+node, args.Fence.Address
 		// The password of its controller is not stored: until somebody has switched it on, the node does not answer, and this stays listed.
-		undo.Summary = "give " + node + " its power back (at its controller, " + args.Fence.Address + ") and see it in the cluster"
+		undo.Summary = "power " + node + " on again (at its controller, " + args.Fence.Address + ") and wait until it rejoins the cluster"
 		undo.State = node + " is powered off at its management controller, " + args.Fence.Address
 	}
 	// What it costs is the time of the guests, which run again: that is disruptive and can be taken back.
 	return module.Change{
 		Undo: undo, Undoes: []string{node + "/drill"},
 		ID: node + "/drill", Host: node, Action: module.Run, Risk: module.RiskDisruptive, Imperative: true, Predicted: predicted,
-		Summary: how + ", measure until its HA guests run elsewhere, bring it back",
+		Summary: how + ", measure the failover of its HA guests, then restore it",
 		Facts:   []any{fence},
 		After:   map[string]any{"ha_guests": guests, "target": args.Target.String()},
 		Apply:   func(ctx context.Context, t module.Target) error { return runDrill(ctx, t, args, turns) },

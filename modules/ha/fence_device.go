@@ -141,7 +141,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 func (d device) cutChange(turns *turns, whose identity) module.Change {
 	summary := "cut the power of " + d.node
 	if d.args.Power == "cycle" {
-		summary = fmt.Sprintf("switch the power of %s off and on again, and see it back in the cluster", d.node)
+		summary = fmt.Sprintf("switch the power of %s off and on again, and wait until it rejoins the cluster", d.node)
 	}
 	risk, after := module.RiskDisruptive, map[string]any{"controller": d.args.Address}
 	if d.args.Guests == "lose" {
@@ -173,7 +173,7 @@ func (d device) switchOn(turns *turns) module.Change {
 // revive is a cycle of a node that has no power: half of it is done already.
 func (d device) revive(turns *turns) module.Change {
 	c := d.switchOn(turns)
-	c.Summary += ", and see it back in the cluster"
+	c.Summary += ", and wait until it rejoins the cluster"
 	c.Facts = []any{true} // it waits for the cluster too
 	apply := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {

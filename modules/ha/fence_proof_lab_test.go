@@ -94,7 +94,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 		t.Helper()
 		changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\"")
 		require.NoError(t, err)
-		require.Equal(t, []string{"switch the power of pve3 off and on again, and see it back in the cluster"}, testkit.Summaries(changes))
+		require.Equal(t, []string{"switch the power of pve3 off and on again, and wait until it rejoins the cluster"}, testkit.Summaries(changes))
 		return three.Apply(changes)
 	}
 	boot := bootOf(target, "pve3")

@@ -120,7 +120,7 @@ func (w *world) migrate(args haGroupArgs) module.Change {
 	host := w.actor
 	return module.Change{
 		ID: "ha/group:" + args.Name, Host: host, Action: module.Update,
-		Summary: fmt.Sprintf("wait until Proxmox VE has made rules of its HA groups, then bring %s into line", args.Name),
+		Summary: fmt.Sprintf("wait until Proxmox VE has converted its HA groups to rules, then update %s", args.Name),
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := awaitRules(ctx, t, host, args.HATimeout); err != nil {
 				return err
@@ -167,12 +167,12 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 		if len(added)+len(w.asGroup(args)) > 0 {
 			return nil, nil, module.Refusals{mixedRefusal(gate)}
 		}
-		return nil, []string{"the cluster's nodes run Proxmox VE 8 and 9: " + args.Name + " is a group as wanted, and becomes a rule when all run 9"}, nil
+		return nil, []string{"the cluster's nodes run Proxmox VE 8 and 9: " + args.Name + " is a group as configured, and becomes a rule when all run 9"}, nil
 	case ha.Migrating:
 		if steps := w.asGroup(args); len(steps) > 0 {
 			return steps, nil, nil
 		}
-		return added, []string{args.Name + " is a group as wanted, which Proxmox VE 9 converts to a rule once all nodes are online and none is in maintenance"}, nil
+		return added, []string{args.Name + " is a group as configured, which Proxmox VE 9 converts to a rule once all nodes are online and none is in maintenance"}, nil
 	}
 	return append(added, w.asGroup(args)...), nil, nil
 }
@@ -276,7 +276,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 	s := step{id: "group:" + args.Name, after: shownGroup(want)}
 	switch {
 	case !there:
-		s.action, s.summary = module.Create, "make HA group "+args.Name
+		s.action, s.summary = module.Create, "create HA group "+args.Name
 		s.commands = [][]string{groupCommand("groupadd", ha.Group{Name: args.Name}, want)}
 		if w.From == "" {
 			s.predicted = w.coming
@@ -338,7 +338,7 @@ func groupName(name string) map[string]any { return map[string]any{"group": name
 
 func (w *world) leaveGroup(group, sid string) step {
 	return step{
-		id: "group:" + group + "/" + sid, action: module.Update, summary: fmt.Sprintf("take %s out of HA group %s", sid, group),
+		id: "group:" + group + "/" + sid, action: module.Update, summary: fmt.Sprintf("remove %s from HA group %s", sid, group),
 		before: groupName(group), after: groupName(""), commands: [][]string{{"set", sid, "--delete", "group"}},
 	}
 }

@@ -104,7 +104,7 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 		return nil, nil
 	case args.Ensure == "absent":
 		purged := w.purge(sid)
-		effects := append([]string{"take " + sid + " out of HA", "it keeps running"}, purged...)
+		effects := append([]string{"remove " + sid + " from HA", "it keeps running"}, purged...)
 		return []step{{
 			id: sid, action: module.Delete, summary: strings.Join(effects, "; "), before: shownResource(have),
 			facts:    []any{purged},
@@ -223,7 +223,7 @@ func (w *world) setResource(have ha.Resource, args haResourceArgs) (step, bool) 
 		return step{}, false
 	}
 	sid := have.SID
-	s := step{id: sid, action: module.Update, summary: "change how HA treats " + sid, before: shownResource(have), after: shownResource(want)}
+	s := step{id: sid, action: module.Update, summary: "change the HA settings of " + sid, before: shownResource(have), after: shownResource(want)}
 	command := []string{"set", sid}
 	if want.State != have.State {
 		command = append(command, "--state", want.State)

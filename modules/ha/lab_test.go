@@ -37,7 +37,7 @@ func TestLabResources(t *testing.T) {
 	target.Must("pve1", "qm status 100 | grep -q running")
 
 	// What is asked for starts it, and drift by hand is repaired.
-	require.Equal(t, []string{"change how HA treats vm:102, which starts it"}, target.Converge(resource, "resources = [\"vm:102\"]\nstate = \"started\""))
+	require.Equal(t, []string{"change the HA settings of vm:102, which starts it"}, target.Converge(resource, "resources = [\"vm:102\"]\nstate = \"started\""))
 	target.Must("pve1", "qm status 102 | grep -q running")
 	target.Must("pve2", "ha-manager set vm:100 --max_restart 4")
 	require.Empty(t, target.Converge(resource, `resources = ["vm:100"]`), "what the task does not name is left alone")
@@ -68,7 +68,7 @@ func TestLabGroupIsARuleOnNine(t *testing.T) {
 	target := formed(t, "9.1.8")
 	group := labkit.Only(t, ha.All(), "ha_group")
 	src := "name = \"db\"\nnodes = { pve1 = 2, pve2 = 1 }\nresources = [\"vm:100\"]"
-	require.Equal(t, []string{"put vm:100 under HA", "make HA rule db"}, target.Converge(group, src))
+	require.Equal(t, []string{"put vm:100 under HA", "create HA rule db"}, target.Converge(group, src))
 	require.Contains(t, target.Must("pve3", "cat /etc/pve/ha/rules.cfg"), "node-affinity: db")
 
 	target.Must("pve2", "ha-manager rules set node-affinity db --nodes pve3")
@@ -92,7 +92,7 @@ func TestLabRules(t *testing.T) {
 	target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
 	rule := labkit.Only(t, ha.All(), "ha_rule")
 	apart := "name = \"apart\"\ntype = \"resource-affinity\"\naffinity = \"negative\"\nresources = [\"vm:101\", \"vm:100\"]"
-	require.Equal(t, []string{"make HA rule apart"}, target.Converge(rule, apart))
+	require.Equal(t, []string{"create HA rule apart"}, target.Converge(rule, apart))
 	// The HA manager follows it: the two come apart.
 	target.Eventually("pve1", `[ "$(grep -c '"node": "pve1"' /etc/pve/.vmlist)" -le 2 ]`)
 	_, err := target.Plan(rule, "name = \"prefer\"\ntype = \"node-affinity\"\nnodes = { pve1 = 2, pve2 = 1 }\nresources = [\"vm:100\"]")
@@ -109,7 +109,7 @@ func TestLabGroupOnEight(t *testing.T) {
 	target := formed(t, "8.4.14")
 	group := labkit.Only(t, ha.All(), "ha_group")
 	src := "name = \"db\"\nnodes = { pve1 = 2, pve2 = 1 }\nresources = [\"vm:100\"]\nrestricted = true"
-	require.Equal(t, []string{"put vm:100 under HA", "make HA group db", "put vm:100 into HA group db"}, target.Converge(group, src))
+	require.Equal(t, []string{"put vm:100 under HA", "create HA group db", "put vm:100 into HA group db"}, target.Converge(group, src))
 	target.Must("pve3", "ha-manager groupset db --nodes pve3 --restricted 0")
 	require.Equal(t, []string{"change HA group db"}, target.Converge(group, src))
 	_, err := target.Plan(labkit.Only(t, ha.All(), "ha_rule"), "name = \"x1\"\ntype = \"node-affinity\"\nnodes = { pve1 = 1 }\nresources = [\"vm:100\"]")

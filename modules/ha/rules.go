@@ -104,7 +104,7 @@ func (w *world) ruleStep(id string, have, want ha.Rule) step {
 	s := step{id: id, action: module.Update, summary: fmt.Sprintf("change HA rule %s", want.ID), before: shownRule(have), after: shownRule(want)}
 	verb := "set"
 	if have.ID == "" {
-		s.action, s.summary, s.before, verb = module.Create, "make HA rule "+want.ID, nil, "add"
+		s.action, s.summary, s.before, verb = module.Create, "create HA rule "+want.ID, nil, "add"
 	}
 	s.commands = [][]string{w.ruleCommand(verb, have, want)}
 	s.then = func(ctx context.Context, t module.Target, host string) error { return inUse(ctx, t, host, want) }
@@ -200,5 +200,5 @@ func inUse(ctx context.Context, t module.Target, host string, want ha.Rule) erro
 		}
 		return nil
 	}
-	return fmt.Errorf("HA rule %s does not exist after it was made (look: ha-manager rules config)", want.ID)
+	return fmt.Errorf("HA rule %s does not exist after it was created (look: ha-manager rules config)", want.ID)
 }

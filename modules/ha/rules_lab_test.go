@@ -77,10 +77,10 @@ func TestLabTasksBuildOnEarlierOnes(t *testing.T) {
 		target.Earlier = nil
 		target.Converge(group, ranked)
 		plan(group, "name = \"db\"\nnodes = { pve1 = 0, pve2 = 0 }")
-		require.Equal(t, []string{"make HA rule apart"}, plan(rule, apart), "it fits after the planned change")
+		require.Equal(t, []string{"create HA rule apart"}, plan(rule, apart), "it fits after the planned change")
 		require.Equal(t, []string{
-			"take vm:100 out of HA; it keeps running; it leaves rule db; it leaves rule apart, which then has no effect",
-			"take vm:101 out of HA; it keeps running; rule db is removed with it; rule apart is removed with it",
+			"remove vm:100 from HA; it keeps running; it leaves rule db; it leaves rule apart, which then has no effect",
+			"remove vm:101 from HA; it keeps running; rule db is removed with it; rule apart is removed with it",
 		}, plan(resource, pair+`ensure = "absent"`))
 		require.Empty(t, plan(rule, apart+"\nensure = \"absent\""))
 		_, err = target.Plan(rule, apart)

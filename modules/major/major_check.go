@@ -20,7 +20,7 @@ type checkArgs struct {
 
 func majorCheck() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_check", Summary: "Find what stands in the way of the upgrade to Proxmox VE 9, on all nodes", Doc: checkDoc, Scope: module.PerCluster,
+		Name: "major_check", Summary: "Find what blocks the upgrade to Proxmox VE 9, on all nodes", Doc: checkDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[checkArgs, struct{}]{Probes: surveyProbes[checkArgs], Plan: planCheck})
 }

@@ -169,9 +169,9 @@ func TestLabTime(t *testing.T) {
 	target.Of = target.All[0]
 	require.Empty(t, target.Converge(timeSync(), ``))
 
-	require.Equal(t, []string{"have chrony ask 192.0.2.12"}, target.Converge(timeSync(), `servers = ["192.0.2.12"]`))
-	require.Equal(t, []string{"have chrony ask 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["192.0.2.12", "ntp.example.com"]`))
-	require.Equal(t, []string{"have chrony ask 2.debian.pool.ntp.org, 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
+	require.Equal(t, []string{"set chrony's time servers to 192.0.2.12"}, target.Converge(timeSync(), `servers = ["192.0.2.12"]`))
+	require.Equal(t, []string{"set chrony's time servers to 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["192.0.2.12", "ntp.example.com"]`))
+	require.Equal(t, []string{"set chrony's time servers to 2.debian.pool.ntp.org, 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
 
 	target.Must("pve1", "systemctl disable --now chrony")
 	require.Equal(t, []string{"start chrony, now and at each boot"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))

@@ -240,7 +240,7 @@ func (a timeSyncArgs) wantsFile(s timeState) bool {
 
 func (a timeSyncArgs) fileChange(host string, s timeState) module.Change {
 	text := a.ownText()
-	c := module.Change{ID: host + "/servers", Host: host, Action: module.Update, Summary: "have chrony ask " + strings.Join(a.Servers, ", "), Before: s.own, After: text}
+	c := module.Change{ID: host + "/servers", Host: host, Action: module.Update, Summary: "set chrony's time servers to " + strings.Join(a.Servers, ", "), Before: s.own, After: text}
 	if s.own == "" {
 		c.Action, c.Before = module.Create, nil
 	}

@@ -191,7 +191,7 @@ func TestAStorageThatOthersChangeMeanwhile(t *testing.T) {
 	changes := plan()
 	target.Must("pve1", "pvesm set nas --content backup")
 	err := target.Apply(changes)
-	require.ErrorContains(t, err, "content was images in the plan and is backup now: somebody else has changed it meanwhile")
+	require.ErrorContains(t, err, "content was images in the plan and is backup now: it was changed outside this run")
 	require.ErrorAs(t, err, new(module.Refusals))
 	require.Contains(t, target.Must("pve1", "cat /etc/pve/storage.cfg"), "content backup")
 
@@ -292,7 +292,7 @@ func TestReplication(t *testing.T) {
 	target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/zfs", Action: module.Create}}}
 	changes, err := target.Plan(m, job)
 	require.NoError(t, err)
-	require.Equal(t, "storage zfs is made in an earlier task", changes[0].Predicted)
+	require.Equal(t, "storage zfs is created by an earlier task", changes[0].Predicted)
 	target.Earlier = nil
 	target.Converge(storageModule(), "id = \"zfs\"\ntype = \"zfspool\"\npool = \"tank/vm\"")
 	refuses(t, target, m, "guest = 999\ntarget = \"pve2\"", "there is no guest 999")
@@ -313,7 +313,7 @@ func TestReplication(t *testing.T) {
 	changes, err = target.Plan(m, job+"schedule = \"*/10\"")
 	require.NoError(t, err)
 	target.Must("pve3", "pvesr update 100-0 --schedule daily")
-	require.ErrorContains(t, target.Apply(changes), "schedule was */5 in the plan and is daily now: somebody else has changed it meanwhile")
+	require.ErrorContains(t, target.Apply(changes), "schedule was */5 in the plan and is daily now: it was changed outside this run")
 	target.Must("pve3", "pvesr update 100-0 --schedule '*/5'")
 
 	// The guest moves to its copy: the job has turned round, which is as wanted.
@@ -365,7 +365,7 @@ func TestBackupJobs(t *testing.T) {
 	changes, err := target.Plan(m, job+"all = true\nexclude = [101]\nmode = \"suspend\"")
 	require.NoError(t, err)
 	target.Must("pve1", "pvesh set /cluster/backup/nightly --schedule sun")
-	require.ErrorContains(t, target.Apply(changes), "schedule has become sun since the plan: somebody else has changed it meanwhile")
+	require.ErrorContains(t, target.Apply(changes), "schedule has become sun since the plan: it was changed outside this run")
 	target.Must("pve1", "pvesh set /cluster/backup/nightly --schedule 02:30")
 
 	// A young job is given its time; then every guest needs a backup.

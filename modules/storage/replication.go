@@ -219,7 +219,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	change := module.Change{ID: "replication/" + id, Host: d.source, Predicted: w.Coming}
 	for _, r := range w.Drives {
 		if r.Guest == a.Guest && slices.Contains(w.coming, r.Storage()) {
-			change.Predicted = "storage " + r.Storage() + " is made in an earlier task"
+			change.Predicted = "storage " + r.Storage() + " is created by an earlier task"
 		}
 	}
 	switch {

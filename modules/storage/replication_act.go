@@ -40,7 +40,7 @@ func createReplication(ctx context.Context, t module.Target, a replicationArgs, 
 		return err
 	}
 	if !d.exists || len(d.diffs) > 0 {
-		return fmt.Errorf("%s: pvesr succeeded, but /etc/pve/replication.cfg does not have job %s as wanted", actor, id)
+		return fmt.Errorf("%s: pvesr succeeded, but /etc/pve/replication.cfg does not have job %s as configured", actor, id)
 	}
 	if d.job.Disabled || !w.View.Online(d.source) {
 		return nil
@@ -65,7 +65,7 @@ func awaitFirstSync(ctx context.Context, t module.Target, a replicationArgs, d d
 			case sync.Running:
 				return errors.New("it is being copied (look: pvesr status)")
 			}
-			return errors.New("the scheduler has not begun (look: systemctl status pvescheduler)")
+			return errors.New("the scheduler has not started the job (look: systemctl status pvescheduler)")
 		},
 	})
 }

@@ -231,7 +231,7 @@ func unplanned(planned, now []storage.Difference) string {
 
 func changedMeanwhile(gate, saw, look string) error {
 	return module.Refusals{{
-		Gate: gate, Saw: saw + ": somebody else has changed it meanwhile", Want: "what the plan was made for", Look: look, Fix: "plan and apply again",
+		Gate: gate, Saw: saw + ": it was changed outside this run", Want: "what the plan was made for", Look: look, Fix: "plan and apply again",
 	}}
 }
 

@@ -77,7 +77,7 @@ func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted s
 		r := results[i]
 		if r.Exit >= 126 {
 			if earlier := plannedHere(t); earlier != "" {
-				predicted = fmt.Sprintf("the guard %s cannot be run yet; an earlier task may mend that: %s", one.name, earlier)
+				predicted = fmt.Sprintf("the guard %s cannot be run yet; an earlier task may fix that: %s", one.name, earlier)
 				continue
 			}
 			return false, "", fmt.Errorf("the guard %s could not be run: %w", one.name, r.Err(one.read))

@@ -68,7 +68,7 @@ func TestPackage(t *testing.T) {
 		{"there", map[string]string{"curl": "1"}, nil, `names = ["curl"]`, nil, ""},
 		{"missing", map[string]string{"curl": "1"}, map[string]string{"jq": "2"}, `names = ["curl", "jq"]`, []string{"install jq"}, `{"jq":null} {"jq":"2"}`},
 		{"older than the newest", map[string]string{"curl": "1"}, map[string]string{"curl": "2"}, `names = ["curl"]`, nil, ""},
-		{"newest wanted", map[string]string{"curl": "1"}, map[string]string{"curl": "2"}, "names = [\"curl\"]\nstate = \"latest\"", []string{"bring to the newest version: curl"}, `{"curl":"1"} {"curl":"2"}`},
+		{"newest wanted", map[string]string{"curl": "1"}, map[string]string{"curl": "2"}, "names = [\"curl\"]\nstate = \"latest\"", []string{"upgrade to the latest version: curl"}, `{"curl":"1"} {"curl":"2"}`},
 		{"newest there", map[string]string{"curl": "2"}, map[string]string{"curl": "2"}, "names = [\"curl\"]\nstate = \"latest\"", nil, ""},
 		{"absent", map[string]string{"curl": "1"}, nil, "names = [\"curl\", \"jq\"]\nstate = \"absent\"", []string{"remove curl"}, `{"curl":"1"} {"curl":null}`},
 		{"absent already", nil, nil, "names = [\"curl\"]\nstate = \"absent\"", nil, ""},
@@ -116,7 +116,7 @@ func TestPackageOldListsMakeTheNewestUnknown(t *testing.T) {
 	require.NoError(t, os.Mkdir(filepath.Join(root, "new"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(root, "new", "curl"), []byte("3"), 0o600))
 	changes := testkit.Converge(t, get(t, "package"), target, "names = [\"curl\"]\nstate = \"latest\"")
-	require.Equal(t, []string{"refresh the package lists, bring to the newest version: curl"}, testkit.Summaries(changes))
+	require.Equal(t, []string{"refresh the package lists, upgrade to the latest version: curl"}, testkit.Summaries(changes))
 	require.Equal(t, `{"curl":"the newest"}`, asJSON(t, changes[0].After))
 	m := get(t, "package")
 	out := m.Outputs().Encode(testkit.Read(t, m, target, `names = ["curl"]`))

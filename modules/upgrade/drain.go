@@ -144,8 +144,8 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 	if b != nil && b.Planning {
 		// Where its guests are when its turn comes nobody knows; the course of the block says where they would go now.
 		return []module.Change{{
-			ID: node + "/drain", Host: node, Action: module.Run, Summary: "empty " + node + " of its running guests",
-			Predicted: "where they go is listed below; it is read again when its turn comes",
+			ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
+			Predicted: "targets are recalculated when the node is drained",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	}

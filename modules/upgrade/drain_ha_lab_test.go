@@ -163,7 +163,7 @@ func TestRevertedDrainLeavesTheNodeAsItWas(t *testing.T) {
 		for id := 100; id <= 102; id++ {
 			require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(id), id)
 		}
-		require.Contains(t, strings.Join(testkit.Summaries(changes), "\n"), "stopped for the move: ct 100 (guest100)")
+		require.Contains(t, strings.Join(testkit.Summaries(changes), "\n"), "restarted by the migration: ct 100 (guest100)")
 	})
 }
 

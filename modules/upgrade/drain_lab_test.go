@@ -71,7 +71,7 @@ func TestDrainAndRelease(t *testing.T) {
 
 	const policy = "policy = \"shutdown\"\ncontainers = \"restart_container\"\nbring_home = \"moved\""
 	made := tgt.Converge(drainModule(), policy)
-	require.Contains(t, made, "put pve2 into maintenance, and follow its HA guests to other nodes")
+	require.Contains(t, made, "enable maintenance mode on pve2, and wait for its HA guests to migrate")
 	require.Equal(t, "shut down vm 102 (pinned) until pve2 is back", made[len(made)-1], "it is away for no longer than it must")
 	require.Empty(t, tgt.Must("pve2", "ls /run/qemu-server/*.pid /sys/fs/cgroup/lxc/[0-9]* 2>/dev/null || true"))
 	for _, id := range []int{100, 101, 103} {
@@ -153,7 +153,7 @@ func TestAGuestThatDied(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, changes, "the node is not given back as long as it stands still")
 	tgt.Must(at[0], "qm unlock 100")
-	require.Contains(t, tgt.Converge(release, ""), "start vm 100 (guest100) on "+at[0]+": it was moved there, and does not run any more")
+	require.Contains(t, tgt.Converge(release, ""), "start vm 100 (guest100) on "+at[0]+": it stopped after its migration")
 	require.Equal(t, at, tgt.Lab.Guests().Where(100))
 	readings := records[module.Reading](tgt)
 	require.Equal(t, module.Reading{Gate: "guests", Saw: "all of them do", Want: "every guest that ran on the node before to run", OK: true}, readings[len(readings)-1])

@@ -24,5 +24,5 @@ func TestADrainFollowsWhatOptionsNeed(t *testing.T) {
 	require.Contains(t, tgt.Converge(drainModule(), ignore+"\nbring_home = \"moved\""), "move vm 100 (guest100) to pve3, live")
 	changes, err := tgt.Plan(release(), "")
 	require.NoError(t, err)
-	require.Contains(t, testkit.Summaries(changes), "bring vm 100 (guest100) back from pve3")
+	require.Contains(t, testkit.Summaries(changes), "migrate vm 100 (guest100) back from pve3")
 }

@@ -131,10 +131,10 @@ func (e emptying) note(l ledger) module.Change {
 		}
 	}
 	return module.Change{
-		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("write down what runs on %s, and where it goes", e.node) + listed("left running until the node goes down", left),
+		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("record the guests of %s and their targets", e.node) + listed("left running until the node goes down", left),
 		Facts:      []any{left},
 		Imperative: true, // it is written anew when something is decided otherwise
-		Undo: &module.Undo{Host: e.node, Summary: "forget what ran on " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
+		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
 			Script: unclaimLedgerScript, Argv: []string{l.claim()}, Mutates: true, Timeout: time.Minute,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
@@ -166,7 +166,7 @@ func (e emptying) taken() module.Refusals {
 		return nil
 	}
 	return module.Refusals{{
-		Host: e.node, Gate: "drain " + e.node, Saw: "it is in maintenance, and not by pxrun: someone may be working on it", Want: "a node that nobody else works on",
+		Host: e.node, Gate: "drain " + e.node, Saw: "it was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
 		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node, Override: fmt.Sprintf("tolerate = [%q]", e.node),
 	}}
 }
@@ -206,15 +206,15 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	actor := e.w.actor
 	c := module.Change{
 		ID: e.node + "/maintenance", Host: e.node, Action: module.Update,
-		Summary: "put " + e.node + " into maintenance, and follow its HA guests to other nodes",
+		Summary: "enable maintenance mode on " + e.node + ", and wait for its HA guests to migrate",
 	}
 	if enter {
-		c.Undo = &module.Undo{Host: actor, Summary: "end the maintenance of " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
+		c.Undo = &module.Undo{Host: actor, Summary: "disable maintenance mode on " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
 			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 12 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
 	} else {
 		c.ID = e.node + "/maintenance/follow"
-		c.Summary = "follow the HA guests of " + e.node + " to other nodes"
+		c.Summary = "wait for the HA guests of " + e.node + " to migrate"
 	}
 	var restarted []string
 	for _, p := range plans {
@@ -222,7 +222,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 			restarted, c.Risk = append(restarted, p.Guest), module.RiskDisruptive
 		}
 	}
-	c.Summary += listed("stopped for the move", restarted)
+	c.Summary += listed("restarted by the migration", restarted)
 	c.Facts = []any{restarted}
 	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.unlocked}
@@ -255,7 +255,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 	}
 	c.Implied = p.Way == guest.Live
 	if inBlock || e.args.BringHome != string(rolling.ReturnNever) {
-		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("bring %s back to %s", g, e.node), Command: transport.Command{
+		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
 		}, Anywhere: true, Apart: true, ByHand: homeByHand(g, p.To, e.node), Guest: &module.Moved{Guest: g.String(), From: p.To, To: e.node, Way: string(p.Way), Why: "put back"}}
 	}

@@ -70,7 +70,7 @@ func guestsRunning() module.Module {
 // guestsLater stands for the look that is due when all nodes are through.
 func guestsLater() module.Change {
 	return module.Change{
-		ID: "guests", Action: module.Run, Summary: "see that all guests run that ran before", Imperative: true, Predicted: "nodes are going to be drained first",
+		ID: "guests", Action: module.Run, Summary: "check that all previously running guests still run", Imperative: true, Predicted: "nodes are drained first",
 		Apply: func(context.Context, module.Target) error { return nil },
 	}
 }

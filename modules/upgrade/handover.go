@@ -72,7 +72,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	// The wait is a change of its own, without an undo: once it has begun, the engine reverts nothing on the host by itself.
 	return []module.Change{{
 		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: holdUndo(host), Prepares: !h.resumed,
-		Summary: "verify that the cluster can do without " + host + ", and reserve it", Apply: h.reserve,
+		Summary: "verify that the cluster tolerates losing " + host + ", and reserve it", Apply: h.reserve,
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
 		Summary: "wait until the work on " + host + " is confirmed as done", Apply: h.await,

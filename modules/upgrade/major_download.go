@@ -30,7 +30,7 @@ type MajorArgs struct {
 	Mirrors     map[string]string `hcl:"mirrors,optional" doc:"For mirrors that serve trixie at another address: the present address and the new one." example:"{ \"file:/mnt/pve_bookworm\" = \"file:/mnt/pve_trixie\" }"`
 	Removals    []string          `hcl:"allow_removals,optional" doc:"Manually installed packages that the upgrade may remove, by their exact names. Vital packages are never removed." example:"[\"megacli\"]"`
 	Repos       []string          `hcl:"allow_repositories,optional" doc:"Repositories, by address, that stay enabled although they are a third party's, or whose subscription is not checked." example:"[\"https://packages.example.com/agent\"]"`
-	Other       []string          `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
+	Other       []string          `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the package lists of 9. Until then, nodes that fetched them together get the same versions."`
 	MinFreeRoot int               `hcl:"min_free_root,optional" default:"5120" min:"0" doc:"MiB that must be free on / after the download."`
 	MinFreeBoot int               `hcl:"min_free_boot,optional" default:"300" min:"0" doc:"MiB that must be free at /boot."`
@@ -61,7 +61,7 @@ const majorGate = "upgrade to Proxmox VE 9"
 
 func majorDownload() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_download", Summary: "Simulate, judge and download the upgrade to Proxmox VE 9, without changing the node's sources", Doc: majorDownloadDoc,
+		Name: "major_download", Summary: "Simulate, check and download the upgrade to Proxmox VE 9, without changing the node's sources", Doc: majorDownloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
 	}, module.Funcs[MajorArgs, struct{}]{
@@ -105,7 +105,7 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 	host := t.Host().Name
 	c := module.Change{
 		ID: host + "/download", Host: host, Action: module.Update, CacheOnly: true, Predicted: predicted,
-		Summary: "fetch the package lists of Proxmox VE 9, judge the upgrade and download it",
+		Summary: "fetch the package lists of Proxmox VE 9, check the upgrade and download it",
 		Apply: func(ctx context.Context, t module.Target) error {
 			return module.Untouched(args.stage(ctx, t, s.Live, sources))
 		},
@@ -230,7 +230,7 @@ func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) er
 		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
 			fix = `renew apt's login with pvesubscription update --force, or set channel = "no-subscription"`
 		}
-		return &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "every repository of 9 read", Look: strings.Join(update.Argv, " "), Fix: fix}
+		return &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "all repositories of Proxmox VE 9 readable", Look: strings.Join(update.Argv, " "), Fix: fix}
 	}
 	if err != nil {
 		return err

@@ -71,9 +71,9 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
 	// apt may have stopped between two runs of dpkg, after the packages that the stage is read from.
 	case s.Stage == major.Torn, s.Stage == major.Installed && s.Staging && (!s.Live.Upgrade.Nothing() || s.Live.Unknown != ""):
-		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "what is left is known when dpkg has finished"
+		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "the remaining work is known when dpkg has finished"
 		if job, running := s.Live.Running(Job); running {
-			install.Summary = "wait for the installation of Proxmox VE 9 that run " + job.Run + " has begun"
+			install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
 			install.Facts = []any{job.Run}
 		}
 		return oneNodeOnly(t, install, last)

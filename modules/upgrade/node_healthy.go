@@ -75,7 +75,7 @@ func nodeHealthy() module.Module {
 func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]module.Change, error) {
 	host := t.Host().Name
 	change := module.Change{
-		ID: host + "/verify", Host: host, Action: module.Run, Imperative: true, Summary: "see that " + host + " is well",
+		ID: host + "/verify", Host: host, Action: module.Run, Imperative: true, Summary: "check that " + host + " is healthy",
 		Apply: func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
 	}
 	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Host == host }) {
@@ -89,7 +89,7 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	if len(bad) == 0 {
 		return nil, nil
 	}
-	change.Summary = "wait until " + host + " is well: " + strings.Join(texts(bad), "; ")
+	change.Summary = "wait until " + host + " is healthy: " + strings.Join(texts(bad), "; ")
 	return []module.Change{change}, nil
 }
 

@@ -48,7 +48,7 @@ func TestANodeThatIsWellNeedsNoWait(t *testing.T) {
 
 			tgt.Earlier = []module.Planned{{Module: "reboot", Change: module.Change{Host: "pve2"}}}
 			changes := wellPlan(t, tgt, "")
-			require.Equal(t, []string{"see that pve2 is well"}, testkit.Summaries(changes))
+			require.Equal(t, []string{"check that pve2 is healthy"}, testkit.Summaries(changes))
 			require.NotEmpty(t, changes[0].Predicted)
 			require.True(t, changes[0].Imperative)
 			tgt.Earlier = nil
@@ -120,7 +120,7 @@ func TestAWaitEndsWhenAllIsWell(t *testing.T) {
 		}
 		return nil
 	}}))
-	require.Contains(t, changes[0].Summary, "wait until pve2 is well: links: link 1 from pve")
+	require.Contains(t, changes[0].Summary, "wait until pve2 is healthy: links: link 1 from pve")
 	stop := tgt.Lab.Clock().AfterFunc(2*time.Minute, func() { _ = tgt.Lab.ClearFault(0) })
 	defer stop()
 	require.NoError(t, tgt.Apply(changes))

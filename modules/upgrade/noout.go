@@ -29,7 +29,7 @@ const nooutNote = notesDir + "/noout-"
 const setNooutScript = `mkdir -p ` + notesDir + ` || exit 1
 dump=$(timeout 60 ceph --connect-timeout 30 osd dump -f json) || exit 1
 flags=$(printf '%s' "$dump" | tr -d ' \n')
-case $flags in *'"crush_node_flags":{'*) ;; *) echo "osd dump tells no flags of hosts" >&2; exit 1;; esac
+case $flags in *'"crush_node_flags":{'*) ;; *) echo "osd dump reports no host flags" >&2; exit 1;; esac
 flags=${flags#*'"crush_node_flags":{'}
 flags="${flags%%'}'*}"
 mine=
@@ -94,7 +94,7 @@ func foreignNoout(where []string) string {
 	if len(where) == 0 {
 		return ""
 	}
-	return "noout is set on " + strings.Join(where, ", ") + " by somebody else, and stays (look: ceph osd dump | grep flags)"
+	return "noout is set on " + strings.Join(where, ", ") + " outside this run, and stays set (look: ceph osd dump | grep flags)"
 }
 
 // foreignFlags are the places where noout is set for the node's OSDs and not by this run: hosts of the CRUSH map, or the whole cluster.

@@ -44,7 +44,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 		l.OnbootOff = union(l.OnbootOff, []string{g.SID()})
 		out = append(out, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
-			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: somebody stopped it during the run", g, e.node),
+			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: it was stopped outside this run", g, e.node),
 			Facts:   []any{g.String()},
 			Undo: &module.Undo{
 				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(), Minor: true, Command: restoreOnbootCommand(g), Apart: true,

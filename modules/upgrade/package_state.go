@@ -124,7 +124,7 @@ func minorStock(t module.Target, host, gate string, hold, allow []string, judge 
 
 // testedFirst is why a plan cannot know the upgrade of a run that is bound to another cluster.
 func testedFirst(s packages.State) string {
-	return "apt has yet to work out the upgrade to the versions of " + s.Terms.Tested.By
+	return "apt has not yet calculated the upgrade to the versions of " + s.Terms.Tested.By
 }
 
 // unsubscribed refuses to plan a refresh of the package lists that is known to fail.

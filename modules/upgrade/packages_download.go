@@ -18,7 +18,7 @@ var downloadDoc string
 type downloadArgs struct {
 	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
 	Repos       []string      `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	Hold        []string      `hcl:"hold,optional" doc:"As in the module upgrade. In a schedule with after, their tested versions are not asked for."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 }
@@ -72,9 +72,9 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 	}}
 	switch {
 	case plannedBy(t, "repository") != "":
-		c.Summary, c.Predicted = "fetch the package lists, and download what is new", "the repositories will be others by then"
+		c.Summary, c.Predicted = "refresh the package lists and download updates", "the repositories change first"
 	case s.ListAge > args.MaxAge:
-		c.Summary, c.Predicted = "fetch the package lists, and download what is new", "the package lists are "+old(s.ListAge)+": what is new is known when they are fetched"
+		c.Summary, c.Predicted = "refresh the package lists and download updates", "the package lists are "+old(s.ListAge)+": updates are known after the refresh"
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
@@ -88,7 +88,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		c.Summary = fmt.Sprintf("download %s, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download()))
 		c.Facts = []any{len(s.Missing), s.Download()}
 	case !s.Upgrade.Nothing() && !s.Stocked() && !s.Interrupted:
-		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, whatever is published meanwhile"
+		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, even if newer versions are published"
 	default:
 		if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
 			return nil, asError(refused(host, gate, s.Objections(args.limits()).Only("dpkg")))

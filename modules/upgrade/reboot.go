@@ -132,7 +132,7 @@ func (r rebooter) own(host string, s start) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it", Want: "pxrun on another machine, where it can wait for the node and go on",
+		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it", Want: "pxrun on another machine, where it can wait for the node and continue",
 		Look: "hostname", Fix: "run pxrun elsewhere, or restart this node by hand when it is empty",
 	}
 }
@@ -192,7 +192,7 @@ func withHost(host string, err error) error {
 func coming(t module.Target, host string) string {
 	for _, p := range t.Planned() {
 		if installsPackages(p) && p.Host == host {
-			return "an earlier task installs packages; whether they ask for a restart is seen then"
+			return "an earlier task installs packages; whether they require a restart is decided afterwards"
 		}
 	}
 	return ""
@@ -276,7 +276,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 	}
 	if d.pin {
 		changes = append(changes, module.Change{
-			ID: host + "/pin", Host: host, Action: module.Update, Summary: fmt.Sprintf("pin kernel %s for the next start of %s, %s for those after it", next, host, s.Running),
+			ID: host + "/pin", Host: host, Action: module.Update, Summary: fmt.Sprintf("pin kernel %s for the next boot of %s, and %s for later boots", next, host, s.Running),
 			Facts: []any{fmt.Sprint(next), fmt.Sprint(s.Running)},
 			Undo:  unpinUndo(host), Prepares: true,
 			Apply: func(ctx context.Context, t module.Target) error {
@@ -293,7 +293,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args) },
 		}
 		if d.predicted != "" {
-			c.Summary, c.Before, c.After = "restart "+host+" if what is installed asks for it", nil, nil
+			c.Summary, c.Before, c.After = "restart "+host+" if the installed packages require it", nil, nil
 			if len(d.reasons) > 0 {
 				c.Summary = "restart " + host + ": " + strings.Join(d.reasons, "; ")
 			}
@@ -302,7 +302,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 	}
 	if d.unpin {
 		changes = append(changes, module.Change{
-			ID: host + "/unpin", Host: host, Action: module.Update, Summary: "take the pins of kernels on " + host + " back", Predicted: d.predicted,
+			ID: host + "/unpin", Host: host, Action: module.Update, Summary: "remove the kernel pins on " + host, Predicted: d.predicted,
 			Undoes: []string{host + "/pin"},
 			Apply:  func(ctx context.Context, t module.Target) error { return unpinKernels(ctx, t, host) },
 		})

@@ -225,7 +225,7 @@ func firstOf(text string) string {
 func lostNode(ctx context.Context, t module.Target, host string, w watch, limit time.Duration) error {
 	var b strings.Builder
 	if !w.down {
-		fmt.Fprintf(&b, "%s was told to restart and has not gone down within %s", host, limit)
+		fmt.Fprintf(&b, "%s received the restart command and has not shut down within %s", host, limit)
 		b.WriteString("\n  look: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
 		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
 		return errors.New(b.String())

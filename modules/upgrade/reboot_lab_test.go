@@ -49,7 +49,7 @@ func TestRebootOnALab(t *testing.T) {
 			})
 			require.Empty(t, summaries(t, tgt, ""), "there is no reason")
 			require.Empty(t, summaries(t, tgt, `mode = "never"`))
-			require.Equal(t, []string{"restart pve2: a restart is asked for in any case"}, summaries(t, tgt, `mode = "always"`))
+			require.Equal(t, []string{"restart pve2: a restart is always requested"}, summaries(t, tgt, `mode = "always"`))
 
 			tgt.Must("pve2", addKernel(laterKernel))
 			require.Empty(t, summaries(t, tgt, `mode = "never"`))
@@ -173,7 +173,7 @@ func TestRebootFaults(t *testing.T) {
 		"comes late":            {fault: lab.Fault{Kind: "slow", Value: "8m", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
 		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m0s", "saw: SSH from here: ", "from pve1: 192.0.2.12: no answer to ping, TCP or ARP", "from pve1: the cluster does not see it", "pxrun release pve2"}},
 		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 came back, and runs kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
-		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 was told to restart and has not gone down within 4m0s", "systemctl list-jobs"}},
+		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the restart command and has not shut down within 4m0s", "systemctl list-jobs"}},
 		"pmxcfs does not mount": {fault: lab.Fault{Kind: "unit-fails", Value: "pve-cluster", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -250,7 +250,7 @@ func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 					m.PowerOff()
 					m.PowerOn()
 					tgt.Eventually("pve2", "uname -r | grep -q "+laterKernel)
-					require.Equal(t, []string{"take the pins of kernels on pve2 back"}, summaries(t, tgt, hcl))
+					require.Equal(t, []string{"remove the kernel pins on pve2"}, summaries(t, tgt, hcl))
 					return
 				}
 				tgt.Eventually("pve2", "uname -r | grep -q 6.17.2-1-pve")
@@ -274,9 +274,9 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 	tgt := rebootLab(t, nil)
 	tgt.Must("pve2", addKernel(laterKernel)+"; "+addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel)
 	require.Equal(t, []string{
-		"pin kernel " + laterKernel + " for the next start of pve2, 6.17.2-1-pve for those after it",
+		"pin kernel " + laterKernel + " for the next boot of pve2, and 6.17.2-1-pve for later boots",
 		"restart pve2: it runs kernel 6.17.2-1-pve, and the next start takes " + laterKernel + ", to which it is pinned",
-		"take the pins of kernels on pve2 back",
+		"remove the kernel pins on pve2",
 	}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 	require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 

@@ -83,7 +83,7 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	}
 	s := f.States[i]
 	if by, since, yes := s.GoingDown(); yes && by != run {
-		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s told it to restart %s ago, and it has not gone down yet", by, since.Round(time.Second)),
+		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s requested its restart %s ago, and it has not gone down yet", by, since.Round(time.Second)),
 			Want: "no restart under way"}, Look: "cat " + sentFile + "; systemctl list-jobs"}
 		return v, true
 	}
@@ -93,7 +93,7 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: "it runs " + s.Kernel, Want: "kernel " + sent.Expect + " after a restart", OK: true}, Look: "uname -r; proxmox-boot-tool kernel list"}
 	switch {
 	case s.BootID == sent.BootID:
-		v.OK, v.Saw = false, "it has not restarted since this run told it to"
+		v.OK, v.Saw = false, "it has not restarted since this run requested it"
 	case sent.Expect != "" && s.Kernel != sent.Expect:
 		v.OK, v.Fix = false, bootLoaderHelp
 	}
@@ -137,7 +137,7 @@ const bootToolTimeout = 5 * time.Minute
 
 func unpinUndo(host string) *module.Undo {
 	return &module.Undo{
-		Host: host, Summary: "take the pins of kernels on " + host + " back: the next start takes the newest again", State: "a kernel is pinned on " + host, Minor: true,
+		Host: host, Summary: "remove the kernel pins on " + host + ": the next boot uses the newest kernel", State: "a kernel is pinned on " + host, Minor: true,
 		Command: transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout},
 	}
 }

@@ -53,8 +53,8 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	switch {
 	case l == nil && (b != nil && b.Planning || drained):
 		return []module.Change{{
-			ID: node + "/release", Host: node, Action: module.Update, Summary: "give " + node + " back, and start the guests that were stopped for it",
-			Predicted: "it takes back what drain will have set",
+			ID: node + "/release", Host: node, Action: module.Update, Summary: "return " + node + " to service, and start the guests that were stopped for it",
+			Predicted: "it reverts what the drain will set",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	case l == nil:
@@ -188,7 +188,7 @@ func (f filling) inMaintenance() bool {
 
 func (f filling) leave() module.Change {
 	return module.Change{
-		ID: f.node + "/leave-maintenance", Host: f.node, Action: module.Update, Summary: "end the maintenance of " + f.node + ", and let its HA guests come back",
+		ID: f.node + "/leave-maintenance", Host: f.node, Action: module.Update, Summary: "disable maintenance mode on " + f.node + ", and wait for its HA guests to return",
 		Undoes: []string{f.node + "/maintenance"},
 		Apply:  f.leaveMaintenance,
 	}
@@ -201,7 +201,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 		if g, died := f.died(d); died {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
-				Summary: fmt.Sprintf("start %s on %s: it was moved there, and does not run any more", g, g.Node), Before: "stopped", After: "running",
+				Summary: fmt.Sprintf("start %s on %s: it stopped after its migration", g, g.Node), Before: "stopped", After: "running",
 				Facts: []any{g.String(), g.Node},
 				Apply: func(ctx context.Context, t module.Target) error { return startAgain(ctx, t, g, f.args.Start) },
 			})
@@ -212,7 +212,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 		}
 		g, ok := f.guest(d.SID)
 		if !ok {
-			away = append(away, d.Guest+" is gone, and is not started")
+			away = append(away, d.Guest+" no longer exists, and is not started")
 			continue
 		}
 		runs, known := f.w.Runs(g)
@@ -223,7 +223,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 		case g.ByHA() && f.l.Ignored[d.SID] != "":
 			continue // it is back under HA, in the state that was last asked for
 		case g.Node != f.node && !g.ByHA():
-			away = append(away, fmt.Sprintf("%s was moved to %s by somebody else, and is not started", g, g.Node))
+			away = append(away, fmt.Sprintf("%s was moved to %s outside this run, and is not started", g, g.Node))
 			continue
 		}
 		out = append(out, module.Change{
@@ -288,7 +288,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case g.Node == f.node:
 			continue
 		case g.Node != d.To:
-			stay = append(stay, fmt.Sprintf("%s is on %s, where somebody else has put it, and stays there", g, g.Node))
+			stay = append(stay, fmt.Sprintf("%s is on %s, where it was moved outside this run, and stays there", g, g.Node))
 			continue
 		case !started && (!known || !runs):
 			stay = append(stay, fmt.Sprintf("%s does not run on %s any more, and stays there", g, g.Node))
@@ -313,7 +313,7 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 	return module.Change{
 		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
 		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
-		Summary: fmt.Sprintf("bring %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
+		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
 		Facts: []any{g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return f.bringHome(ctx, t, g) },
 	}
@@ -332,7 +332,7 @@ func (f filling) forget(stay []string) module.Change {
 		undoes = append(undoes, ignoreID(f.node, sid))
 	}
 	return module.Change{
-		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Summary: "forget what ran on " + f.node + ": it is in service", Undoes: undoes,
+		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Summary: "delete the drain record of " + f.node + ": it is back in service", Undoes: undoes,
 		Implied: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := f.awaitHA(ctx, t); err != nil {

@@ -107,7 +107,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 	case ctx.Err() != nil:
 		return err
 	case len(waiting)+len(staying) > 0:
-		t.Warn(f.node, "the HA manager has not brought back all guests, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (look: ha-manager status)")
+		t.Warn(f.node, "the HA manager has not migrated all guests back, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (look: ha-manager status)")
 		return nil
 	}
 	return err

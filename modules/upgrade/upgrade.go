@@ -25,7 +25,7 @@ type upgradeArgs struct {
 	Hold        []string           `hcl:"hold,optional" doc:"Packages that are kept at their version: they are put on hold and stay so." example:"[\"pve-qemu-kvm\"]"`
 	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one can no longer be had." example:"[\"libc6\"]"`
+	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the pending download."`
 	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
@@ -95,7 +95,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 	}
 	if job, ok := s.Running(Job); ok {
 		c := upgradeChange(t, args, s)
-		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade that run %s has begun", job.Run), "it is at work"
+		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "it is still running"
 		c.Facts = []any{job.Run}
 		return []module.Change{c}, nil
 	}
@@ -203,12 +203,12 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
-		c.Predicted = "dpkg was interrupted: what is left to do is known when that is mended"
+		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
 	case plannedBy(t, "packages_download") != "":
 		c.Predicted = afterDownload
 	}
 	if c.Predicted != "" && s.Upgrade.Nothing() {
-		c.Summary = "upgrade packages: whatever the repositories offer by then"
+		c.Summary = "upgrade packages: the latest versions available at that time"
 	}
 	return c
 }
@@ -231,7 +231,7 @@ func configureChange(host string, s packages.State) module.Change {
 		after[name] = "installed"
 	}
 	return module.Change{
-		ID: host + "/configure", Host: host, Summary: "finish what dpkg has begun with dpkg --configure -a (" + what + ")", Action: module.Update, Risk: module.RiskDisruptive,
+		ID: host + "/configure", Host: host, Summary: "complete the interrupted installation with dpkg --configure -a (" + what + ")", Action: module.Update, Risk: module.RiskDisruptive,
 		Before: names, After: after, Varies: true, Apply: configure,
 	}
 }

@@ -87,7 +87,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	}
 	refresh := func(host string) module.Change {
 		return module.Change{
-			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "fetch the package lists, and download what is new: another node has newer lists",
+			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "refresh the package lists and download updates: another node has newer lists",
 			Apply: func(ctx context.Context, t module.Target) error {
 				return module.Untouched(a.catchUp(ctx, t, host))
 			},

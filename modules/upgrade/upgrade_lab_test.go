@@ -63,7 +63,7 @@ func TestDownloadThenUpgrade(t *testing.T) {
 			require.Empty(t, changes[0].Predicted)
 			after := changes[0].After.(map[string]any)
 			require.Equal(t, c.manager, after["pve-manager"])
-			require.Contains(t, after["effects"], "/etc/pve is away for some seconds")
+			require.Contains(t, after["effects"], "/etc/pve is unavailable for a few seconds")
 			require.Contains(t, after["restart"], "a new kernel takes effect at the next start")
 
 			tgt.Converge(upgradePackages(), "")
@@ -97,7 +97,7 @@ func TestUpgradeAloneFetchesOldLists(t *testing.T) {
 	t.Parallel()
 	tgt := upgradeLab(t, "9.1.8", nil)
 	made := tgt.Converge(upgradePackages(), "")
-	require.Equal(t, []string{"upgrade packages: whatever the repositories offer by then"}, made)
+	require.Equal(t, []string{"upgrade packages: the latest versions available at that time"}, made)
 	require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
 }
 
@@ -191,7 +191,7 @@ func TestInterruptedDpkgIsFinishedFirst(t *testing.T) {
 	tgt := upgradeLab(t, "9.1.8", nil)
 	tgt.Fault(lab.Fault{Kind: "dpkg-interrupted", Target: "pve1"})
 	made := tgt.Converge(upgradePackages(), "")
-	require.Equal(t, "finish what dpkg has begun with dpkg --configure -a (not finished: pve-manager)", made[0])
+	require.Equal(t, "complete the interrupted installation with dpkg --configure -a (not finished: pve-manager)", made[0])
 	require.Len(t, made, 2)
 	require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
 }
@@ -299,8 +299,8 @@ func TestAnUpgradeThatIsAtWorkIsFollowed(t *testing.T) {
 	tgt.Must("pve1", `mkdir -p /run/pxrun/pxrun-0123456789ab && cd /run/pxrun/pxrun-0123456789ab && echo "h run0 n" >job && echo upgrade >name && : >out && systemd-run --quiet --unit=pxrun-0123456789ab sleep 100000`)
 	changes, err := tgt.Plan(upgradePackages(), "")
 	require.NoError(t, err)
-	require.Equal(t, []string{"wait for the upgrade that run run0 has begun"}, testkit.Summaries(changes))
-	require.Equal(t, "it is at work", changes[0].Predicted)
+	require.Equal(t, []string{"wait for the upgrade started by run run0"}, testkit.Summaries(changes))
+	require.Equal(t, "it is still running", changes[0].Predicted)
 }
 
 func TestLibrariesAndMicrocodeAreReasonsToRestart(t *testing.T) {
@@ -366,7 +366,7 @@ func TestPowerThatIsLostInTheMiddleOfAnUpgrade(t *testing.T) {
 		return nil
 	}}))
 	made := tgt.Converge(upgradePackages(), "")
-	require.Contains(t, made[0], "finish what dpkg has begun with dpkg --configure -a (not finished: ")
+	require.Contains(t, made[0], "complete the interrupted installation with dpkg --configure -a (not finished: ")
 	require.Equal(t, "pve-manager\t9.2.2\n", tgt.Must("pve1", "dpkg --audit; dpkg-query -W pve-manager"))
 }
 

@@ -20,7 +20,7 @@ runbook "ceph_upgrade" {
   argument "allow_other_versions" {
     type        = list(string)
     default     = []
-    description = "Packages that may get another version if the one of the run can no longer be had"
+    description = "Packages that may get another version if the planned one is no longer available"
   }
   argument "allow_repositories" {
     type        = list(string)

@@ -167,8 +167,8 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 	r := judge(t, func(_, b map[string]string) {
 		b["h_service"] = `{"run":"01AAA","node":"pve2","since":1795330134,"guests":[{"sid":"vm:100"}]}`
 	})
-	require.Contains(t, strings.Join(says(r), "\n"), "warning service pve2: run 01AAA has taken it out of service at 2026-11-22 ")
-	for ends, says1 := range map[int64]string{now + 60: "run 01AAA has had it out of service since 2026-11-22", now - 1: "run 01AAA has taken it out of service at"} {
+	require.Contains(t, strings.Join(says(r), "\n"), "warning service pve2: run 01AAA took it out of service at 2026-11-22 ")
+	for ends, says1 := range map[int64]string{now + 60: "run 01AAA has had it out of service since 2026-11-22", now - 1: "run 01AAA took it out of service at"} {
 		r = judge(t, func(a, b map[string]string) {
 			a["h_lease"] = fmt.Sprintf(`{"expires":%d,"run":"01AAA","owner":{"run":"01AAA","controller":"desk","runbook":"weekly","since":"2026-11-22T10:00:00Z"}}`, ends)
 			b["h_service"] = `{"run":"01AAA","node":"pve2","since":1795330134,"guests":[{"sid":"vm:100"}]}`
@@ -184,7 +184,7 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 	s.Dead = func(run, controller string) bool { return run == "01AAA" && controller == "desk" }
 	found := strings.Join(says(health.Judge(s, wanted)), "\n")
 	require.Contains(t, found, "run 01AAA (weekly) was interrupted: its process is gone")
-	require.Contains(t, found, "run 01AAA has taken it out of service at", "nobody gives it back by itself")
+	require.Contains(t, found, "run 01AAA took it out of service at", "nobody gives it back by itself")
 	r = judge(t, func(a, _ map[string]string) { a["h_service"] = "{" })
 	require.Contains(t, strings.Join(says(r), "\n"), "its record cannot be parsed")
 }

@@ -31,7 +31,7 @@ func (b Boot) Reasons() []Reason {
 	case len(b.Since) > 0:
 		add("microcode", "%s came after the last start: the processors still run the microcode of then", strings.Join(b.Since, ", "))
 	case b.Needrestart != nil && b.Needrestart.Microcode == 2:
-		add("microcode", "needrestart says that newer microcode waits for the next start")
+		add("microcode", "needrestart reports newer microcode for the next boot")
 	}
 	for _, s := range b.Stale {
 		add("libraries", "%s still uses libraries that were replaced: %s", s.Process, strings.Join(s.Libraries, ", "))
@@ -68,7 +68,7 @@ func (b Boot) because() string {
 func (b Boot) Signals() []Reason {
 	var out []Reason
 	if b.Flag {
-		text := "/var/run/reboot-required is there"
+		text := "/var/run/reboot-required exists"
 		if len(b.FlaggedBy) > 0 {
 			text += ", made for " + strings.Join(b.FlaggedBy, ", ")
 		}
@@ -116,7 +116,7 @@ func (b Boot) Reboot(mode string) (needed bool, reasons []Reason) {
 		return false, reasons
 	case RebootAlways:
 		if len(reasons) == 0 {
-			reasons = []Reason{{"always", "a restart is asked for in any case"}}
+			reasons = []Reason{{"always", "a restart is always requested"}}
 		}
 		return true, reasons
 	}

@@ -194,7 +194,7 @@ func (s State) Deviations(pins Pins, sim Simulation) []Deviation {
 	for _, c := range sim.Installs {
 		switch want, pinned := pins[c.Name]; {
 		case pinned && c.To != want:
-			add(c.Name, "%s cannot be had, apt would install %s", want, c.To)
+			add(c.Name, "%s is not available, apt would install %s", want, c.To)
 		case !pinned && !s.limited():
 			add(c.Name, "%s would be installed too", c.To)
 		}
@@ -208,7 +208,7 @@ func (s State) Deviations(pins Pins, sim Simulation) []Deviation {
 		_, found := sim.Find(c.Name)
 		removed := slices.ContainsFunc(sim.Removes, func(r Change) bool { return r.Name == c.Name })
 		if !found && !removed && c.From != "" && pins[c.Name] == c.To && !slices.Contains(sim.KeptBack, c.Name) {
-			add(c.Name, "%s cannot be had", c.To)
+			add(c.Name, "%s is not available", c.To)
 		}
 	}
 	if name, kernel := s.bootedAfter(sim); s.limited() && s.Terms.Tested.Kernels != nil && kernel != "" &&

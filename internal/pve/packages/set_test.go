@@ -35,10 +35,10 @@ func TestDeviationsFromAPinnedSet(t *testing.T) {
 		"as shown":  {sim: Simulation{Installs: []Change{a}}},
 		"kept back": {sim: Simulation{KeptBack: []string{"a"}}},
 		"on hold":   {hold: []string{"a"}},
-		"withdrawn": {want: []Deviation{{"a", "a 2 cannot be had"}}},
+		"withdrawn": {want: []Deviation{{"a", "a 2 is not available"}}},
 		"replaced": {
 			sim:  Simulation{Installs: []Change{{Name: "a", From: "1", To: "3"}}},
-			want: []Deviation{{"a", "a 2 cannot be had, apt would install 3"}},
+			want: []Deviation{{"a", "a 2 is not available, apt would install 3"}},
 		},
 		"more than shown": {
 			sim:  Simulation{Installs: []Change{a, {Name: "c", To: "1"}}, Removes: []Change{{Name: "b", From: "1"}}},

@@ -19,11 +19,11 @@ var touches = []struct {
 	Touch
 }{
 	{[]string{"corosync=", "libcorosync", "libknet", "libqb", "libquorum", "libvotequorum", "libcpg", "libcmap", "libcfg"}, Touch{"corosync", "corosync restarts: the node leaves the cluster for some seconds", true}},
-	{[]string{"pve-cluster=", "libpve-cluster-perl="}, Touch{"pmxcfs", "pve-cluster restarts: /etc/pve is away for some seconds", true}},
+	{[]string{"pve-cluster=", "libpve-cluster-perl="}, Touch{"pmxcfs", "pve-cluster restarts: /etc/pve is unavailable for a few seconds", true}},
 	{[]string{"pve-ha-manager="}, Touch{"ha", "the HA daemons restart: HA services are frozen meanwhile", true}},
-	{[]string{"ifupdown2=", "openvswitch-switch=", "frr="}, Touch{"network", "the network may be configured anew", true}},
+	{[]string{"ifupdown2=", "openvswitch-switch=", "frr="}, Touch{"network", "the network may be reconfigured", true}},
 	{[]string{"libc6=", "libc-bin=", "systemd="}, Touch{"libc", "daemons use the old libraries until they are restarted", true}},
-	{[]string{"pve-qemu-kvm=", "qemu-server="}, Touch{"qemu", "running virtual machines keep the old QEMU until they are moved or started anew", false}},
+	{[]string{"pve-qemu-kvm=", "qemu-server="}, Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false}},
 	{[]string{"ceph-mon=", "ceph-osd=", "ceph-mgr=", "ceph-mds=", "ceph-base="}, Touch{"ceph", "running Ceph daemons keep the old version until they are restarted", false}},
 	{[]string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}, Touch{"kernel", "a new kernel takes effect at the next start", false}},
 	{[]string{"intel-microcode=", "amd64-microcode="}, Touch{"microcode", "new microcode takes effect at the next start", false}},

@@ -63,7 +63,7 @@ func (c *candidates) nowhere(some bool) string {
 	case !some:
 		return "its node affinity is strict and leaves it no node that is online"
 	case len(c.avoid) > 0:
-		return "every remaining node runs a service that it must be apart from"
+		return "every remaining node runs a service that it has a negative affinity with"
 	}
 	return "no node is left"
 }

@@ -235,7 +235,7 @@ func (m *sim) byManager(all []leaving) {
 		}
 		if to < 0 {
 			m.fall(l, []Block{{
-				Gate: HAGate, Saw: "the HA manager has nowhere to put it: " + why + "; it would stay on the node", Want: "a node that its rules allow",
+				Gate: HAGate, Saw: "the HA manager has no target for it: " + why + "; it would stay on the node", Want: "a node that its rules allow",
 				Look: "ha-manager rules config; ha-manager status", Fix: "change the rules", Override: shutIt,
 			}})
 			continue

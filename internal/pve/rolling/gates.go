@@ -54,8 +54,8 @@ func (m *sim) lacksNumber(one *Node) *Block {
 			saw = append(saw, strings.Join(names, ", ")+" are "+what)
 		}
 	}
-	is(m.counted, "out already (offline or in maintenance), and not by this run")
-	is(failed, "out already, having failed in this run")
+	is(m.counted, "already offline or in maintenance, outside this run")
+	is(failed, "already out of service after failing in this run")
 	fix := "bring it back, or end its maintenance"
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
 		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"

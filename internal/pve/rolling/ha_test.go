@@ -56,7 +56,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "pve4", "of the nodes of its affinity with priority 1; the HA manager decides"},
 		"a rule of an unknown type": {func(w *world) {
 			w.rule(ha.Rule{ID: "new", Type: "rack-affinity", Resources: []string{"vm:100"}})
-		}, "", "the HA manager has nowhere to put it: no target can be predicted: HA rule new is of type rack-affinity, which pxrun does not know; it would stay on the node"},
+		}, "", "the HA manager has no target for it: no target can be predicted: HA rule new is of type rack-affinity, which pxrun does not know; it would stay on the node"},
 		"the highest priority of its affinity": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 9, "pve3": 1, "pve4": 2}, "vm:100"))
 		}, "pve4", "of the nodes of its affinity with priority 2; the HA manager decides"},
@@ -69,7 +69,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "pve2", "no node of its affinity is available, and the affinity is not strict; the HA manager decides"},
 		"nowhere if it is strict": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100"))
-		}, "", "the HA manager has nowhere to put it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
+		}, "", "the HA manager has no target for it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
 		"a rule that is off says nothing": {func(w *world) {
 			r := affinity(true, ha.Nodes{"pve1": 1}, "vm:100")
 			r.Disabled = true
@@ -96,7 +96,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"apart from services on every node": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
 			w.managed(101).managed(102).managed(103).rule(between(ha.Negative, "vm:100", "vm:101", "vm:102", "vm:103"))
-		}, "", "the HA manager has nowhere to put it: every remaining node runs a service that it must be apart from; it would stay on the node"},
+		}, "", "the HA manager has no target for it: every remaining node runs a service that it has a negative affinity with; it would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
 		}, "", "the HA manager would put it on pve2, which has 4 GiB left for its 8 GiB: 4 GiB short"},
@@ -139,7 +139,7 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 	}{
 		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
-		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "it cannot move: the HA manager has nowhere to put it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
+		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "it cannot move: the HA manager has no target for it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
 		"block":                            {Refuse, func(*world) {}, Blocked, "its policy is block, and it runs"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -190,9 +190,9 @@ func TestServicesGoHomeByThemselves(t *testing.T) {
 	require.Len(t, s.Home, 2, "102 is not under HA")
 	require.Equal(t, 100, s.Home[0].ID)
 	require.Equal(t, "pve2", s.Home[0].To)
-	require.Equal(t, "the HA manager brings it back", s.Home[0].Why)
+	require.Equal(t, "the HA manager migrates it back", s.Home[0].Why)
 	require.Equal(t, Stays, s.Home[1].Fate)
-	require.Equal(t, "the HA manager does not bring it back: its failback is off", s.Home[1].Why)
+	require.Equal(t, "the HA manager does not migrate it back: its failback is off", s.Home[1].Why)
 	require.Contains(t, p.MayChange, "The HA manager decides where HA guests go; the plan predicts this from its rules.")
 }
 
@@ -204,7 +204,7 @@ func TestAServiceThatCannotGoBackBlocks(t *testing.T) {
 	w.s.Site.Nodes["pve3"].Flags = map[string]bool{"sse4_2": true, "avx": true}
 	p := w.prove()
 	require.NotEmpty(t, p.Blocks)
-	require.Equal(t, "pve2: vm 100 (g100): the HA manager would bring it back to pve2, where it cannot go: its processor is the node's own (cpu: host), and pve2 lacks the flag avx", p.Blocks[0].String())
+	require.Equal(t, "pve2: vm 100 (g100): the HA manager would migrate it back to pve2, where it cannot go: its processor is the node's own (cpu: host), and pve2 lacks the flag avx", p.Blocks[0].String())
 	require.Equal(t, HAGate, p.Blocks[0].Gate)
 }
 

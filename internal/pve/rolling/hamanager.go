@@ -208,7 +208,7 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 	maps.DeleteFunc(beside, func(at, _ int) bool { return !c.good(m, at, top) })
 	c.most = majority(beside)
 	if home >= 0 && c.good(m, home, top) {
-		return home, "the HA manager brings it back"
+		return home, "the HA manager migrates it back"
 	}
 	prefers := m.preference(i)
 	at = -1
@@ -223,7 +223,7 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 	case home >= 0 && c.most == now:
 		return now, "the guests of its positive affinity are there"
 	case home >= 0 && c.good(m, now, top):
-		return now, "it is where the HA manager wants it"
+		return now, "it is on the HA manager's preferred node"
 	}
 	return at, c.reason(top, m.criterion())
 }

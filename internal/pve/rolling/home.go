@@ -66,7 +66,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	case r.ByHA():
 		to, said := m.ha.choose(m, i, at)
 		if to != at {
-			l.plan.Fate, l.plan.Why = Stays, "the HA manager does not bring it back: "+said
+			l.plan.Fate, l.plan.Why = Stays, "the HA manager does not migrate it back: "+said
 			return l.plan, true
 		}
 		why = said
@@ -96,7 +96,7 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 	case !move.Can() && l.ha:
 		for _, reason := range move.Reasons {
 			b := blockOf(reason)
-			b.Gate, b.Saw = HAGate, "the HA manager would bring it back to "+home.name+", where it cannot go: "+b.Saw
+			b.Gate, b.Saw = HAGate, "the HA manager would migrate it back to "+home.name+", where it cannot go: "+b.Saw
 			b.Fix, b.Override = "set failback = false for it, in an ha_resource task or with ha-manager", shutIt
 			l.block(b)
 			l.plan.Blocks[len(l.plan.Blocks)-1].Node = home.name

@@ -108,5 +108,5 @@ func (m *sim) because(p *place, through int64) string {
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on finished nodes"
 	}
-	return "the least to migrate twice (" + count(len(p.here), "guest") + ")"
+	return "the least memory to migrate twice (" + count(len(p.here), "guest") + ")"
 }

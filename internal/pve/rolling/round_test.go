@@ -163,7 +163,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 		require.Empty(t, p.Against("pve4"))
 		require.NotEmpty(t, p.Against("pve2"))
 		require.Equal(t, AwayGate, p.Against("pve2")[0].Gate)
-		require.Contains(t, p.Against("pve2")[0].Saw, "pve1 is out already, having failed in this run")
+		require.Contains(t, p.Against("pve2")[0].Saw, "pve1 is already out of service after failing in this run")
 	})
 	t.Run("beside one that is away", func(t *testing.T) {
 		w := failed("pve1")

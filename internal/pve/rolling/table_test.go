@@ -34,7 +34,7 @@ func TestTablesThatAPersonCanRead(t *testing.T) {
 block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy it over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies them over the network, or "shutdown"
 
 The run
-1 | pve3 | 20 packages, a reboot (a new kernel) | 1 | 45 s | 0 | 24 GiB on pve1 | 2/2 | - | 7 min | the least to migrate twice (2 guests)
+1 | pve3 | 20 packages, a reboot (a new kernel) | 1 | 45 s | 0 | 24 GiB on pve1 | 2/2 | - | 7 min | the least memory to migrate twice (2 guests)
 block: 2 | pve2 | 20 packages, a reboot (a new kernel) | 1 | 27 s | 0 | 22 GiB on pve1 | 2/2 | - | 7 min | its guests fit on finished nodes
 warn: 3 | pve1 | 20 packages, a reboot (a new kernel) | 2 | 5 min | 2 | 28 GiB on pve3 | 2/2 | - | 16 min | late: it is the HA master
 
@@ -45,7 +45,7 @@ vm 103 (g103) | 4 GiB | comes back from pve2: moves live | pve3 | 45 s | it retu
 Guests of pve2
 block: vm 102 (g102) | 8 GiB | cannot move | - | - | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs
 vm 105 (g105) | 2 GiB | moves live (HA) | pve1 | 27 s | the node with the fewest HA services; the HA manager decides
-vm 105 (g105) | 2 GiB | comes back from pve1: moves live (HA) | pve2 | 27 s | the HA manager brings it back
+vm 105 (g105) | 2 GiB | comes back from pve1: moves live (HA) | pve2 | 27 s | the HA manager migrates it back
 
 Guests of pve1
 vm 100 (g100) | 32 GiB | moves live | pve3 | 5 min | upgraded already; 28 GiB stay free there

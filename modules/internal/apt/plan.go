@@ -128,7 +128,7 @@ func (w work) action(r Request) module.Action {
 func (w work) summary(r Request) string {
 	verb := w.verb
 	if r.State == Latest {
-		verb = "bring to the newest version:"
+		verb = "upgrade to the latest version:"
 	}
 	text := verb + " " + strings.Join(w.names, ", ")
 	if w.refresh {

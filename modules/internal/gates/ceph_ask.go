@@ -220,7 +220,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		c.Mons, err = ceph.MonNames(jsonLine(parts["mons"]))
 	}
 	if err != nil {
-		c.Silence = "Ceph's answer makes no sense: " + err.Error()
+		c.Silence = "Ceph's answer cannot be parsed: " + err.Error()
 		return c
 	}
 	for _, o := range c.Map.OSDs {

@@ -150,7 +150,7 @@ func TestGates(t *testing.T) {
 			maintained(f, "online", "active")
 			f.HA.Manager.Services["vm:100"] = ha.Service{Node: "pve1", State: "migrate", Target: "pve2"}
 		}), Options{Empty: true, Coming: true}, map[string]string{Guests: "the HA manager moves vm:100 to it"}},
-		"a node was told to restart": {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), Options{}, map[string]string{Others: "pve4 is about to go down: run 01OTHER told it to restart 12s ago"}},
+		"a node was told to restart": {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), Options{}, map[string]string{Others: "pve4 is about to go down: run 01OTHER requested its restart 12s ago"}},
 		"by this run":                {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), away("pve4"), nil},
 		"and did not, long ago":      {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], time.Hour) }), Options{}, nil},
 		"and has": {cluster(5, 0, func(f *Facts) {
@@ -392,7 +392,7 @@ func TestGatesOfCeph(t *testing.T) {
 		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph does not answer"}},
 		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph does not answer"}},
 		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph does not answer (status): Error connecting to cluster: TimedOut"}},
-		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "Ceph's answer makes no sense"}},
+		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "Ceph's answer cannot be parsed"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

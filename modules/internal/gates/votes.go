@@ -218,7 +218,7 @@ func (f Facts) others(o Options) Verdict {
 			absent[name] = "not answering"
 		}
 		if run, since, yes := s.GoingDown(); yes && s.Host != f.Node {
-			absent[name] = fmt.Sprintf("about to go down: run %s told it to restart %s ago", run, since.Round(time.Second))
+			absent[name] = fmt.Sprintf("about to go down: run %s requested its restart %s ago", run, since.Round(time.Second))
 		}
 	}
 	if f.HA == nil {
@@ -324,7 +324,7 @@ func silence(age, limit time.Duration) string {
 	case age > limit:
 		return "has not written for " + age.Round(time.Second).String()
 	case age < -limit:
-		return "has last written " + (-age).Round(time.Second).String() + " in the future of its node's clock, which was set back: whether it lives is not known"
+		return "has last written " + (-age).Round(time.Second).String() + " in the future of its node's clock, which was set back: whether it is running is unknown"
 	}
 	return ""
 }

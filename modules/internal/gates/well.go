@@ -192,7 +192,7 @@ func (w well) links() Verdict {
 			}
 		}
 		if !seen {
-			bad = append(bad, from.Host+" tells nothing of its links to "+to)
+			bad = append(bad, from.Host+" reports no links to "+to)
 		}
 	}
 	for _, s := range w.others() {
@@ -242,7 +242,7 @@ const lrmLimit = 30 * time.Second
 func (w well) lrm() Verdict {
 	const want, look = "a current status from the node's LRM", "ha-manager status; systemctl status pve-ha-lrm"
 	if w.f.HA == nil {
-		return closed(WellLRM, "no other quorate node could tell", want, look, "")
+		return closed(WellLRM, "no other quorate node could report it", want, look, "")
 	}
 	if w.o.Before.had(WellServices, "pve-ha-lrm") && !w.self().Units["pve-ha-lrm"].Running() {
 		return open(WellLRM, "it is switched off", want)
@@ -328,7 +328,7 @@ func (w well) clock() Verdict {
 	s := w.self()
 	switch {
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
-		return open(WellClock, "not known: chrony is not there", want)
+		return open(WellClock, "unknown: chrony is not installed", want)
 	case s.Tracking == nil && w.o.Before.chronyOff(), s.Tracking != nil && !s.Tracking.Synced && w.o.Before.unsynced():
 		return open(WellClock, "it is not synchronised", want)
 	case s.Tracking == nil:
@@ -433,7 +433,7 @@ func (w well) pgs() Verdict {
 	s := w.f.Ceph.Status
 	unclean := s.Clean()
 	if unclean != "" && s.Serving() == "" && w.f.excused(Options{Away: w.o.Away}) {
-		return open(WellPGs, unclean+", which nodes under way explain", want)
+		return open(WellPGs, unclean+", as expected while nodes are out of service", want)
 	}
 	if unclean != "" {
 		if s.PGs.Degraded > 0 {
