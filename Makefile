@@ -109,8 +109,8 @@ bench: build ## measure pxrun against plain SSH clients on this machine
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
 	$(PLAIN) $(GO) $(TEST) -count=1 -timeout 10m -tags e2e ./e2e/...
 
-demo: build ## three fresh nodes become a cluster and are upgraded while guests run, in a simulated lab
-	@./examples/demo.sh
+demo: build ## pxrun demo: three simulated nodes are upgraded while their guests run
+	@./pxrun demo
 
 demo-night: build ## three controllers share a scheduled upgrade and one is killed, in a simulated lab
 	@$(PLAIN) GO='$(GO)' ./examples/demo-night.sh

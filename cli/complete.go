@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/examples"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -236,12 +237,20 @@ func completions(a *app, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for flag, list := range map[string]cobra.CompletionFunc{
 			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.words(c.clusters, false),
+			"example": c.words(exampleNames, false),
 		} {
 			if cmd.Flags().Lookup(flag) != nil {
 				_ = cmd.RegisterFlagCompletionFunc(flag, list) // it fails only for a flag that is not there, or has one already
 			}
 		}
 	}
+}
+
+func exampleNames(*cobra.Command, []string) (names []string) {
+	for _, e := range examples.All() {
+		names = append(names, e.Name+"\t"+e.Summary)
+	}
+	return names
 }
 
 // luaFiles leaves the first argument to the shell, which knows the files.

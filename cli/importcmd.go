@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // importOptions are the flags of import.
@@ -31,6 +32,8 @@ type importOptions struct {
 	force    bool
 	ansible  bool
 	clusters []string
+	// knownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
+	knownHosts func(node string) string
 }
 
 func newImportCommand(a *app) *cobra.Command {
@@ -59,15 +62,19 @@ settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnre
 	f.BoolVar(&o.ansible, "ansible", false, "the argument is an Ansible inventory: a file or a folder")
 	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
 	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
-	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
-	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: require known host keys; accept_new: trust a new host's key")
+	o.loginFlags(f)
 	for _, name := range []string{"identity", "host-keys", "lab"} {
 		cmd.MarkFlagsMutuallyExclusive("ansible", name)
 	}
 	return cmd
 }
 
-func runImport(ctx context.Context, a *app, o importOptions) (err error) {
+func (o *importOptions) loginFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
+	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: require known host keys; accept_new: trust a new host's key")
+}
+
+func runImport(ctx context.Context, a *app, o importOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
 	if o.out != "" && !o.force {
@@ -81,25 +88,38 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 	if len(o.clusters) > 0 {
 		return invalid("--cluster needs --ansible")
 	}
-	first, err := o.target()
+	result, err := importCluster(ctx, a, o)
 	if err != nil {
 		return err
 	}
+	return writeImported(a, o.out, result, report.Count(result.Nodes, "node")+". Check it with: pxrun plan")
+}
+
+// importCluster reads the cluster of a host and returns its site.
+func importCluster(ctx context.Context, a *app, o importOptions) (result importedObject, err error) {
+	first, err := o.target()
+	if err != nil {
+		return result, err
+	}
+	login := siteimport.Login{
+		User: first.SSH.User, Port: first.SSH.Port, IdentityFile: o.identity, HostKeys: o.hostKeys, KnownHosts: o.knownHosts,
+	}
+	first.SSH.KnownHosts = login.KnownHostsOf(first.Name)
 	net, err := a.importNetwork(ctx, o, first)
 	if err != nil {
-		return err
+		return result, err
 	}
 	defer func() { err = errors.Join(err, net.Close()) }()
 	conn, err := net.Open(ctx, first)
 	if err != nil {
-		return err
+		return result, err
 	}
 	defer func() { _ = conn.Close() }()
 	var others closers
 	defer others.close()
 	found, notes, err := siteimport.Read(ctx, first.Name, conn, func(ctx context.Context, name, address string) (transport.Conn, error) {
 		h := first
-		h.Name, h.Address = name, address
+		h.Name, h.Address, h.SSH.KnownHosts = name, address, login.KnownHostsOf(name)
 		conn, err := net.Open(ctx, h)
 		if err == nil {
 			others.add(conn)
@@ -107,20 +127,18 @@ func runImport(ctx context.Context, a *app, o importOptions) (err error) {
 		return conn, err
 	})
 	if err != nil {
-		return err
+		return result, err
 	}
-	login := siteimport.Login{User: first.SSH.User, Port: first.SSH.Port, IdentityFile: o.identity, HostKeys: o.hostKeys}
 	if o.identity != "" && !strings.HasPrefix(o.identity, "~") { // a site's relative paths start at its own folder
 		if login.IdentityFile, err = filepath.Abs(o.identity); err != nil {
-			return err
+			return result, err
 		}
 	}
 	text, more, err := siteimport.Write(ctx, found, login, a.importPlanner(o, net))
 	if err != nil {
-		return err
+		return result, err
 	}
-	result := importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...)}
-	return writeImported(a, o.out, result, fmt.Sprintf("%d nodes. Check it with: pxrun plan", len(found.Nodes)))
+	return importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...)}, nil
 }
 
 func importAnsible(ctx context.Context, a *app, o importOptions) error {

@@ -97,6 +97,7 @@ func wantsJSON(args []string) bool {
 
 // The groups of the overview.
 const (
+	groupStart = "start"
 	groupRun   = "run"
 	groupFiles = "files"
 	groupLook  = "look"
@@ -110,6 +111,7 @@ func newRootCommand(a *app) *cobra.Command {
 		Long: `pxrun reads HCL files that say which Proxmox VE nodes exist and what must be true of them, connects over SSH, shows what
 it would change, changes it, and proves that it holds. Nothing is installed on the nodes.
 
+  pxrun init root@NODE          write site.hcl from a node or cluster
   pxrun plan  site.hcl          what would change; reads only
   pxrun apply site.hcl          apply it; a second run changes nothing
   pxrun apply site.hcl --lab    the same, against a simulated cluster
@@ -121,6 +123,7 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.AddGroup(
+		&cobra.Group{ID: groupStart, Title: "Start:"},
 		&cobra.Group{ID: groupRun, Title: "Run:"}, &cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupFiles, Title: "Check files:"}, &cobra.Group{ID: groupLab, Title: "Simulate:"},
 	)

@@ -75,6 +75,10 @@ func (a *app) offerRunbooks(err error, o runOptions) error {
 	if several, ok := errors.AsType[*controller.AmbiguousError](err); ok {
 		return invalid("%w:%s", several, a.commandsWith(several.Runbooks, o))
 	}
+	if errors.Is(err, controller.ErrNoRunbook) {
+		builtIn := []string{"health_check", "rolling_upgrade"}
+		return invalid("%w; name a built-in one (pxrun runbooks lists them all):%s", err, a.commandsWith(builtIn, o))
+	}
 	return err
 }
 

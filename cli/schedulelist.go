@@ -27,7 +27,7 @@ the recent firings too. Messages that have not been delivered are shown with the
 				return err
 			}
 			if len(all) == 0 {
-				a.note("the site has no schedule block")
+				a.note("the site has no schedule block. See an example, in an empty folder: pxrun init --example nightly-upgrade")
 			}
 			code, shown := exitOK, map[string]bool{}
 			for _, status := range all {

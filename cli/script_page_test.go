@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,21 +9,19 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// typePage is the command "page FILE PROGRAM". It runs the lines of a page's sh blocks that start with PROGRAM, in a copy of the examples,
+// typePage is the command "page FILE PROGRAM". It runs the lines of a page's sh blocks that start with PROGRAM, in the current folder,
 // and approves their plans. Its standard output is theirs.
 func typePage(ts *testscript.TestScript, _ bool, args []string) {
 	examples := ts.Getenv("EXAMPLES")
-	ts.Check(os.CopyFS(ts.MkAbs("examples"), os.DirFS(examples)))
 	var output strings.Builder
 	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllStringSubmatch(ts.ReadFile(filepath.Join(examples, "..", args[0])), -1) {
 		for line := range strings.Lines(block[1]) {
 			line, _, _ = strings.Cut(line, "#")
 			switch words := strings.Fields(line); {
 			case len(words) < 2:
-			case words[0] == "cd":
-				ts.Check(ts.Chdir(words[1]))
 			case words[0] == args[1]:
-				if words[1] != "lab" && words[1] != "runs" && !slices.Contains(words, "--lab") {
+				offline := slices.Contains([]string{"lab", "runs", "validate"}, words[1]) || slices.Contains(words, "--example")
+				if !offline && !slices.Contains(words, "--lab") {
 					ts.Fatalf("would connect to real hosts: %s", line)
 				}
 				if words[1] == "apply" || words[1] == "run" {

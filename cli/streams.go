@@ -31,6 +31,8 @@ type Streams struct {
 	Environ []string
 	// Home is the user's home directory, "" if there is none.
 	Home string
+	// Root is where init looks for the files of a Proxmox VE node: "/", or "" for nowhere.
+	Root string
 	Now  func() time.Time
 	// ReadSecret reads a line from the terminal without showing it. It calls prompt once the echo is off.
 	ReadSecret func(prompt func() error) (string, error)
@@ -77,7 +79,7 @@ func SystemStreams(registries ...module.Registry) Streams {
 			}
 			return height
 		},
-		Environ: environ, Home: Streams{Environ: environ}.Env("HOME"), Now: time.Now,
+		Environ: environ, Home: Streams{Environ: environ}.Env("HOME"), Root: "/", Now: time.Now,
 		ReadSecret: func(prompt func() error) (string, error) { return readHidden(int(os.Stdin.Fd()), prompt) },
 		Raw: func() (func() error, error) {
 			fd := int(os.Stdin.Fd())

@@ -149,7 +149,7 @@ func (l *loader) load() {
 	l.decls, diags = declare(l.src.bodies())
 	l.report(diags)
 	if l.decls.blocks == 0 && !l.src.diags.HasErrors() && !diags.HasErrors() {
-		l.report(diag.Warning("Empty site", "The files declare nothing at all.", diag.Range{}))
+		l.report(diag.Warning("Empty site", "The files declare nothing at all. To start a site, in a folder without them: pxrun init", diag.Range{}))
 	}
 	l.skeleton, diags = newSkeleton(l.decls)
 	l.report(diags)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/budget"
@@ -103,12 +104,20 @@ func (s *sources) expand(path string) []string {
 	names = append(names, s.newIn(path, names)...)
 	switch {
 	case len(names) == 0:
-		s.add(diag.Error("Empty folder", fmt.Sprintf("The folder %q contains no .hcl files.", path), diag.Range{}))
+		s.add(diag.Error("Empty folder", emptyFolder(path), diag.Range{}))
 	case len(names) > maxFiles:
 		s.add(diag.Error("Too many files", fmt.Sprintf("The folder %q contains %d .hcl files; the limit is %d.", path, len(names), maxFiles), diag.Range{}))
 		return nil
 	}
 	return names
+}
+
+func emptyFolder(path string) string {
+	next := "pxrun init"
+	if filepath.Clean(path) != "." {
+		next = "cd " + shellescape.Quote(path) + " && " + next
+	}
+	return fmt.Sprintf("The folder %q contains no .hcl files. Name your site with -i, or write one: %s", path, next)
 }
 
 func (s *sources) add(l diag.List) { s.diags = append(s.diags, l...) }

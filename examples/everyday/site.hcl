@@ -1,8 +1,9 @@
-# Ten everyday jobs as Lua runbooks; docs/lua-guests.md lists them. Try them without hardware, in this folder:
+# Ten everyday jobs as Lua runbooks; docs/lua-guests.md lists them. Try them in this folder:
 #
 #   pxrun lab up --formed --detach
 #   pxrun run inventory.lua --lab
 #   pxrun run tags.lua --lab --check -- add=prod
+#   pxrun lab down
 #   pxrun test
 
 cluster "prod" {

@@ -1,7 +1,7 @@
 # Five nodes on two sites, three and two, that keep running when either site is lost: the guests of the lost site start on the other one, on disks that are there
-# already. Try it without hardware:
+# already. Try it in this folder:
 #
-#   pxrun apply examples/five-nodes-two-sites --lab
+#   pxrun apply --lab
 #
 # Why there is a sixth, small node. The surviving part needs a majority, of votes in the cluster and of monitors in Ceph, and of five the site with three has it
 # alone: without that site the other two lose quorum. A third site must break the tie, and a QDevice there is not enough:

@@ -1,7 +1,7 @@
-# Four nodes with Proxmox VE 8 and an arbiter, since four votes are even: two halves that do not see each other would both lose quorum. The same files work on
-# Proxmox VE 9: what is an HA group here is a rule there. Try it without hardware:
+# Four nodes with Proxmox VE 8 and an arbiter. Four votes are even: two halves that do not see each other would both lose quorum. The same files work on
+# Proxmox VE 9: what is an HA group here is a rule there. Try it in this folder:
 #
-#   pxrun apply examples/four-nodes-pve8 --lab --lab-pve 8.4.14
+#   pxrun apply --lab --lab-pve 8.4.14
 
 cluster "quad" {
   ssh {

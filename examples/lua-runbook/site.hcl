@@ -1,10 +1,11 @@
-# Three nodes, and a custom runbook for them in patch.lua. Try it without hardware:
+# Three nodes, and a custom runbook for them in patch.lua. Try it in this folder:
 #
-#   pxrun lab up -i examples/lua-runbook --detach
-#   pxrun apply -i examples/lua-runbook --lab
-#   pxrun lab updates add -i examples/lua-runbook release
-#   pxrun run examples/lua-runbook/patch.lua -i examples/lua-runbook --lab --check
-#   pxrun run examples/lua-runbook/patch.lua -i examples/lua-runbook --lab -- max_load=4
+#   pxrun lab up --detach
+#   pxrun apply --lab
+#   pxrun lab updates add release
+#   pxrun run patch.lua --lab --check
+#   pxrun run patch.lua --lab -- max_load=4
+#   pxrun lab down
 
 cluster "prod" {
   node "pve1" {

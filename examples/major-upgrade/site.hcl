@@ -1,9 +1,10 @@
-# Three nodes go from Proxmox VE 8 to 9 while their guests keep running. Try it without hardware:
+# Three nodes go from Proxmox VE 8 to 9 while their guests keep running. Try it in this folder:
 #
-#   pxrun lab up -i examples/major-upgrade --pve 8.4.21 --detach
-#   pxrun apply form -i examples/major-upgrade --lab
-#   pxrun plan major_upgrade -i examples/major-upgrade --lab     # lists the open decisions
-#   pxrun apply to_nine -i examples/major-upgrade --lab
+#   pxrun lab up --pve 8.4.21 --detach
+#   pxrun apply form --lab
+#   pxrun plan major_upgrade --lab     # lists the open decisions
+#   pxrun apply to_nine --lab
+#   pxrun lab down
 
 cluster "prod" {
   node "pve1" {

@@ -1,4 +1,7 @@
-# A custom module, written in Lua: modules/sysctl.lua. See docs/lua-modules.md.
+# A custom module, written in Lua: modules/sysctl.lua. See docs/lua-modules.md. Try it in this folder:
+#
+#   pxrun apply --lab
+#   pxrun test
 
 host "web1" { address = "198.51.100.21" }
 host "web2" { address = "198.51.100.22" }

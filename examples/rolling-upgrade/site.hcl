@@ -1,10 +1,11 @@
-# Three nodes that are upgraded every week, one after the other, while their guests keep running. Try it without hardware:
+# Three nodes that are upgraded every week, one after the other, while their guests keep running. Try it in this folder:
 #
-#   pxrun lab up -i examples/rolling-upgrade --detach
-#   pxrun apply form -i examples/rolling-upgrade --lab
-#   pxrun lab updates add -i examples/rolling-upgrade release
-#   pxrun plan weekly -i examples/rolling-upgrade --lab
-#   pxrun apply weekly -i examples/rolling-upgrade --lab
+#   pxrun lab up --detach
+#   pxrun apply form --lab
+#   pxrun lab updates add release
+#   pxrun plan weekly --lab
+#   pxrun apply weekly --lab --var soak=0s
+#   pxrun lab down
 
 cluster "prod" {
   node "pve1" {

@@ -1,7 +1,7 @@
 # A database with a replica on another node. A custom gate keeps a node from being upgraded while the replica lags
 # behind; gates/replicas_test.lua proves that it does, on simulated nodes:
 #
-#   pxrun test examples/tested-gate
+#   pxrun test
 
 cluster "prod" {
   node "pve1" {

@@ -1,7 +1,7 @@
 # Three fresh Proxmox VE nodes become a hyper-converged cluster: two corosync links on networks of their own, Ceph with three monitors and OSDs whose
-# databases are on NVMe, a pool for guests, a CephFS, and a guest under HA that any node can take over. Try it without hardware:
+# databases are on NVMe, a pool for guests, a CephFS, and a guest under HA that any node can take over. Try it in this folder:
 #
-#   pxrun apply examples/three-nodes-ceph --lab
+#   pxrun apply --lab
 
 variable "ceph_network" {
   default     = "10.0.3.0/24"

@@ -1,7 +1,7 @@
-# Two nodes that share their guests' disks over NFS, and an arbiter that decides which one keeps quorum when they lose contact.
+# Two nodes that share their guests' disks over NFS, and an arbiter. It decides which one keeps quorum when they lose contact.
 #
-#   pxrun plan check -i examples/two-nodes-qdevice --lab
-#   pxrun apply form -i examples/two-nodes-qdevice --lab
+#   pxrun plan check --lab
+#   pxrun apply form --lab
 
 cluster "pair" {
   node "left" {

@@ -51,6 +51,9 @@ func (e *ProblemsError) Error() string {
 	return strings.TrimPrefix(e.List.Error(), "<nil>: ") // how HCL writes a problem that has no place
 }
 
+// ErrNoRunbook is a request without a runbook, for a site that has a cluster and no runbook of its own.
+var ErrNoRunbook = errors.New("the files contain no runbook")
+
 // AmbiguousError is a request without a runbook, for a site that has several.
 type AmbiguousError struct{ Runbooks []string }
 

@@ -125,7 +125,10 @@ func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine
 	if name == "" {
 		switch names := doc.RunbookNames(); len(names) {
 		case 0:
-			return nil, Invalid("the files contain no runbook")
+			if len(doc.Site.Clusters) == 0 {
+				return nil, Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
+			}
+			return nil, Fail(engine.ExitInvalid, ErrNoRunbook)
 		case 1:
 			name = names[0]
 		default:
@@ -133,6 +136,9 @@ func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine
 		}
 	}
 	book, problems := doc.Runbook(name)
+	if !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name) && len(problems) == 1 {
+		problems[0].Detail += " To list them: pxrun runbooks" + c.Hint(Request{Files: doc.Names})
+	}
 	if err := c.check(problems); err != nil {
 		return nil, err
 	}

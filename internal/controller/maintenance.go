@@ -17,7 +17,7 @@ func (c *Controller) Maintenance(ctx context.Context, r Request, node string) (R
 	}
 	nodes := nodesOf(doc.Site)
 	if len(nodes) == 0 {
-		return r, Invalid("the site has no cluster nodes")
+		return r, Invalid("the site has no cluster nodes.\n" + addCluster)
 	}
 	if !slices.Contains(nodes, node) {
 		return r, Invalid("%q is not a node of this site, which has %s", node, strings.Join(nodes, ", "))

@@ -16,6 +16,8 @@ func SelectHosts(site *inventory.Site, patterns []string) ([]string, error) {
 	return hosts, nil
 }
 
+const addCluster = "Add a cluster block, or take it from a node: pxrun import root@NODE -o cluster.hcl"
+
 // ChooseCluster returns the named cluster, or the only one.
 func ChooseCluster(doc *runbooks.Document, name string) (*inventory.Cluster, error) {
 	var names []string
@@ -24,7 +26,7 @@ func ChooseCluster(doc *runbooks.Document, name string) (*inventory.Cluster, err
 	}
 	switch {
 	case len(names) == 0:
-		return nil, Invalid("the files declare no cluster")
+		return nil, Invalid("the files declare no cluster.\n" + addCluster)
 	case name == "" && len(names) > 1:
 		return nil, Invalid("the files declare %d clusters; name one with --cluster: %s", len(names), strings.Join(names, ", "))
 	case name == "":

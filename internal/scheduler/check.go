@@ -57,7 +57,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	}
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
-		return nil, controller.Invalid("the site has no schedule block.\nSee: docs/schedules.md")
+		return nil, controller.Invalid("the site has no schedule block.\nSee docs/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
 	}
 	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
 	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {

@@ -21,6 +21,24 @@ type Login struct {
 	Port         int
 	IdentityFile string
 	HostKeys     string
+	// KnownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
+	KnownHosts func(node string) string
+}
+
+// KnownHostsOf is the setting known_hosts of a node.
+func (l Login) KnownHostsOf(node string) []string {
+	if l.KnownHosts != nil {
+		if file := l.KnownHosts(node); file != "" {
+			return []string{file}
+		}
+	}
+	return nil
+}
+
+func (l Login) writeKnownHosts(node *hclwrite.Body, name string) {
+	if files := l.KnownHostsOf(name); files != nil {
+		setList(node.AppendNewBlock("ssh", nil).Body(), "known_hosts", files)
+	}
 }
 
 // writer makes the files.
@@ -172,6 +190,7 @@ func (w *writer) inventory(l Login) {
 		if a, ok := w.Nodes[0].HostnameAddr(); ok {
 			set(node, "address", a.String())
 		}
+		l.writeKnownHosts(node, w.First)
 		return
 	}
 	for _, n := range w.Conf.Nodes {
@@ -183,6 +202,7 @@ func (w *writer) inventory(l Login) {
 		if n.Votes != 1 {
 			setInt(node, "votes", n.Votes)
 		}
+		l.writeKnownHosts(node, n.Name)
 		w.osds(node, n.Name)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -39,14 +40,14 @@ func contents(ctx context.Context, binary string, r release) (files tree, err er
 	return files, addDocs(ctx, files)
 }
 
-// addDocs adds the pages that messages refer to, and the examples without the demos, which need the source. In a clone it takes
+// addDocs adds the pages that messages refer to, and the examples without the files beside their folders, which need the source. In a clone it takes
 // only tracked files: trying an example may leave plans and secrets beside it.
 func addDocs(ctx context.Context, files tree) error {
 	list, _ := exec.CommandContext(ctx, "git", "ls-files", "-z").Output() // empty outside a clone
 	source, tracked := os.DirFS("."), strings.Split(string(list), "\x00")
 	for _, root := range []string{"README.md", "docs", "examples"} {
 		if err := fs.WalkDir(source, root, func(name string, d fs.DirEntry, err error) error {
-			if err == nil && d.Type().IsRegular() && !strings.HasPrefix(name, "examples/demo") && (len(list) == 0 || slices.Contains(tracked, name)) {
+			if err == nil && d.Type().IsRegular() && path.Dir(name) != "examples" && (len(list) == 0 || slices.Contains(tracked, name)) {
 				files[docDir+name], err = fs.ReadFile(source, name)
 			}
 			return err

@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/examples"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/scaffold"
+	"github.com/pxrun/pxrun/internal/siteimport"
+	"github.com/spf13/cobra"
+)
+
+// initOptions are the flags of init.
+type initOptions struct {
+	importOptions
+	example string
+	blank   bool
+}
+
+func newInitCommand(a *app) *cobra.Command {
+	var o initOptions
+	cmd := &cobra.Command{
+		Use: "init [[USER@]HOST[:PORT]]", Short: "Write a first site into the current folder", GroupID: groupStart,
+		Args: checked(cobra.MaximumNArgs(1)), ValidArgsFunction: cobra.NoFileCompletions,
+		Long: long(`Writes a site into the current folder, and shows the next command. It never overwrites, and refuses a folder that has a site.
+
+With a HOST it reads that node and its cluster, as "pxrun import" does, and changes nothing there. On a Proxmox VE node it needs no
+HOST: it reads this node, and the site logs in with root's key and the host keys in /etc/pve. On any other machine it writes a
+short site for you to fill in. With --lab the HOST belongs to the lab of the site in -i.
+
+Examples for --example:
+`+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
+		Example: "  pxrun init root@192.0.2.11\n  pxrun init --example three-nodes && pxrun apply --lab",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.host = optional(args)
+			if err := o.check(a, cmd, args); err != nil {
+				return err
+			}
+			return runInit(cmd.Context(), a, o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.example, "example", "", "write the example with this `NAME`")
+	f.BoolVar(&o.blank, "blank", false, "write the site to fill in, even on a Proxmox VE node")
+	o.loginFlags(f)
+	o.network.flags(f)
+	return cmd
+}
+
+func (o initOptions) check(a *app, cmd *cobra.Command, args []string) error {
+	fromExample := cmd.Flags().Changed("example")
+	_, known := examples.Find(o.example)
+	_, hostIsExample := examples.Find(o.host)
+	switch {
+	case fromExample && o.blank, len(args) > 0 && (fromExample || o.blank):
+		return invalid("use only one of HOST, --example and --blank; init writes to the current folder\nSee: pxrun init --help")
+	case fromExample && !known:
+		var names []string
+		for _, e := range examples.All() {
+			names = append(names, e.Name)
+		}
+		return invalid("there is no example %q.%s\n%s\nChoose one: pxrun init --example NAME",
+			o.example, diag.DidYouMean(o.example, names), exampleList())
+	case hostIsExample:
+		return invalid("%[1]s is an example; for a host of that name write root@%[1]s\nRun: pxrun init --example %[1]s", o.host)
+	case len(args) > 0 && !strings.Contains(o.host, "@") && (o.host == "" || looksLikePath(o.host) || exists(o.host)),
+		len(a.global.inventory) > 0 && !o.network.lab:
+		return invalid("init takes a node as root@NODE, and no path: it writes to the current folder\nChange to the folder, then run: pxrun init")
+	case o.network.lab && (len(args) == 0 || len(a.global.inventory) == 0):
+		return invalid("--lab reads a node of another site's lab: pxrun init root@NODE --lab -i SITE\n" +
+			"To start without hardware: pxrun init --example three-nodes")
+	}
+	return nil
+}
+
+// command is the command line, without the flags of the login.
+func (o initOptions) command() string {
+	switch {
+	case o.example != "":
+		return "pxrun init --example " + o.example
+	case o.blank:
+		return "pxrun init --blank"
+	case o.host != "":
+		return "pxrun init " + shellescape.Quote(o.host)
+	}
+	return "pxrun init"
+}
+
+func exampleList() string {
+	var lines []string
+	for _, e := range examples.All() {
+		lines = append(lines, fmt.Sprintf("  %-21s %s", e.Name, e.Summary))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// newSite is what init writes, and what it says afterwards.
+type newSite struct {
+	files scaffold.Files
+	notes []string
+	lead  string // introduces next
+	next  []string
+}
+
+func runInit(ctx context.Context, a *app, o initOptions) error {
+	ctx, stop := interruptible(ctx, a.Streams)
+	defer stop()
+	refuse := func(err error) error {
+		return invalid("%w; nothing was written\nUse a new folder: mkdir ~/new-site && cd ~/new-site && %s", err, o.command())
+	}
+	if err := scaffold.Check(".", scaffold.SiteFile); err != nil { // before anything is contacted
+		return refuse(err)
+	}
+	site, err := o.newSite(ctx, a)
+	if err != nil {
+		return err
+	}
+	if err := scaffold.Write(".", site.files); err != nil {
+		return refuse(err)
+	}
+	for _, note := range site.notes {
+		a.note(note)
+	}
+	if a.global.json {
+		return report.WriteObject(a.Out, struct {
+			Type  string   `json:"type"`
+			Files []string `json:"files"`
+			Notes []string `json:"notes,omitempty"`
+			Next  []string `json:"next"`
+		}{"initialized", site.files.Names(), site.notes, site.next})
+	}
+	if a.global.quiet {
+		return nil
+	}
+	_, err = fmt.Fprintf(a.Out, "Wrote %s.\n%s\n  %s\n", list(site.files.Names()), site.lead, strings.Join(site.next, "\n  "))
+	return err
+}
+
+func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err error) {
+	if e, ok := examples.Find(o.example); ok {
+		site = newSite{lead: "Try it on simulated hosts:", next: e.Commands}
+		site.files, err = scaffold.Read(e.Files)
+		return site, err
+	}
+	if o.host == "" && !o.blank && a.Root != "" {
+		if err := o.useLocalNode(a.Root); err != nil {
+			return site, invalid("%w\nFor a site to fill in yourself: pxrun init --blank", err)
+		}
+	}
+	if o.host == "" {
+		return newSite{
+			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank},
+			lead:  "Put your nodes' names and addresses into it, then run pxrun status. To try it on simulated nodes first:",
+			next:  []string{"pxrun plan --lab"},
+		}, nil
+	}
+	found, err := importCluster(ctx, a, o.importOptions)
+	return newSite{
+		files: scaffold.Files{scaffold.SiteFile: found.HCL}, notes: found.Notes,
+		lead: "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:", next: []string{"pxrun status"},
+	}, err
+}
+
+// useLocalNode makes this machine the host, if it is a node.
+func (o *initOptions) useLocalNode(root string) error {
+	node, err := siteimport.FindLocal(root)
+	if node == nil {
+		return err
+	}
+	if o.identity == "" {
+		if _, err := os.Stat(node.IdentityFile); err != nil {
+			return fmt.Errorf("on a node, init logs in with root's key: %w\nRun it as root, or name another key with --identity", err)
+		}
+		o.identity = node.IdentityFile
+	}
+	o.host = "root@" + node.Name
+	if o.hostKeys == "strict" { // accept_new would write to the cluster's files
+		o.knownHosts = node.KnownHosts
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+// Package scaffold writes a new site into a folder: all of its files or none, and never over anything.
+package scaffold
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Blank is a site with placeholder nodes.
+//
+//go:embed blank.hcl
+var Blank string
+
+// SiteFile is the name of a site that is one file.
+const SiteFile = "site.hcl"
+
+// Files are texts by their paths in the site, with slashes.
+type Files map[string]string
+
+// Names lists the paths in order.
+func (f Files) Names() []string { return slices.Sorted(maps.Keys(f)) }
+
+// Read collects all files of a tree.
+func Read(tree fs.FS) (Files, error) {
+	files := Files{}
+	return files, fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := fs.ReadFile(tree, name)
+		files[name] = string(text)
+		return err
+	})
+}
+
+// Check refuses a folder that has a site already, since all .hcl files of a folder are read as one site, and one in
+// which a name is taken. A symbolic link takes its name wherever it points.
+func Check(dir string, names ...string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(entries, runbooks.IsSource); i >= 0 {
+		return fmt.Errorf("this folder already has a site (%q)", entries[i].Name())
+	}
+	for _, name := range names {
+		for _, step := range steps(name) {
+			info, err := os.Lstat(filepath.Join(dir, step))
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				return err
+			case step == name || !info.IsDir():
+				return fmt.Errorf("%q already exists", step)
+			}
+		}
+	}
+	return nil
+}
+
+// steps lists the folders of a path, outermost first, and then the path.
+func steps(name string) (all []string) {
+	parts := strings.Split(name, "/")
+	for i := range parts {
+		all = append(all, strings.Join(parts[:i+1], "/"))
+	}
+	return all
+}
+
+// Write creates the files in dir. If one fails, it removes what it has created.
+func Write(dir string, files Files) (err error) {
+	if err := Check(dir, files.Names()...); err != nil {
+		return err
+	}
+	var created []string
+	defer func() {
+		if err != nil {
+			for _, path := range slices.Backward(created) {
+				err = errors.Join(err, os.Remove(path))
+			}
+		}
+	}()
+	const folderMode, fileMode = 0o755, 0o644
+	for _, name := range files.Names() {
+		all := steps(name)
+		for _, folder := range all[:len(all)-1] {
+			path := filepath.Join(dir, folder)
+			if err := os.Mkdir(path, folderMode); err == nil {
+				created = append(created, path)
+			} else if !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+		}
+		// Not a temporary file and a hard link: /etc/pve has no links.
+		f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
+		if err != nil {
+			return err
+		}
+		created = append(created, f.Name())
+		_, err = f.WriteString(files[name])
+		if err := errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
