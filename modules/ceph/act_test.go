@@ -311,7 +311,7 @@ func TestAPoolThatAppearsMeanwhileIsNotChanged(t *testing.T) {
 	changes := testkit.Plan(t, cephPool(), tgt, "name = \"new\"\nsize = 2\nmin_size = 1")
 	s.pools = append(s.pools, replicated(9, "new", "rbd"))
 	err := testkit.Apply(t.Context(), tgt, changes)
-	require.ErrorContains(t, err, "there is a pool new by now, and it is not as wanted")
+	require.ErrorContains(t, err, "pool new was created in the meantime, with other settings")
 	for _, r := range s.ran {
 		require.NotContains(t, r, "pool create")
 	}

@@ -23,7 +23,7 @@ func TestLabEncryptedOSDsWithDatabaseAndLog(t *testing.T) {
 		return on("pve1", letter, "encrypted = true", "db_size = 40", "wal_size = 2",
 			`db_device = "/dev/disk/by-id/nvme-ACME_pve1-N"`, `wal_device = "/dev/disk/by-id/nvme-ACME_pve1-W"`)
 	}
-	require.Equal(t, []string{"create an OSD on ata-ACME_pve1-A on pve1"}, tgt.Converge(cephOSD(), disk("A")))
+	require.Equal(t, []string{"create an OSD from ata-ACME_pve1-A on pve1"}, tgt.Converge(cephOSD(), disk("A")))
 	require.Empty(t, tgt.Converge(cephOSD(), disk("A")), "it is found through the layer")
 
 	require.Contains(t, tgt.Must("pve1", "lsblk -no TYPE,FSTYPE /dev/disk/by-id/ata-ACME_pve1-A"), "crypt ceph_bluestore")
@@ -35,7 +35,7 @@ func TestLabEncryptedOSDsWithDatabaseAndLog(t *testing.T) {
 	}
 
 	// A second one shares both, and neither of these disks is ever to be had for an OSD.
-	require.Equal(t, []string{"create an OSD on ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), disk("A")+disk("B")))
+	require.Equal(t, []string{"create an OSD from ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), disk("A")+disk("B")))
 	for letter, part := range map[string]string{"N": "block.db", "W": "block.wal"} {
 		args := fmt.Sprintf("disk {\n  node = \"pve1\"\n  device = \"/dev/disk/by-id/nvme-ACME_pve1-%s\"\n}\n", letter)
 		_, err := tgt.Plan(cephOSD(), args)
@@ -47,5 +47,5 @@ func TestLabEncryptedOSDsWithDatabaseAndLog(t *testing.T) {
 	tgt.Must("pve1", "ceph osd out 1; systemctl stop ceph-osd@1")
 	tgt.Must("pve1", "pveceph osd destroy 1 --cleanup 1")
 	require.Empty(t, tgt.Converge(cephOSD(), disk("A")))
-	require.Equal(t, []string{"create an OSD on ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), disk("B")))
+	require.Equal(t, []string{"create an OSD from ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), disk("B")))
 }

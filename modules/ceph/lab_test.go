@@ -332,7 +332,7 @@ func osdsAndDaemonsAreTakenAway(t *testing.T, tgt *labkit.Target) {
 	tgt.Converge(cephOSD(), on("pve1", "B"))
 	got := tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [3]\ncleanup = true")
 	require.Equal(t, []string{"remove osd.3 from pve1, when its data is elsewhere"}, got)
-	require.Equal(t, []string{"create an OSD on ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), on("pve1", "B")), "the disk is clean")
+	require.Equal(t, []string{"create an OSD from ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), on("pve1", "B")), "the disk is clean")
 	_, err := tgt.Plan(cephOSD(), "ensure = \"absent\"\nids = [1]")
 	require.ErrorContains(t, err, "would find 2 places")
 	tgt.Converge(cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\"]")

@@ -50,7 +50,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	}
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
-		Summary: fmt.Sprintf("create an OSD on %s on %s", path.Base(d.Device), d.host), After: after,
+		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
 	}
 	wipe := m.Found != ceph.Free
 	if wipe {
@@ -85,7 +85,7 @@ func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
 		return nil, false
 	}
 	if own, ok := w.local[d.host].Disk(d.Device); ok && own.Path == on.Path {
-		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two disks", "ls -l "+byID, "leave the "+word+" out: it lies on the disk itself then")
+		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two disks", "ls -l "+byID, "leave the "+word+" out: it is then stored on the disk itself")
 		return nil, false
 	}
 	return on, true

@@ -47,7 +47,7 @@ func (w *world) stoppedBy(o ceph.OSD, d ceph.Daemon) string {
 	case d.Unit.Active == "inactive":
 		return unit + " was stopped, it did not fail"
 	case !o.In && !slices.Contains(o.State, "autoout"):
-		return "somebody has taken it out, Ceph did not"
+		return "it was marked out manually, not by Ceph"
 	}
 	return ""
 }

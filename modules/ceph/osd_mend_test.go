@@ -31,7 +31,7 @@ func TestOSDsThatAreDown(t *testing.T) {
 		{name: "stopped, and the runbook wants it", given: down("inactive"), more: "start_stopped = true", plan: start},
 		{name: "disabled", given: down("failed disabled"), told: "ceph-osd@0 is disabled"},
 		{name: "masked", given: down("inactive masked"), told: "ceph-osd@0 is masked"},
-		{name: "failed while a person had it out", given: also(down("failed"), func(s *site) { s.osds[0].in = false }), told: "somebody has taken it out, Ceph did not"},
+		{name: "failed while a person had it out", given: also(down("failed"), func(s *site) { s.osds[0].in = false }), told: "it was marked out manually, not by Ceph"},
 		{name: "failed under noup", given: also(down("failed"), func(s *site) { s.flags = []string{"noup"} }), told: "cannot come up: noup is set on the whole cluster"},
 		{name: "wanted under noup", given: also(down("inactive"), func(s *site) { s.nodeFlags = map[string][]string{"pve1": {"noup"}} }), more: "start_stopped = true", told: "noup is set on pve1 (ceph osd unset-group noup pve1 unsets it)"},
 		{name: "failed under its own noup", given: also(down("failed"), func(s *site) { s.osds[0].state = []string{"noup"} }), told: "ceph osd rm-noup 0"},

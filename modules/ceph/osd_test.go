@@ -47,9 +47,9 @@ func TestDisks(t *testing.T) {
 		risk  module.Risk
 		saw   []string // of the refusal
 	}{
-		{name: "empty", args: one(sdc), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
-		{name: "with a database", args: one(sdc, dbLine), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
-		{name: "beside other databases", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "db:0" }, plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
+		{name: "empty", args: one(sdc), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
+		{name: "with a database", args: one(sdc, dbLine), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
+		{name: "beside other databases", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "db:0" }, plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
 		{name: "already an OSD", args: one(byIDOf("pve1", "sdb"))},
 		{name: "already an OSD, and wipe", args: one(byIDOf("pve1", "sdb"), word)},
 		{name: "a file system", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"/dev/sdc (960.2 GB, ACME, serial pve1-sdc): ext4 on sdc", "if nothing on it is needed: wipe = \"ext4-"}},
@@ -63,7 +63,7 @@ func TestDisks(t *testing.T) {
 			s.osds[0].up, s.osds[0].device = false, "sdb=ACME_pve1-sdb"
 			n.disks["sdb"], n.serials["sdb"] = "", "NEW"
 		}, saw: []string{"osd.0 was on it and is down", "/dev/disk/by-id/ata-ACME_NEW (960.2 GB, ACME, serial NEW)"}},
-		{name: "an OSD on another disk than it was", args: one(byIDOf("pve1", "sdb")), given: func(s *site, _ *fake) { s.osds[0].device = "sdb=ACME_OLD" }, saw: []string{"osd.0 last ran on the disk ACME_OLD, and lies on one with serial pve1-sdb now"}},
+		{name: "an OSD on another disk than it was", args: one(byIDOf("pve1", "sdb")), given: func(s *site, _ *fake) { s.osds[0].device = "sdb=ACME_OLD" }, saw: []string{"osd.0 last ran on the disk ACME_OLD, and is on one with serial pve1-sdb now"}},
 		{name: "a disk of another node, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:1" }, saw: []string{"the disk says osd.1, and osd.1 last ran on pve2 (it is up)"}},
 		{name: "cut off", args: one(sdc), given: func(s *site, n *fake) {
 			n.disks["sdc"] = "osd:9"
@@ -76,7 +76,7 @@ func TestDisks(t *testing.T) {
 		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"it holds the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
 		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" was written for other content than the disk has now`, `if nothing on it is needed: wipe = "ext4-`}},
-		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD on ata-ACME_pve1-sdc on pve1"},
+		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
 		{name: "a database on a disk that is in use", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "ext4" }, saw: []string{"for the OSD's database: ext4 on nvme0n1", "never wiped"}},
 		{name: "a database on an OSD's disk", args: one(sdc, fmt.Sprintf("db_device = %q", byIDOf("pve1", "sdb"))), saw: []string{"osd-block"}},
 		{name: "a database on a disk that is gone", args: one(sdc, dbLine), given: func(_ *site, n *fake) { delete(n.disks, "nvme0n1") }, saw: []string{"the node has no " + db}},

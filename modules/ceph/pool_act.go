@@ -140,7 +140,7 @@ func appeared(ctx context.Context, t module.Target, actor, name string, parts []
 				return nil
 			}
 			if diff := s.wanted(i == 0, i == len(parts)-1, p).Compare(p, c.Rules); !there || len(diff) > 0 {
-				differs = fmt.Sprintf("there is a pool %s by now, and it is not as wanted", name)
+				differs = fmt.Sprintf("pool %s was created in the meantime, with other settings", name)
 				return errors.New(differs)
 			}
 		}

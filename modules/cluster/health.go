@@ -76,7 +76,7 @@ func healthModule() module.Module {
 // healthLater stands for the look that is due when the changes of earlier tasks have been made.
 func healthLater() module.Change {
 	return module.Change{
-		ID: "health", Action: module.Run, Summary: "check the health of the cluster", Imperative: true, Predicted: "earlier tasks are going to change the cluster",
+		ID: "health", Action: module.Run, Summary: "check the health of the cluster", Imperative: true, Predicted: "earlier tasks change the cluster first",
 		Apply: func(context.Context, module.Target) error { return nil },
 	}
 }

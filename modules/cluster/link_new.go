@@ -62,7 +62,7 @@ func (v *linkView) checkNew(ctx context.Context, t module.Target, next string) e
 	case 0:
 		return nil
 	case 3:
-		v.refuse(host, "/etc/pve/corosync.conf.new exists and is not from an earlier run: somebody else is changing the configuration. It differs from the one in force:\n"+strings.TrimRight(r.Out(), "\n"),
+		v.refuse(host, "/etc/pve/corosync.conf.new exists and is not from an earlier run: someone else is changing the configuration. It differs from the one in force:\n"+strings.TrimRight(r.Out(), "\n"),
 			"no such file", "diff -u /etc/pve/corosync.conf /etc/pve/corosync.conf.new", "finish that change, with mv, or discard it: rm /etc/pve/corosync.conf.new")
 		return nil
 	}

@@ -19,7 +19,7 @@ var nodeRemoveDoc string
 
 type nodeRemoveArgs struct {
 	Node          string        `hcl:"node" doc:"The name of the node that leaves. The inventory need not have it." example:"\"pve4\""`
-	Confirm       string        `hcl:"confirm" doc:"The same name again: the node is off for good and will never be started on this network with its old configuration." example:"\"pve4\""`
+	Confirm       string        `hcl:"confirm" doc:"The same name again: the node is permanently off and will never be started on this network with its old configuration." example:"\"pve4\""`
 	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Whether what the node left behind is removed too: its name in HA groups, rules and storages, replication jobs to it, its keys and its folder, unless that holds guests."`
 	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the others may take to agree that the node is gone."`

@@ -113,7 +113,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 		}}
 	}
 	if len(t.Planned()) > 0 {
-		return []module.Change{drillChange(args, nil, "earlier tasks are going to change the cluster", turns)}, nil
+		return []module.Change{drillChange(args, nil, "earlier tasks change the cluster first", turns)}, nil
 	}
 	w, err := look(ctx, t)
 	if err != nil {

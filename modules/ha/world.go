@@ -86,7 +86,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		}
 	}
 	if len(t.Planned()) > 0 && w.coming == "" {
-		w.coming = "earlier tasks are going to change the cluster"
+		w.coming = "earlier tasks change the cluster first"
 	}
 	quorate := slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable })
 	if !quorate && len(planned) > 0 {

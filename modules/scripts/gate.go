@@ -60,7 +60,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	}
 	early := len(t.Planned()) > 0
 	if early && (a.Guests == nil || a.Anywhere) {
-		return g.later("earlier tasks are going to change what it looks at"), nil
+		return g.later("earlier tasks change what it checks"), nil
 	}
 	v, err := g.ask(ctx, t)
 	switch {
@@ -72,7 +72,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return g.later("it is closed for now"), nil
 	case early:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
-		return g.later("it says no for now"), nil
+		return g.later("it is closed at the moment"), nil
 	}
 	return nil, g.closed(v, err)
 }

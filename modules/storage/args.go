@@ -29,7 +29,7 @@ type storageArgs struct {
 	Target        string                   `hcl:"target,optional" doc:"The target of iscsi. Fixed."`
 	VGName        string                   `hcl:"vgname,optional" doc:"The volume group of lvm and lvmthin. Fixed."`
 	ThinPool      string                   `hcl:"thinpool,optional" doc:"The thin pool of lvmthin. Fixed."`
-	Base          string                   `hcl:"base,optional" doc:"The volume on an iscsi storage that the volume group of lvm lies on. Fixed."`
+	Base          string                   `hcl:"base,optional" doc:"The volume on an iscsi storage that holds the volume group of lvm. Fixed."`
 	Pool          string                   `hcl:"pool,optional" doc:"The ZFS pool or data set of zfspool (fixed), or the Ceph pool of rbd (default: rbd)." example:"\"tank/vm\""`
 	DataPool      string                   `hcl:"data_pool,optional" doc:"The erasure-coded pool of rbd that data goes to."`
 	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of rbd or pbs."`

@@ -150,7 +150,7 @@ func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 		found.Saw = fmt.Sprintf("the disk says osd.%d, and osd.%d last ran on %s (it is %s)", id, id, o.NodeName, upDown(o.Up))
 	case !o.sameDisk(d):
 		found.Found = Swapped
-		found.Saw = fmt.Sprintf("osd.%d last ran on the disk %s, and lies on one with serial %s now", id, strings.Join(o.disks(), " and "), d.Serial)
+		found.Saw = fmt.Sprintf("osd.%d last ran on the disk %s, and is on one with serial %s now", id, strings.Join(o.disks(), " and "), d.Serial)
 	case o.Host == "" && !o.Up && !o.NeverIn():
 		// It was taken out of the CRUSH map, or hangs elsewhere in it: it may hold the only copy of something.
 		found.Found = Unmatched

@@ -120,7 +120,7 @@ func TestMatchDisk(t *testing.T) {
 		{"an OSD's volume that nobody knows", unknown, ceph.Carries, "logical volume ceph-v/osd-block-f"},
 		{"an OSD that was removed", osdOn("7"), ceph.Carries, "osd.7, which the cluster does not know"},
 		{"an OSD of another node", osdOn("4"), ceph.Swapped, "osd.4 last ran on pve2 (it is up)"},
-		{"another disk", swapped, ceph.Swapped, "osd.0 last ran on the disk ACME_SSD_A1, and lies on one with serial Z9 now"},
+		{"another disk", swapped, ceph.Swapped, "osd.0 last ran on the disk ACME_SSD_A1, and is on one with serial Z9 now"},
 		{"cut off", osdOn("9"), ceph.Cut, "osd.9 is on it, down, and part of no host"},
 		{"taken out of the CRUSH map with its data", osdOn("10"), ceph.Unmatched, "has held data before"},
 		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on it and is up; disks with nothing on them: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},

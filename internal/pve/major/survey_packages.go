@@ -159,6 +159,6 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 	}
 	return []Finding{{
 		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s besides its download", packages.Bytes(free), packages.Bytes(needed)),
-		Advice: "free up space (apt-get clean, old kernels, logs); to go on with less, also set a lower min_free_root (module major_download)",
+		Advice: "free up space (apt-get clean, old kernels, logs); to continue with less, also set a lower min_free_root (module major_download)",
 	}}, nil
 }

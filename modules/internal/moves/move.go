@@ -436,7 +436,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 	case g.Node != m.Guest.Node:
 		return verdict{final: true, text: fmt.Sprintf("%s is on %s", g, g.Node)}
 	case g.Lock == "migrate":
-		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: see that it does not run on %s (qm status %d there, qm stop %d if it waits there), then %s unlock %d on %s",
+		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: check that it does not run on %s (qm status %d there, qm stop %d if it waits there), then %s unlock %d on %s",
 			g, g.Node, m.Target, g.ID, g.ID, g.Kind.Tool(), g.ID, g.Node)}
 	case m.running && stillThere:
 		return verdict{final: true, text: fmt.Sprintf("%s runs on %s as before", g, g.Node)}
