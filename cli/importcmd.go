@@ -32,6 +32,8 @@ type importOptions struct {
 	force    bool
 	ansible  bool
 	clusters []string
+	// keepAddress writes a single node with the address that was typed, under which its host key is known.
+	keepAddress bool
 	// knownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	knownHosts func(node string) string
 }
@@ -103,6 +105,9 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	}
 	login := siteimport.Login{
 		User: first.SSH.User, Port: first.SSH.Port, IdentityFile: o.identity, HostKeys: o.hostKeys, KnownHosts: o.knownHosts,
+	}
+	if o.keepAddress {
+		login.Address = first.Address
 	}
 	first.SSH.KnownHosts = login.KnownHostsOf(first.Name)
 	net, err := a.importNetwork(ctx, o, first)

@@ -37,7 +37,7 @@ Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
 		Example: "  pxrun init root@192.0.2.11\n  pxrun init --example three-nodes && pxrun apply --lab",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.host = optional(args)
+			o.host, o.keepAddress = optional(args), len(args) > 0
 			if err := o.check(a, cmd, args); err != nil {
 				return err
 			}

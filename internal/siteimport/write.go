@@ -21,6 +21,8 @@ type Login struct {
 	Port         int
 	IdentityFile string
 	HostKeys     string
+	// Address is how a node in no cluster is reached; "" means the address that its name has on the node.
+	Address string
 	// KnownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	KnownHosts func(node string) string
 }
@@ -187,7 +189,9 @@ func (w *writer) inventory(l Login) {
 	if w.Conf == nil {
 		cluster.AppendNewline()
 		node := cluster.AppendNewBlock("node", []string{w.First}).Body()
-		if a, ok := w.Nodes[0].HostnameAddr(); ok {
+		if l.Address != "" {
+			set(node, "address", l.Address)
+		} else if a, ok := w.Nodes[0].HostnameAddr(); ok {
 			set(node, "address", a.String())
 		}
 		l.writeKnownHosts(node, w.First)
