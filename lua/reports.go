@@ -141,13 +141,14 @@ func deliveries(env Environment) []Func {
 			},
 		},
 		{
-			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that get the moment `attention`. If there is none, that is a warning." + rules,
+			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that get the moment `attention`. If there is none, that is a warning. " +
+				"So is a service that does not accept it: the message then waits in the outbox." + rules,
 			Params: []Param{
 				{Name: "subject", Type: typeText, Doc: "one line"},
 				{Name: "body", Type: typeText, Optional: true, Default: "", Doc: "the details"},
 				optionsParam(Param{Name: "to", Type: typeTexts, Optional: true, Default: []string{}, Doc: "send it to the blocks of these names instead"}),
 			},
-			Errors: "a named block does not exist; a service does not accept the message", Example: `notify("2 guests have no backup", "web1, web2")`,
+			Errors: "a named block does not exist", Example: `notify("2 guests have no backup", "web1, web2")`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				if env.Notify == nil {
 					return nil, errNoRunbook

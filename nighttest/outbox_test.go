@@ -2,6 +2,7 @@ package nighttest_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,5 +111,40 @@ func TestALaterRunDeliversWhatAPersonsRunCouldNot(t *testing.T) {
 		ann.must("apply", "visit", "--auto-approve")
 		n.received("pager", "failing failed at web1")
 		require.Empty(t, n.file("web1", "/var/lib/pxrun/pxrun-schedules.json"), "hosts without a schedule get no board")
+	})
+}
+
+func (c *controller) runScript(text string) string {
+	return c.must("run", c.script(text), "--auto-approve")
+}
+
+func TestTheMessagesOfAScriptAreDeliveredWhenTheServiceIsBack(t *testing.T) {
+	for name, site := range map[string]func(*night){"hosts": (*night).plainHosts, "cluster": func(n *night) { n.threeNodes() }} {
+		t.Run(name, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				site(n)
+				ann := n.server("ann")
+				ann.setMute(true)
+				out := ann.runScript(`notify("disk") notify("disk") notify("long", ("x"):rep(20000), {to = {"chat"}})`)
+				require.Contains(t, out, "It stays in the outbox")
+				n.pass(2 * time.Minute)
+				ann.setMute(false)
+				n.pass(4 * time.Minute)
+				n.received("pager", "disk", "disk")
+				n.received("chat", "long")
+			})
+		})
+	}
+}
+
+func TestTheLimitsOfTheOutboxDoNotApplyToAScriptWhileTheServiceWorks(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.laptop("ann").runScript(`for i = 1, 35 do notify("message " .. i) end notify("long", ("x"):rep(20000) .. "end")`)
+		var want []string
+		for i := range 35 {
+			want = append(want, fmt.Sprintf("message %d\n", i+1))
+		}
+		n.received("pager", append(want, "long\n"+strings.Repeat("x", 20000)+"end")...)
 	})
 }

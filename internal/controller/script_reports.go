@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/outbox"
 )
 
 // reportExtensions keep a script from replacing site files, scripts or keys by mistake.
@@ -56,7 +58,10 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 		return errors.New(err.Error()) // without the exit code for invalid input: the run has begun
 	}
 	subject = strings.Join(strings.Fields(s.c.Secrets.Redact(subject)), " ")
-	if len(only) == 0 && len(notify.Recipients(to, event.MomentAttention)) == 0 && !s.c.Sandboxed {
+	if len(only) == 0 {
+		to = notify.Recipients(to, event.MomentAttention)
+	}
+	if len(to) == 0 && !s.c.Sandboxed {
 		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block gets "attention": ` + subject})
 	}
 	m := notify.Message{Moment: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
@@ -66,7 +71,21 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 	if s.req.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	return s.deliver(ctx, "notify", "notify: "+subject, body, func() error { return s.c.Notify(ctx, s.doc, m, only...) })
+	return s.deliver(ctx, "notify", "notify: "+subject, body, func() error { return s.post(ctx, m, to) })
+}
+
+// post sends a script's message through the run's outbox.
+func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Target) error {
+	sink, ok := s.messages.(notifier)
+	if !ok { // a rehearsal sends nothing
+		return nil
+	}
+	if len(m.Body) > outbox.MaxBody { // the outbox would shorten it
+		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, m, t.Name) == nil })
+	}
+	m.ID = s.run.ID() + "/script/" + rand.Text()
+	sink.Send(ctx, m, to)
+	return ctx.Err()
 }
 
 // deliver sends something out of the run and notes that in the journal. --check lists it instead, and a test prints it.

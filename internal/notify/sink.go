@@ -15,6 +15,7 @@ const (
 	closeWithin = 45 * time.Second
 	// retryEvery is how often a run looks for messages that are due again.
 	retryEvery = 20 * time.Second
+	flushPoll  = 50 * time.Millisecond
 )
 
 // Options are what a Sink is made of.
@@ -35,6 +36,8 @@ type Sink struct {
 	sending conc.WaitGroup
 	// share says that other controllers may go on with the run, and must know what was sent.
 	share atomic.Bool
+	// flushing counts the flushes in the background.
+	flushing atomic.Int32
 	// end is held until Close, when the nodes know that the run is over: nobody continues a run whose end was reported.
 	end    []Message
 	failed bool
@@ -44,7 +47,11 @@ type Sink struct {
 func New(o Options) *Sink {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Sink{o: o, run: newTracker(o.Run), cancel: cancel, closed: make(chan struct{})}
-	s.flush = func() { o.Outbox.flush(ctx, s.share.Load()) }
+	s.flush = func() {
+		s.flushing.Add(1)
+		defer s.flushing.Add(-1)
+		o.Outbox.flush(ctx, s.share.Load())
+	}
 	s.share.Store(s.run.shared())
 	s.withdraw()
 	s.sending.Go(func() {
@@ -74,6 +81,16 @@ func (s *Sink) Handle(_ context.Context, e event.Event) error {
 	}
 	s.post(alternatives)
 	return nil
+}
+
+// Send stores a message for some targets and tries to deliver it. It waits for that, so that a script with many messages
+// does not overflow the outbox. What fails is reported as trouble, and stays there.
+func (s *Sink) Send(ctx context.Context, m Message, to []Target) {
+	s.o.Outbox.Post(s.o.Outbox.Items(m, to)...)
+	for s.flushing.Load() > 0 && ctx.Err() == nil { // another flush holds the blocks that it sends to
+		<-time.After(flushPoll)
+	}
+	s.o.Outbox.flush(ctx, s.share.Load())
 }
 
 // post stores a message, withdraws the questions that were answered, and starts sending.
