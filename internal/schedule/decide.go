@@ -170,6 +170,9 @@ func (e *Entry) Take(c Claim, now time.Time, h Holder) Claim {
 	return c
 }
 
+// Abandoned reports whether a claim has expired, and no controller has taken it over in the usual time.
+func (c *Claim) Abandoned(now time.Time) bool { return c != nil && !c.Live(now.Add(-takeoverGrace)) }
+
 // Busy names the schedule that has the cluster at now; "" if none has.
 func (b *Board) Busy(now time.Time) string {
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {

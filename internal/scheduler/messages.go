@@ -135,7 +135,7 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, o.Status):
 		what, usual = "was "+string(o.Status), event.MomentMissed
 	}
-	body := fmt.Sprintf("%s of %s %s", w.sch.Runbook, w.sch.Stamp(o.Due), what)
+	body := fmt.Sprintf("%s of %s %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(o.Due), what)
 	if o.Reason != "" {
 		body += ": " + strings.TrimSuffix(oneLine(o.Reason), ".")
 	}
@@ -143,7 +143,7 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 		what += ", nothing was changed"
 		if o.Status == event.Skipped {
 			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
-		} else {
+		} else if w.removed == "" {
 			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
 		}
 	} else {

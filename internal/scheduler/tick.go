@@ -151,14 +151,15 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // pending lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
 func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
-	for _, sch := range append(s.timed(), s.dueOutboxes()...) {
+	sweeps, err := s.dueSweeps(dir, now)
+	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
 		due, ok := now, true
-		if !isOutbox(sch) {
+		if !isOutbox(sch) && !isSweep(sch) {
 			due, ok = c.pending(sch, now)
 		}
 		if !ok || running[sch.Name] {

@@ -25,6 +25,9 @@ type worker struct {
 	// tested is what unmet has found on the cluster of the after block, for the next run.
 	tested  *module.TestedPackages
 	failing time.Time // since when this machine cannot reach the board
+	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
+	removed    string
+	needsSweep bool
 }
 
 // worker connects to nothing yet. Its board must be closed.
@@ -41,7 +44,7 @@ const (
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := append(s.timed(), s.outboxes()...)
+	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -60,6 +63,9 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	if isOutbox(w.sch) {
 		w.outbox.Flush(ctx)
 		return nil
+	}
+	if isSweep(w.sch) {
+		return w.sweep(ctx, dir)
 	}
 	follow := w.follow
 	if isDigest(w.sch) {
@@ -86,6 +92,9 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		}
 		err = cmp.Or(c.save(dir, name), err)
 	}
+	if w.needsSweep {
+		err = errors.Join(err, requestSweep(dir, w.sch.Cluster, began))
+	}
 	return err
 }
 
@@ -96,6 +105,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
 		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+			w.needsSweep = len(w.removedClaims(b)) > 0
 			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
 				post(w.differs(due, *e.Conflict))
 			}
@@ -172,7 +182,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
 			return nil
 		}
-		switch reason := w.sch.NoTakeover(b, now, record != nil || unreadable != nil); {
+		switch reason := cmp.Or(w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status}
 			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
