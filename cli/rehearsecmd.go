@@ -240,7 +240,7 @@ func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults
 			b.WriteString("  - " + report.Clean(text) + "\n")
 		}
 	}
-	_, err := fmt.Fprintln(a.Out, b.String())
+	_, err := fmt.Fprintln(a.Out, a.look().Hang(b.String()))
 	return err
 }
 

@@ -27,7 +27,11 @@ func TestMain(m *testing.M) {
 		"pxrun": func() {
 			os.Args = hasten(os.Args)
 			swiftLab()
-			os.Exit(cli.Main(os.Args[1:], cli.SystemStreams(module.NewRegistry(modules.All()...))))
+			streams := cli.SystemStreams(module.NewRegistry(modules.All()...))
+			if columns, err := strconv.Atoi(os.Getenv("TEST_COLUMNS")); err == nil { // the output is laid out for a terminal
+				streams.OutTerminal, streams.Width = true, func() int { return columns }
+			}
+			os.Exit(cli.Main(os.Args[1:], streams))
 		},
 	})
 }
@@ -72,6 +76,7 @@ func runScripts(t *testing.T, dir string) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"code": exitCode, "await": await, "secretless": secretless, "bigfile": bigFile, "writes": writes, "junit": junit, "page": typePage,
+			"fits": fits,
 		},
 	})
 }
@@ -134,6 +139,26 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 			case <-deadline.C:
 				ts.Fatalf("%s never showed %q; last:\n%s", strings.Join(args[1:], " "), args[0], out)
 			}
+		}
+	}
+}
+
+// fits fails if the last output has more lines, or a longer one, than a screen: fits LINES COLUMNS. 0 columns is any width.
+func fits(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: fits LINES COLUMNS")
+	}
+	height, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	width, err := strconv.Atoi(args[1])
+	ts.Check(err)
+	lines := strings.Split(strings.TrimSuffix(ts.ReadFile("stdout"), "\n"), "\n")
+	if len(lines) > height {
+		ts.Fatalf("the output has %d lines", len(lines))
+	}
+	for _, line := range lines {
+		if width > 0 && len([]rune(line)) > width {
+			ts.Fatalf("this line is too long: %s", line)
 		}
 	}
 }

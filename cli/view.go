@@ -68,7 +68,11 @@ func (v *view) Plan(p *engine.Plan) error {
 }
 
 func (a *app) writePlan(p *engine.Plan) error {
-	return output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Plan(w, p, l) })
+	show := report.ShortPlan
+	if a.level() >= report.Verbose {
+		show = report.Plan
+	}
+	return output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return show(w, p, l) })
 }
 
 func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }

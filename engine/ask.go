@@ -68,6 +68,7 @@ func (n *node) shownOne(c module.Change) module.Change {
 	if n.task.Sensitive {
 		c.Before, c.After, c.Shown = nil, nil, ""
 		c.Facts = nil // without the values, the summary is all that a saved plan can compare
+		c.Impact.Packages, c.Impact.Effects = nil, nil
 	}
 	return c
 }

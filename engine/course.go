@@ -86,12 +86,15 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 		index[n.task.Path] = n.index
 	}
 	slices.SortStableFunc(p.plan.Tasks, func(a, b TaskPlan) int { return index[a.Step] - index[b.Step] })
-	bp := BlockPlan{Name: block.Name, Order: hosts, Idle: idleOf(works)}
+	bp := BlockPlan{Name: block.Name, Order: hosts, Idle: idleOf(works), AtOnce: block.atOnce(len(hosts)), Soak: block.Soak}
 	if err != nil {
 		bp.Error = err.Error()
 		bp.Order = []string{}
 	} else {
 		p.course(ctx, block, &bp, hosts, works)
+	}
+	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
+		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
 	}
 	p.plan.Blocks = append(p.plan.Blocks, bp)
 	return planned
@@ -149,8 +152,13 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })
 		return
 	}
+	bp.Impact, bp.Rounds = course.Impact, course.Rounds
 	if !p.e.cfg.mustFinish(block, hosts...) {
-		block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, block.atOnce(len(hosts))).tell(block.Name, course)
+		f := block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, bp.AtOnce)
+		f.tell(block.Name, course)
+		if bp.Late = len(f.late); !f.opens.IsZero() {
+			bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for the window")
+		}
 	}
 	n, _ := p.b.roller(block)
 	bp.Step, bp.Order, bp.Takes, bp.Showing = n.task.Path, course.Order, course.Takes, course.Showing

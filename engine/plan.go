@@ -33,6 +33,8 @@ type Plan struct {
 type TaskPlan struct {
 	Step   string `json:"step"`
 	Module string `json:"module"`
+	// Block names the rolling block that it stands in. It is not saved.
+	Block string `json:"-"`
 	// On are the hosts that the task is for. Hosts has fewer entries when the module is of cluster scope.
 	On []string `json:"on,omitempty"`
 	// Skipped, if set, is why the task will not run: its when, tags, or no hosts.
@@ -55,6 +57,11 @@ type BlockPlan struct {
 	// Takes is about how long each host takes.
 	Takes   map[string]time.Duration `json:"takes_ns,omitempty"`
 	Showing *module.Showing          `json:"showing,omitempty"`
+	// Impact and Rounds are those of the course. AtOnce is the most hosts that may be under way, and Late the number of
+	// those for which the time does not suffice. They are for the summary of the plan, and are not saved.
+	Impact               module.Impact `json:"-"`
+	Rounds, AtOnce, Late int           `json:"-"`
+	Soak                 time.Duration `json:"-"`
 	// Error says why the block must not be begun.
 	Error   string          `json:"error,omitempty"`
 	Refused module.Refusals `json:"refused,omitempty"`

@@ -90,6 +90,9 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	e, path := p.e, n.task.Path
 	start := e.cfg.Clock.Now()
 	tp := TaskPlan{Step: path, Module: n.spec.Name, Continue: n.task.OnFailure == Continue}
+	if n.block != nil {
+		tp.Block = n.block.Name
+	}
 	hosts := p.prepare(n, &tp)
 	tp.On = hosts
 	e.tell(ctx, path, "", event.StepStarted{Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true})

@@ -7,10 +7,22 @@ import "time"
 type Impact struct {
 	// Takes is about how long it takes; 0 is unknown. That of a Course covers all tasks of its block, without soaks.
 	Takes time.Duration
+	// Excludes names waits of unknown length that Takes leaves out: "the manual work".
+	Excludes []string
 	// Stops are the guests that stop. A guest that is named twice in a plan is listed once, with the longer time.
 	Stops []Stop
 	// Moves is the number of migrations.
 	Moves int
+	// Packages are those that are downloaded, installed or removed. A plan lists them once, instead of Before and After,
+	// with their Effects: "the HA daemons restart".
+	Packages []Version
+	Effects  []string
+	// Permanent names what stays although the change is neither Final nor destructive: "package upgrades".
+	Permanent string
+	// Opaque says that the change runs the user's commands, so that nothing is known of its impact.
+	Opaque bool
+	// Routine marks bookkeeping, and moves that are reported as Moved. Only -v and the journal show it during a run.
+	Routine bool
 	// Warnings are shown in every form of the plan.
 	Warnings []string
 }

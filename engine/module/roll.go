@@ -61,6 +61,8 @@ type Course struct {
 	Refusals Refusals
 	// Takes is about how long a host takes. Hosts without one are not bound by the end of a maintenance window.
 	Takes map[string]time.Duration
+	// Rounds is how many times hosts are begun: as many as there are hosts, unless several go at once. 0 is unknown.
+	Rounds int
 	// Impact is that of the whole block: how long it takes, and every guest that stops in it.
 	Impact Impact
 	// Showing is the course for people and programs: who moves where and why, what is left, what stops.

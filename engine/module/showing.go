@@ -17,6 +17,8 @@ type Table struct {
 	Title   string     `json:"title,omitempty"`
 	Columns []Column   `json:"columns"`
 	Rows    [][]string `json:"rows"`
+	// Detail says that a plan shows the table only with -v.
+	Detail bool `json:"-"`
 	// Marks draws attention to rows, by their index: "warn" or "block".
 	Marks map[int]string `json:"marks,omitempty"`
 }
@@ -25,4 +27,6 @@ type Table struct {
 type Column struct {
 	Name  string `json:"name"`
 	Right bool   `json:"right,omitempty"`
+	// Detail says that a plan shows the column only with -v.
+	Detail bool `json:"-"`
 }

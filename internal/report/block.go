@@ -71,10 +71,13 @@ func (t transcript) turn(e event.Event) []string {
 // blocks shows the courses of the rolling blocks.
 func (v *planView) blocks() {
 	for _, b := range v.plan.Blocks {
-		if b.Showing != nil {
-			if !strings.HasSuffix(v.String(), "\n\n") {
-				v.line("")
-			}
+		switch {
+		case b.Showing == nil:
+		case v.short && b.Rounds > 0:
+			v.paragraph()
+			v.shortShowing(*b.Showing)
+		default:
+			v.paragraph()
 			v.WriteString(v.Showing(*b.Showing))
 		}
 		v.idle(b)
@@ -88,7 +91,7 @@ func (v *planView) idle(b engine.BlockPlan) {
 		byReason[b.Idle[host]] = append(byReason[b.Idle[host]], host)
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		v.line("%s %s", v.paint(dim, v.pick("·", "-")), v.paint(dim, "left alone: "+hostList(byReason[reason], 8)+": "+Clean(reason)))
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+hostList(byReason[reason], 8)+": "+reason)
 	}
 }
 

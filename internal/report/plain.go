@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // longChange is how long a change must have taken for its end to get a line.
@@ -42,13 +43,16 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 	if s != nil && s.planning {
 		return p.planning(e)
 	}
+	if p.t.brief() && routine(e) {
+		return nil
+	}
 	at := stepName(e.Step, p.t.start.Runbook)
 	if e.Host != "" {
 		at += ": " + e.Host
 	}
 	switch b := e.Body.(type) {
 	case event.StepStarted:
-		if len(p.t.turns) > 0 {
+		if len(p.t.turns) > 0 || p.t.brief() {
 			return p.t.opening(b) // it goes from host to host: what it does to each is told in its turn
 		}
 		return append(p.t.opening(b), fmt.Sprintf("%s: %s on %s", at, b.Module, hostList(b.Hosts, 5)))
@@ -58,7 +62,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		}
 		return nil
 	case event.ChangeStarted:
-		return []string{at + ": " + Clean(b.Change.Text())}
+		return []string{at + ": " + headline(Clean(b.Change.Text()))}
 	case event.ChangeDone:
 		if b.Error == "" && (p.t.Level >= Verbose || b.Duration >= longChange) {
 			return []string{fmt.Sprintf("%s: done in %s", at, Duration(b.Duration))}
@@ -77,6 +81,19 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 	default:
 		return p.t.lines(e, s)
 	}
+}
+
+// routine reports whether an event tells nothing that the lines of the hosts' turns and the summary do not.
+func routine(e event.Event) bool {
+	switch b := e.Body.(type) {
+	case event.ChangeStarted:
+		return b.Change.Impact.Routine && b.Change.Risk == module.RiskNone
+	case event.ChangeDone:
+		return true
+	case event.StepDone:
+		return b.Status == event.OK || b.Status == event.Changed
+	}
+	return false
 }
 
 // planning is quiet: the plan is shown when it is complete.

@@ -11,25 +11,34 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Plan shows what a run would do: one paragraph a task, changes that are alike on several hosts once.
-func Plan(w io.Writer, p *engine.Plan, l Look) error {
-	v := planView{Look: l, plan: p}
-	v.heading()
-	for _, t := range p.Tasks {
-		v.task(t)
-	}
-	v.blocks()
-	v.lists()
-	v.problems()
-	v.total()
-	_, err := io.WriteString(w, v.String())
-	return err
-}
+// Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
+func Plan(w io.Writer, p *engine.Plan, l Look) error { return (&planView{Look: l, plan: p}).write(w) }
 
 type planView struct {
 	Look
 	strings.Builder
-	plan *engine.Plan
+	plan    *engine.Plan
+	limited bool // long scripts are cut
+	short   bool // see ShortPlan
+}
+
+func (v *planView) write(w io.Writer) error {
+	v.heading()
+	if v.short {
+		v.shortTasks()
+	} else {
+		for _, t := range v.plan.Tasks {
+			v.task(t)
+		}
+	}
+	v.packages()
+	v.blocks()
+	v.lists()
+	v.warnings()
+	v.problems()
+	v.total()
+	_, err := io.WriteString(w, v.String())
+	return err
 }
 
 func (v *planView) line(format string, args ...any) {
@@ -187,7 +196,7 @@ func (v *planView) changes(changes []module.Change) {
 	for _, g := range groups {
 		mark, r := symbol(g.Change)
 		hosts := pad(hostList(g.hosts, 3), width)
-		text := Clean(g.Summary)
+		text := v.changeText(g.Change)
 		room := v.Width - 4 - 2 - width - 2
 		lines := wrap(text, room)
 		v.line("    %s %s  %s", v.paint(r, mark), hosts, lines[0])
@@ -200,7 +209,7 @@ func (v *planView) changes(changes []module.Change) {
 				v.line("%s%s", indent, v.paint(caution, line))
 			}
 		}
-		for _, detail := range v.detail(g.Change, room) {
+		for _, detail := range v.changeDetail(g.Change, room) {
 			v.line("%s%s", indent, detail)
 		}
 	}
@@ -341,5 +350,13 @@ func (v *planView) total() {
 		}
 		text += Count(unknown, "task") + verb + " planned when earlier results are known"
 	}
-	v.line("%s %s.", v.paint(strong, "Plan:"), text)
+	o := outlookOf(v.plan)
+	switch text += "."; {
+	case v.short && o.forecast:
+		text += " Some are forecasts; -v shows all."
+	case v.short:
+		text += " -v shows all."
+	}
+	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
+	v.outlook(o)
 }

@@ -64,17 +64,20 @@ func withItem(items []PlanItem, item PlanItem, host string) []PlanItem {
 // Empty reports whether all three lists are empty.
 func (l PlanLists) Empty() bool { return len(l.Repairs)+len(l.Decisions)+len(l.Final) == 0 }
 
-// lists shows all three lists or none: that nothing is left to decide is worth a line.
+// lists shows the lists together: that nothing is left to decide is worth a line.
 func (v *planView) lists() {
 	l := ListsOf(v.plan)
-	if l.Empty() {
+	applicable := v.plan.Blocked() == nil // its summary has the final steps
+	if l.Empty() || applicable && len(l.Repairs)+len(l.Decisions) == 0 {
 		return
 	}
 	// Commands are not wrapped, so that they can be copied.
 	v.list("pxrun will fix", v.paint(caution, "~"), l.Repairs, 0)
 	v.list("You decide", v.paint(bad, "?"), l.Decisions, v.Width)
 	v.answers(l.Decisions)
-	v.list("Final: cannot be undone", v.paint(bad, "!"), l.Final, v.Width)
+	if !applicable {
+		v.list("Final: cannot be undone", v.paint(bad, "!"), l.Final, v.Width)
+	}
 }
 
 func (v *planView) list(title, mark string, items []PlanItem, detailWidth int) {

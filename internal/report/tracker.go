@@ -53,6 +53,7 @@ type tracker struct {
 	turns     []*turnState             // hosts of rolling blocks under way
 	waits     []*waitState
 	rollout   rollout
+	rolls     bool      // the run has a rolling block with a course
 	working   time.Time // when the first task after the plan started
 }
 
@@ -103,6 +104,8 @@ func (t *tracker) see(e event.Event) *stepState {
 		for _, host := range b.Hosts {
 			t.meet(host)
 		}
+	case event.BlockPlanned:
+		t.rolls = true
 	case event.HostConnected:
 		if b.Error == "" {
 			t.connected++
@@ -120,7 +123,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.ChangeStarted:
 		if s != nil {
 			s.running[b.Change.ID] = new(b.Change)
-			s.host(e.Host).doing, s.host(e.Host).since = b.Change.Text(), e.Time
+			s.host(e.Host).doing, s.host(e.Host).since = headline(b.Change.Text()), e.Time
 		}
 	case event.ChangeDone:
 		if b.Error != "" && !b.Untouched {

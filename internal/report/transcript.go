@@ -109,6 +109,9 @@ func (t transcript) opening(b event.StepStarted) []string {
 	return append(lines, "")
 }
 
+// brief reports whether routine is left out: in a rollout, without -v. A recorded run is shown whole.
+func (t transcript) brief() bool { return t.rolls && t.Level < Verbose && !t.Replay }
+
 // scripted reports whether a script decides on the tasks, so that nobody knows how many there will be.
 func (t transcript) scripted() bool { return t.start.Command != "" && t.start.Tasks == 0 }
 
@@ -162,14 +165,16 @@ func (t transcript) ended(s *stepState, b event.StepDone) []string {
 	name := s.module + " " + t.paint(strong, stepName(s.path, t.start.Runbook))
 	line := fmt.Sprintf("%s %s  %s", t.statusSymbol(b.Status), pad(name, 32), t.outcome(s, b))
 	lines := []string{line + t.paint(dim, "  "+Duration(b.Duration))}
-	made := make([]module.Change, len(s.made))
-	for i, c := range s.made {
-		made[i] = *c
+	var made []module.Change
+	for _, c := range s.made {
+		if !t.brief() || !c.Impact.Routine || c.Risk != module.RiskNone {
+			made = append(made, *c)
+		}
 	}
 	for _, g := range groupChanges(made) {
 		t.sortHosts(g.hosts)
 		mark, r := symbol(g.Change)
-		lines = append(lines, fmt.Sprintf("    %s %s  %s", t.paint(r, mark), hostList(g.hosts, 4), t.fit(Clean(g.Summary), t.Width-10-len(hostList(g.hosts, 4)))))
+		lines = append(lines, fmt.Sprintf("    %s %s  %s", t.paint(r, mark), hostList(g.hosts, 4), t.fit(headline(Clean(g.Summary)), t.Width-10-len(hostList(g.hosts, 4)))))
 	}
 	if len(s.problems) > 0 {
 		inner := t.Look

@@ -43,6 +43,18 @@ func eachFor(text, host string) string {
 	return strings.Join(words, " ")
 }
 
+// headline is a text on one line: of a script, its first line and how many follow.
+func headline(text string) string {
+	lines := strings.Split(text, "\n")
+	switch len(lines) {
+	case 1:
+		return text
+	case 2:
+		return lines[0] + " " + strings.TrimSpace(lines[1])
+	}
+	return fmt.Sprintf("%s %s (and %s)", lines[0], strings.TrimSpace(lines[1]), Count(len(lines)-2, "more line"))
+}
+
 // statusWord is a status as people read it.
 func statusWord(s event.Status) string {
 	if s == event.NotRun {

@@ -182,6 +182,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 		}
 		if s.Way == guest.Restart {
 			c.Risk = module.RiskDisruptive
+			c.Impact.Stops = []module.Stop{{Guest: g.String(), For: s.Downtime(args.speed())}}
 		}
 		if at, early := coming[g.ID]; early {
 			if at == s.Target {

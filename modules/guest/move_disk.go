@@ -221,7 +221,8 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	return []module.Change{
 		{
 			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive, Summary: fmt.Sprintf("shut %s down while %s is copied", g, args.Disk),
-			Facts: []any{g.String(), args.Disk},
+			Facts:  []any{g.String(), args.Disk},
+			Impact: module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
 				Script: `pct status "$1" | grep -q running || pct start "$1"`, Argv: []string{id}, Mutates: true, Timeout: 2 * time.Minute,
 			}},

@@ -50,8 +50,9 @@ func planLua(_ context.Context, t module.Target, a luaArgs) ([]module.Change, er
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/script", Host: host, Action: module.Run, Summary: "run " + filepath.Base(string(a.Script)), Imperative: true,
-		Facts: []any{filepath.Base(string(a.Script))},
-		Apply: func(ctx context.Context, t module.Target) error { return a.run(ctx, t, script) },
+		Facts:  []any{filepath.Base(string(a.Script))},
+		Impact: module.Impact{Opaque: true},
+		Apply:  func(ctx context.Context, t module.Target) error { return a.run(ctx, t, script) },
 	}}, nil
 }
 

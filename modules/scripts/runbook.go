@@ -67,6 +67,7 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 			host := t.Host().Name
 			return []module.Change{{
 				ID: host + "/run", Host: host, Summary: "run " + OneLine(c), Action: module.Run, Imperative: true,
+				Impact: module.Impact{Opaque: true},
 				Apply: func(ctx context.Context, t module.Target) (err error) {
 					remote := lua.Remote{Info: lua.HostInfo{Name: host}, Connect: func(ctx context.Context) (transport.Conn, error) { return t.Conn(ctx, host) }}
 					*out, err = remote.Run(ctx, c)

@@ -140,6 +140,7 @@ func (m *scripted) later(t module.Target, why string) []module.Change {
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/" + m.file.Module, Host: host, Action: module.Run, Risk: module.Risk(m.declared.Risk), Summary: "see what " + m.file.Module + " has to do", Predicted: why,
-		Apply: func(context.Context, module.Target) error { return errors.New("it must be planned again first") },
+		Impact: module.Impact{Opaque: true},
+		Apply:  func(context.Context, module.Target) error { return errors.New("it must be planned again first") },
 	}}
 }

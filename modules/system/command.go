@@ -86,7 +86,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
 		Facts: []any{a.name()},
-		Shown: a.shown(),
+		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)
 		},
@@ -116,8 +116,14 @@ func (a commandArgs) name() string {
 	return oneLine(strings.Join(a.Argv, " "))
 }
 
-// shown is the whole of argv with its quoting, where name does not show that. Saved plans digest name, so it stays as it is.
+// shown is the whole script, or argv with its quoting, where name does not show that. Saved plans digest name, so it stays as it is.
 func (a commandArgs) shown() string {
+	switch script := strings.TrimSpace(a.Run); {
+	case strings.Contains(script, "\n"):
+		return "run the script:\n  " + strings.ReplaceAll(script, "\n", "\n  ")
+	case script != "" && script != a.name():
+		return "run " + script
+	}
 	if words := transport.Words(a.Argv); words != "" && words != a.name() {
 		return "run " + words
 	}

@@ -133,6 +133,7 @@ func (e emptying) note(l ledger) module.Change {
 	return module.Change{
 		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("record the guests of %s and their targets", e.node) + listed("left running until the node goes down", left),
 		Facts:      []any{left},
+		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
 			Script: unclaimLedgerScript, Argv: []string{l.claim()}, Mutates: true, Timeout: time.Minute,
@@ -220,10 +221,12 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	for _, p := range plans {
 		if p.ByHA && p.Fate == rolling.Moves && p.Way == guest.Restart {
 			restarted, c.Risk = append(restarted, p.Guest), module.RiskDisruptive
+			c.Impact.Stops = append(c.Impact.Stops, module.Stop{Guest: p.Guest, For: time.Duration(p.Downtime) * time.Second})
 		}
 	}
 	c.Summary += listed("restarted by the migration", restarted)
 	c.Facts = []any{restarted}
+	c.Impact.Routine = len(restarted) == 0
 	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.unlocked}
 	c.Apply = f.run
@@ -251,9 +254,9 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		},
 	}
 	if p.Way == guest.Restart {
-		c.Risk = module.RiskDisruptive
+		c.Risk, c.Impact.Stops = module.RiskDisruptive, []module.Stop{{Guest: g.String(), For: time.Duration(p.Downtime) * time.Second}}
 	}
-	c.Implied = p.Way == guest.Live
+	c.Implied, c.Impact.Routine = p.Way == guest.Live, p.Way == guest.Live
 	if inBlock || e.args.BringHome != string(rolling.ReturnNever) {
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
@@ -334,6 +337,7 @@ cat "$log"; rm -f "$log"
 func (e emptying) stop(g guest.Guest) module.Change {
 	c := module.Change{
 		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: e.node + "/stop",
+		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
 		Facts: []any{g.String()},

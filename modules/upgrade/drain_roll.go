@@ -43,6 +43,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	p := rolling.Prove(s)
 	p.ReleaseOnly = clean
 	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
+	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
 	if p.Retry {
 		c.Retry = drainRetry
 	}
@@ -275,9 +276,9 @@ func workOf(h module.RollHost) rolling.Work {
 func showingOf(p rolling.Proof) *module.Showing {
 	s := &module.Showing{Title: "Rollout plan", Lead: p.Summary(), Notes: slices.Concat(p.Warnings, p.MayChange), Data: p}
 	for _, t := range p.Tables() {
-		table := module.Table{Title: t.Title, Rows: t.Rows, Marks: t.Marks}
+		table := module.Table{Title: t.Title, Rows: t.Rows, Marks: t.Marks, Detail: t.Detail}
 		for _, c := range t.Columns {
-			table.Columns = append(table.Columns, module.Column{Name: c.Name, Right: c.Right})
+			table.Columns = append(table.Columns, module.Column{Name: c.Name, Right: c.Right, Detail: slices.Contains(t.Details, c.Name)})
 		}
 		s.Tables = append(s.Tables, table)
 	}

@@ -76,6 +76,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
 		Summary: "wait until the work on " + host + " is confirmed as done", Apply: h.await,
+		Impact: module.Impact{Excludes: []string{"the manual work"}},
 	}}, nil
 }
 

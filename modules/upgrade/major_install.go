@@ -66,7 +66,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
 			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged})
-			install.Varies = true
+			install.Varies, install.Impact.Packages = true, packageVersions(s.Staged.Upgrade)
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
 	// apt may have stopped between two runs of dpkg, after the packages that the stage is read from.

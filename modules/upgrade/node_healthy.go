@@ -76,7 +76,8 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	host := t.Host().Name
 	change := module.Change{
 		ID: host + "/verify", Host: host, Action: module.Run, Imperative: true, Summary: "check that " + host + " is healthy",
-		Apply: func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
+		Apply:  func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
+		Impact: module.Impact{Routine: true},
 	}
 	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Host == host }) {
 		change.Predicted = "earlier tasks change it first"
@@ -89,6 +90,8 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	if len(bad) == 0 {
 		return nil, nil
 	}
+	// The reading is old once the wait is over, so a report of the run does not repeat it.
+	change.Shown, change.Impact.Warnings = change.Summary, []string{"not healthy now: " + strings.Join(texts(bad), "; ")}
 	change.Summary = "wait until " + host + " is healthy: " + strings.Join(texts(bad), "; ")
 	return []module.Change{change}, nil
 }

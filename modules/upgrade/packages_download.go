@@ -100,7 +100,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		c.Facts = []any{s.Terms.Tested.By}
 	}
 	c.Before, c.After = versions(s.Upgrade)
-	c.Varies = true
+	c.Varies, c.Impact.Packages = true, packageVersions(s.Upgrade)
 	return []module.Change{c}, nil
 }
 

@@ -189,8 +189,8 @@ func (f filling) inMaintenance() bool {
 func (f filling) leave() module.Change {
 	return module.Change{
 		ID: f.node + "/leave-maintenance", Host: f.node, Action: module.Update, Summary: "disable maintenance mode on " + f.node + ", and wait for its HA guests to return",
-		Undoes: []string{f.node + "/maintenance"},
-		Apply:  f.leaveMaintenance,
+		Undoes: []string{f.node + "/maintenance"}, Impact: module.Impact{Routine: true},
+		Apply: f.leaveMaintenance,
 	}
 }
 
@@ -311,7 +311,7 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 		workers = max(f.w.MaxWorkers, 2)
 	}
 	return module.Change{
-		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
+		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home", Impact: module.Impact{Routine: true},
 		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
 		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
 		Facts: []any{g.String()},
@@ -333,7 +333,7 @@ func (f filling) forget(stay []string) module.Change {
 	}
 	return module.Change{
 		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Summary: "delete the drain record of " + f.node + ": it is back in service", Undoes: undoes,
-		Implied: true,
+		Implied: true, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := f.awaitHA(ctx, t); err != nil {
 				return err

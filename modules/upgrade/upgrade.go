@@ -187,6 +187,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	}
 	c.Before, c.After, c.Varies = before, after, true
 	c.Prose = []string{"effects", "restart"}
+	c.Impact = module.Impact{Packages: packageVersions(s.Upgrade), Effects: effects, Permanent: noDowngrade}
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)

@@ -17,6 +17,9 @@ type Table struct {
 	Rows    [][]string
 	// Marks draws attention to rows, by their index: "warn" or "block".
 	Marks map[int]string
+	// Detail says that the short form of a plan leaves the table out, Details which of its columns.
+	Detail  bool     `json:"-"`
+	Details []string `json:"-"`
 }
 
 // Column is the heading of a column. Right says that its cells are numbers.
@@ -104,6 +107,7 @@ func (p Proof) Overview() Table {
 		{"round", true}, {"node", false}, {"what is done", false}, {"guests out", true}, {"longest move", true}, {"stops", true},
 		{"least memory left", false}, {"votes", true}, {"Ceph", false}, {"about", true}, {"why now", false},
 	}}
+	t.Details = []string{"longest move", "least memory left", "Ceph", "why now"}
 	for _, node := range p.ReleaseOnly {
 		t.add("", "-", node, "release", "0", "-", "-", "-", "-", "-", "-", "it is still out of service")
 	}
@@ -147,7 +151,7 @@ func (h Headroom) String() string {
 
 // Table has a line for each guest that runs on the node, and for each that comes back.
 func (s Step) Table() Table {
-	t := Table{Title: "Guests of " + s.Node, Columns: []Column{
+	t := Table{Detail: true, Title: "Guests of " + s.Node, Columns: []Column{
 		{"guest", false}, {"memory", true}, {"what happens", false}, {"to", false}, {"about", true}, {"why", false},
 	}}
 	silent := 0
@@ -212,7 +216,7 @@ func (p Plan) because() string {
 
 // Stopping lists the guests that do not answer for a while.
 func (p Proof) Stopping() Table {
-	t := Table{Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false}, {"for about", true}, {"policy", false}, {"why", false}}}
+	t := Table{Detail: true, Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false}, {"for about", true}, {"policy", false}, {"why", false}}}
 	for _, r := range p.Rounds {
 		for _, s := range r.Steps {
 			for _, g := range slices.Concat(s.Guests, s.Home) {
@@ -236,7 +240,7 @@ func (p Proof) Obstacles() Table {
 
 // Idle lists the nodes on which nothing is to be done.
 func (p Proof) Idle() Table {
-	t := Table{Title: "Skipped nodes", Columns: headings("node", "why")}
+	t := Table{Detail: true, Title: "Skipped nodes", Columns: headings("node", "why")}
 	for _, s := range p.Skipped {
 		t.add("", s.Node, s.Why)
 	}

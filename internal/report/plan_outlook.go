@@ -1,0 +1,306 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// shortStops is how many guests that stop are named without -v.
+const shortStops = 8
+
+// outlook is what the last lines of a plan say. It is made of the fields of changes and courses, never of their texts or
+// the names of modules.
+type outlook struct {
+	order           []string // of the rolling blocks
+	atOnce          bool     // several hosts may be under way together
+	late            int      // hosts for which the time does not suffice
+	packages, moves int
+	reboots         int
+	rebootsVary     bool
+	work, soak      time.Duration
+	excludes        []string // what the time leaves out
+	untimed         []string // tasks
+	stops           map[string]time.Duration
+	placed          bool     // a course has decided what happens to each guest
+	disruptive      []string // tasks
+	opaque          []string // tasks
+	deferred        []string // tasks
+	forecast        bool     // some changes are planned anew in the run
+	final           []PlanItem
+	worthAttention  bool
+}
+
+func outlookOf(p *engine.Plan) outlook {
+	o := outlook{stops: map[string]time.Duration{}}
+	timed := map[string]bool{}
+	for _, b := range p.Blocks {
+		if len(b.Order) == 0 {
+			continue
+		}
+		o.order, o.late, o.worthAttention = append(o.order, b.Order...), o.late+b.Late, true
+		o.atOnce = o.atOnce || b.AtOnce > 1 && len(b.Order) > 1 && b.Rounds < len(b.Order)
+		o.placed, timed[b.Name] = o.placed || b.Rounds > 0, b.Impact.Takes > 0
+		o.work += b.Impact.Takes
+		o.soak += b.Soak * time.Duration(cmp.Or(b.Rounds, (len(b.Order)-1)/max(b.AtOnce, 1)+1)-1)
+		o.add(b.Impact)
+	}
+	for _, t := range p.Tasks {
+		o.task(stepName(t.Step, p.Runbook), t, timed[t.Block])
+	}
+	installed, removed := packagesOf(p).names()
+	o.packages = len(installed) + len(removed)
+	o.final = append(ListsOf(p).Final, o.final...)
+	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops) > 0
+	return o
+}
+
+func (o *outlook) add(i module.Impact) {
+	o.moves += i.Moves
+	o.excludes = appendNew(o.excludes, i.Excludes...)
+	for _, s := range i.Stops {
+		o.stops[s.Guest] = max(o.stops[s.Guest], cmp.Or(s.For, unknownTime))
+	}
+}
+
+// unknownTime sorts before every estimate.
+const unknownTime = time.Duration(math.MaxInt64)
+
+// task adds a task. timed says that the estimate of its block covers it.
+func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
+	if t.Deferred != "" || len(deferredHosts(t)) > 0 {
+		o.deferred, o.untimed = append(o.deferred, name), append(o.untimed, name)
+	}
+	takes := map[string]time.Duration{}
+	var longest, sum time.Duration
+	for _, c := range taskChanges(t) {
+		o.add(c.Impact)
+		o.forecast = o.forecast || c.Predicted != ""
+		if c.Action == module.Reboot {
+			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || c.Predicted != ""
+		}
+		if c.Impact.Opaque {
+			o.opaque = appendNew(o.opaque, name)
+		}
+		if c.Risk != module.RiskNone || c.Action == module.Reboot {
+			o.disruptive = appendNew(o.disruptive, name)
+		}
+		switch {
+		case c.Final != "": // ListsOf has it
+		case c.Impact.Permanent != "":
+			o.final = withItem(o.final, PlanItem{Text: c.Impact.Permanent}, c.Host)
+		case c.Risk == module.RiskDestructive:
+			o.final = withItem(o.final, PlanItem{Text: headline(c.Text())}, c.Host)
+		}
+		if c.Impact.Takes == 0 && (!timed || c.Impact.Opaque) {
+			o.untimed = appendNew(o.untimed, name)
+		}
+		takes[c.Host] += c.Impact.Takes
+		longest, sum = max(longest, takes[c.Host]), sum+c.Impact.Takes
+	}
+	switch {
+	case timed:
+	case t.Block != "":
+		o.work += sum
+	default:
+		o.work += longest
+	}
+}
+
+func (o outlook) sequence() string {
+	switch {
+	case len(o.order) == 1:
+		return o.order[0] + " only"
+	case o.atOnce:
+		return hostList(o.order, 4) + ", several at a time"
+	}
+	return hostList(o.order, 4) + ", one at a time"
+}
+
+func (o outlook) what() string {
+	var parts []string
+	if len(o.order) > 0 {
+		parts = append(parts, o.sequence())
+	}
+	if o.late > 0 {
+		parts = append(parts, fmt.Sprintf("no time is left for the last %d", o.late))
+	}
+	if o.packages > 0 {
+		parts = append(parts, Count(o.packages, "package"))
+	}
+	switch {
+	case o.rebootsVary:
+		parts = append(parts, "up to "+Count(o.reboots, "reboot"))
+	case o.reboots > 0:
+		parts = append(parts, Count(o.reboots, "reboot"))
+	}
+	if o.moves > 0 {
+		parts = append(parts, Count(o.moves, "migration"))
+	}
+	for i := 1; i < len(parts); i++ {
+		parts[i] = strings.ReplaceAll(parts[i], " ", hard)
+	}
+	return strings.Join(parts, "; ")
+}
+
+func (o outlook) duration() string {
+	text := "unknown"
+	if o.work > 0 {
+		text = "about " + roughly(o.work+o.soak)
+	}
+	if o.soak > 0 {
+		text += " (with " + roughly(o.soak) + " of soak)"
+	}
+	excludes := o.excludes
+	if len(o.untimed) > 0 && o.work > 0 {
+		excludes = append(slices.Clip(excludes), Count(len(o.untimed), "task")+" without an estimate")
+	}
+	if len(excludes) > 0 {
+		text += ", plus " + strings.Join(excludes, " and ")
+	}
+	return text
+}
+
+// stopping names the guests that stop, the longest first, and the tasks that interrupt a service.
+func (o outlook) stopping(most int) []string {
+	guests := make([]string, 0, len(o.stops))
+	for guest := range o.stops {
+		guests = append(guests, guest)
+	}
+	slices.SortFunc(guests, func(a, b string) int { return cmp.Or(cmp.Compare(o.stops[b], o.stops[a]), cmp.Compare(a, b)) })
+	span := func(i int) string {
+		if o.stops[guests[i]] == unknownTime {
+			return "an unknown time"
+		}
+		return "about " + roughly(o.stops[guests[i]])
+	}
+	var text strings.Builder
+	if len(guests) > 1 {
+		text.WriteString(Count(len(guests), "guest") + ": ")
+	}
+	for i, guest := range guests {
+		if i == most {
+			fmt.Fprintf(&text, "%d more for at most %s", len(guests)-i, span(i))
+			break
+		}
+		text.WriteString(strings.ReplaceAll(guest, " ", hard))
+		if i+1 < min(len(guests), most) && span(i+1) == span(i) {
+			text.WriteString(", ")
+			continue
+		}
+		text.WriteString(" for " + span(i) + "; ")
+	}
+	var lines []string
+	switch {
+	case len(guests) > 0:
+		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
+	case o.placed:
+		lines = append(lines, "no guest is planned to stop")
+	case len(o.disruptive) == 0:
+		lines = append(lines, "nothing that pxrun knows of")
+	}
+	if len(o.disruptive) > 0 {
+		lines = append(lines, "tasks that interrupt service: "+strings.Join(o.disruptive, ", "))
+	}
+	return lines
+}
+
+func (o outlook) irreversible() []string {
+	if len(o.final) == 0 {
+		return []string{"nothing that pxrun knows of"}
+	}
+	lines := make([]string, len(o.final))
+	for i, item := range o.final {
+		if lines[i] = item.Text; len(item.Hosts) > 0 {
+			lines[i] += " (" + hostList(item.Hosts, 3) + ")"
+		}
+	}
+	return lines
+}
+
+func (o outlook) unknown() []string {
+	var lines []string
+	if len(o.opaque) > 0 {
+		lines = append(lines, "what the commands of "+strings.Join(o.opaque, ", ")+" stop or destroy")
+	}
+	if len(o.deferred) > 0 {
+		lines = append(lines, "the changes of "+strings.Join(o.deferred, ", "))
+	}
+	return lines
+}
+
+// outlook writes the rows below the total of a plan that interrupts or destroys something, or goes from host to host.
+func (v *planView) outlook(o outlook) {
+	if !o.worthAttention {
+		return
+	}
+	row := func(label string, r role, texts ...string) {
+		for _, text := range texts {
+			if text != "" {
+				v.hanging("  "+pad(v.paint(strong, label), 18), r, text)
+				label = ""
+			}
+		}
+	}
+	most, stops, final := math.MaxInt, plain, plain
+	if v.short {
+		most = shortStops
+	}
+	if len(o.stops) > 0 {
+		stops = caution
+	}
+	if len(o.final) > 0 {
+		final = caution
+	}
+	row("What happens", plain, o.what())
+	row("How long", plain, o.duration())
+	row("What stops", stops, o.stopping(most)...)
+	row("Cannot be undone", final, o.irreversible()...)
+	row("Not known", caution, o.unknown()...)
+}
+
+// warnings writes those of all changes and courses, each once. With -v, those of a course are among its notes.
+func (v *planView) warnings() {
+	var items []PlanItem
+	for _, t := range v.plan.Tasks {
+		for _, c := range taskChanges(t) {
+			for _, text := range c.Impact.Warnings {
+				items = withItem(items, PlanItem{Text: text}, c.Host)
+			}
+		}
+	}
+	for _, b := range v.plan.Blocks {
+		for _, text := range b.Impact.Warnings {
+			if v.short && b.Rounds > 0 || b.Showing == nil || !slices.Contains(b.Showing.Notes, text) {
+				items = withItem(items, PlanItem{Text: text}, "")
+			}
+		}
+	}
+	if len(items) > 0 {
+		v.paragraph()
+	}
+	for _, item := range items {
+		if len(item.Hosts) > 0 {
+			item.Text = hostList(item.Hosts, 3) + ": " + item.Text
+		}
+		v.hanging(v.paint(caution, "!")+" ", plain, item.Text)
+	}
+}
+
+// roughly is an estimate as exact as it can be: 40 s, 12 min, 2 h 10 min.
+func roughly(d time.Duration) string {
+	switch {
+	case d < 90*time.Second && d != time.Minute:
+		return fmt.Sprintf("%.0f s", d.Seconds())
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	}
+	d = d.Round(10 * time.Minute)
+	return strings.TrimSuffix(fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60), " 0 min")
+}

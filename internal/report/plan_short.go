@@ -1,0 +1,166 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// The limits of the short form of a plan.
+const (
+	shortRows     = 6  // of a table, besides those that are marked
+	shortVariants = 3  // upgrades or reboots of one task that differ from host to host
+	scriptLines   = 20 // of a script
+)
+
+// ShortPlan is Plan without -v. If the plan has a rollout, each change gets one line, and the placement of guests and the
+// reasons for forecasts are left out. Problems, warnings, diffs and what cannot be undone are always shown.
+func ShortPlan(w io.Writer, p *engine.Plan, l Look) error {
+	rollout := slices.ContainsFunc(p.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
+	return (&planView{Look: l, plan: p, limited: true, short: rollout}).write(w)
+}
+
+// shortTasks lists the changes of all tasks, and names the other tasks in one line.
+func (v *planView) shortTasks() {
+	all := planHosts(v.plan)
+	who := func(hosts []string) string {
+		if len(hosts) > 1 && len(slices.Compact(slices.Sorted(slices.Values(hosts)))) == len(all) {
+			return "all"
+		}
+		return hostList(hosts, 3)
+	}
+	nameWidth := 0
+	for _, t := range v.plan.Tasks {
+		if width := textWidth(stepName(t.Step, v.plan.Runbook)); width <= 20 && len(taskChanges(t)) > 0 {
+			nameWidth = max(nameWidth, width)
+		}
+	}
+	var done, skipped []string
+	for _, t := range v.plan.Tasks {
+		name := stepName(t.Step, v.plan.Runbook)
+		switch changes := taskChanges(t); {
+		case t.Skipped != "":
+			skipped = append(skipped, name)
+		case t.Deferred != "" || hasErrors(t) || len(deferredHosts(t)) > 0 || hasClosedGate(t):
+			v.task(t)
+		case len(changes) == 0:
+			done = append(done, name)
+		default:
+			v.shortChanges(pad(name, nameWidth), changes, who)
+		}
+	}
+	if len(done) > 0 {
+		v.hanging(v.paint(good, v.pick("✓", "="))+" ", dim, "nothing to do: "+strings.Join(done, ", "))
+	}
+	if len(skipped) > 0 {
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "skipped: "+strings.Join(skipped, ", "))
+	}
+}
+
+func hasClosedGate(t engine.TaskPlan) bool {
+	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool {
+		return slices.ContainsFunc(h.Gates, func(g engine.GatePlan) bool { return !g.OK && g.Later == "" })
+	})
+}
+
+func (v *planView) shortChanges(name string, changes []module.Change, who func([]string) string) {
+	variants := 0
+	var folded []string
+	for _, g := range groupChanges(changes) {
+		final := g.Risk == module.RiskDestructive || g.Final != ""
+		packages := len(g.Impact.Packages) > 0
+		if (packages || g.Action == module.Reboot) && !final { // the list of packages and the summary cover these
+			if variants++; variants > shortVariants {
+				folded = append(folded, g.hosts...)
+				continue
+			}
+		}
+		mark, r := symbol(g.Change)
+		head := fmt.Sprintf("%s %s  %s  ", v.paint(r, mark), v.paint(strong, name), pad(who(g.hosts), 4))
+		indent := v.hanging(head, plain, v.changeText(g.Change))
+		if g.Predicted != "" && (packages || final) {
+			v.hanging(indent, dim, "expected: "+g.Predicted)
+		}
+		for _, detail := range v.changeDetail(g.Change, v.Width-4) { // a diff needs the whole width
+			v.line("    %s", detail)
+		}
+	}
+	if len(folded) > 0 {
+		v.hanging("  "+pad("", textWidth(name))+"  ", dim, "and likewise on "+hostList(folded, 3))
+	}
+}
+
+// hanging writes a text beside a label, and returns the indent at which it continues.
+func (v *planView) hanging(label string, r role, text string) (indent string) {
+	indent = pad("", textWidth(label))
+	if v.Width > 0 && len(indent) > v.Width*2/3 { // too little room beside it
+		v.line("%s", strings.TrimRight(label, " "))
+		label, indent = "    ", "    "
+	}
+	for _, line := range wrap(Clean(text), v.Width-len(indent)) {
+		v.line("%s%s", label, v.paint(r, strings.ReplaceAll(line, hard, " ")))
+		label = indent
+	}
+	return indent
+}
+
+// changeText is the text of a change; without -v, the beginning of a long script.
+func (v *planView) changeText(c module.Change) string {
+	lines := strings.Split(Clean(c.Summary), "\n")
+	if v.limited && len(lines) > scriptLines+1 {
+		lines = append(lines[:scriptLines], fmt.Sprintf("(%s; -v shows them)", Count(len(lines)-scriptLines, "more line")))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// changeDetail leaves out packages, which have a list of their own.
+func (v *planView) changeDetail(c module.Change, room int) []string {
+	if len(c.Impact.Packages) > 0 {
+		return nil
+	}
+	return v.detail(c, room)
+}
+
+// shortShowing writes the sentences of a course and its tables without their details.
+func (v *planView) shortShowing(s module.Showing) {
+	for _, text := range s.Lead {
+		v.hanging("", plain, text)
+	}
+	for i, t := range slices.DeleteFunc(slices.Clone(s.Tables), func(t module.Table) bool { return t.Detail }) {
+		if blocking := slices.Contains(slices.Collect(maps.Values(t.Marks)), "block"); i > 0 || blocking {
+			v.paragraph()
+			v.hanging("", strong, t.Title)
+		}
+		short := shortTable(t)
+		for _, line := range v.table(short) {
+			v.line("%s", line)
+		}
+		if more := len(t.Rows) - len(short.Rows); more > 0 {
+			v.line("  %s", v.paint(dim, "and "+Count(more, "more row")))
+		}
+	}
+}
+
+// shortTable has the first rows of a table and all that are marked, without the columns for details.
+func shortTable(t module.Table) module.Table {
+	short := module.Table{Marks: map[int]string{}}
+	short.Columns = slices.DeleteFunc(slices.Clone(t.Columns), func(c module.Column) bool { return c.Detail })
+	for i, row := range t.Rows {
+		if i >= shortRows && t.Marks[i] == "" && len(t.Rows) > shortRows+1 {
+			continue
+		}
+		var cells []string
+		for k, cell := range row[:min(len(row), len(t.Columns))] {
+			if !t.Columns[k].Detail {
+				cells = append(cells, cell)
+			}
+		}
+		short.Marks[len(short.Rows)], short.Rows = t.Marks[i], append(short.Rows, cells)
+	}
+	return short
+}

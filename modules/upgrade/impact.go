@@ -1,0 +1,75 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// noDowngrade is what remains of an upgrade whatever is reverted.
+const noDowngrade = "package upgrades"
+
+// packageVersions lists what apt would install and remove.
+func packageVersions(s packages.Simulation) []module.Version {
+	var list []module.Version
+	for _, c := range slices.Concat(s.Installs, s.Removes) {
+		list = append(list, module.Version{Package: c.Name, Before: c.From, After: c.To})
+	}
+	return list
+}
+
+// impactOf sums up a proof for the end of a plan.
+func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
+	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+	impact := module.Impact{Takes: duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
+	var guests, notes []string
+	down, open, noted := map[string]float64{}, map[string]bool{}, map[string][]string{}
+	for _, r := range p.Rounds {
+		for _, s := range r.Steps {
+			manual := slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == s.Node && n.Work.Manual })
+			for _, g := range slices.Concat(s.Guests, s.Home) {
+				for _, note := range g.Notes {
+					if noted[note] == nil {
+						notes = append(notes, note)
+					}
+					if !slices.Contains(noted[note], g.Guest) {
+						noted[note] = append(noted[note], g.Guest)
+					}
+				}
+				if !g.Stopping() {
+					continue
+				}
+				if down[g.Guest] == 0 {
+					guests = append(guests, g.Guest)
+				}
+				down[g.Guest] += g.Downtime // a container stops for each of its moves
+				open[g.Guest] = open[g.Guest] || manual && g.Fate != rolling.Moves
+			}
+		}
+	}
+	for _, guest := range guests {
+		stop := module.Stop{Guest: guest}
+		if !open[guest] {
+			stop.For = duration(down[guest])
+		}
+		impact.Stops = append(impact.Stops, stop)
+	}
+	for _, note := range notes {
+		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+note)
+	}
+	return impact
+}
+
+// someGuests names a few guests and counts the rest.
+func someGuests(guests []string) string {
+	const most = 3
+	if len(guests) <= most {
+		return strings.Join(guests, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(guests[:most], ", "), len(guests)-most)
+}
