@@ -152,6 +152,8 @@ func (j *joining) change(s joinStep) module.Change {
 		if s.phase != pve.PhaseFresh {
 			c.Summary = fmt.Sprintf("finish the join of %s to cluster %q", s.host, j.cluster)
 			c.Before = map[string]any{"state": string(s.phase), "seen": s.saw}
+		} else {
+			c.Impact.Permanent = "a node that joins loses its own /etc/pve"
 		}
 		c.After = j.describe(s)
 		c.Facts = []any{j.cluster}
