@@ -3,7 +3,7 @@
 #   pxrun lab up --pve 8.4.21 --detach
 #   pxrun apply form --lab
 #   pxrun plan major_upgrade --lab     # lists the open decisions
-#   pxrun apply to_nine --lab          # waits for your approval after the first node
+#   pxrun apply to_nine --lab --var pause=never --var soak=0s
 #   pxrun lab down
 
 cluster "prod" {
