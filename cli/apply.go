@@ -21,7 +21,7 @@ With --detach the approved run continues in the background and survives the term
 
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve
-  pxrun apply rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+  pxrun apply rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detach.worker {
 				return a.runWorker(cmd.Context(), o)

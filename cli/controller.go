@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"os"
 
@@ -28,6 +29,10 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	if a.practice != nil && o.rehearsal == nil {
 		c.Clock, c.Jobs.Sleep = a.practice.Clock, a.practice.Clock.Sleep
 	}
+	if a.Boot != nil && a.practice == nil {
+		c.Boot = nextBoot{a, o}
+	}
+	c.Supervised = a.command == "serve" && a.underSystemd()
 	if a.InTerminal {
 		c.AskSecret = func(_ context.Context, question string) (string, error) { return a.askSecret(question) }
 		if !a.global.json {
@@ -45,6 +50,7 @@ func (a *app) owner() string {
 	if err != nil {
 		name = "unknown"
 	}
+	name = cmp.Or(a.Hostname, name)
 	user := a.person()
 	if user == "" {
 		return name

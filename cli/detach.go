@@ -92,6 +92,7 @@ func (a *app) runWorker(ctx context.Context, o runOptions) error {
 	c := a.controller(o.network)
 	v := &workerView{View: c.View}
 	c.View, c.Owner = v, cmp.Or(w.Owner, c.Owner)
+	c.Supervised = w.HandsOver && a.underSystemd()
 	c.Detach = func(run *journal.Run) error {
 		return w.Detach(run, func() { _ = v.Close() }) // a lost terminal does not matter any more
 	}

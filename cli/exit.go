@@ -18,6 +18,7 @@ const (
 	exitPartly      = engine.ExitPartly
 	exitRefused     = engine.ExitRefused
 	exitLeft        = engine.ExitLeft
+	exitRestarting  = engine.ExitRestarting
 	exitInterrupted = engine.ExitInterrupted
 )
 
@@ -34,6 +35,7 @@ var exitCodes = []struct {
 	{exitPartly, "partly done: something was changed before the run stopped"},
 	{exitRefused, "refused by a gate: going on would not be safe, or cannot be proved to be"},
 	{exitLeft, "it works, and a node is out of service or a temporary change is in place"},
+	{exitRestarting, "the run restarts this machine, and continues by itself afterwards"},
 	{exitInterrupted, "interrupted"},
 }
 

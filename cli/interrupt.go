@@ -58,10 +58,11 @@ func twoStage(ctx context.Context, s Streams) (context.Context, *controller.Inte
 		for n := 0; ; {
 			select {
 			case sig := <-signals:
-				if repeatedHangup(sig, n) {
+				restarts := i.ExpectsRestart.Load()
+				if repeatedHangup(sig, n) || restarts && sig == syscall.SIGHUP {
 					continue
 				}
-				handsOver := i.HandsOver.Load()
+				handsOver := i.HandsOver.Load() || restarts && sig == syscall.SIGTERM
 				if handsOver {
 					i.HandOver()
 				}

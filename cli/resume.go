@@ -8,6 +8,7 @@ import (
 func newResumeCommand(a *app) *cobra.Command {
 	var o runOptions
 	var detach detachOptions
+	var afterBoot bool
 	cmd := &cobra.Command{
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run", GroupID: groupRun,
 		Long: long(`Continues RUN (an id, or its beginning or end), or else the last unfinished run. A run that ended before its first task must be
@@ -25,11 +26,14 @@ which takes up to two minutes to establish. See docs/records.md.
 
 Sensitive variables and arguments are not recorded. resume asks for them, or takes them from --var, --var-file, the environment or
 --arg.`,
-			exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+			exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detach.worker {
 				return a.runWorker(cmd.Context(), o)
+			}
+			if afterBoot {
+				return a.resumeAfterBoot(cmd.Context(), o.network, optional(args))
 			}
 			if detach.start {
 				return a.startDetached(cmd, background.Order{Request: o.request(a), Resume: true, Run: optional(args)})
@@ -46,6 +50,8 @@ Sensitive variables and arguments are not recorded. resume asks for them, or tak
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking")
 	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue although the site has changed since the approval")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
+	f.BoolVar(&afterBoot, afterBootFlag, false, "be the process that continues a run after it has restarted this machine")
+	f.Lookup(afterBootFlag).Hidden = true
 	detach.flags(f)
 	return cmd
 }

@@ -117,7 +117,7 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
   pxrun apply site.hcl --lab    the same, against a simulated cluster
   pxrun status -i site.hcl      the cluster's health
 
-` + exitHelp(exitOK, exitFailed, exitChanges, exitInvalid, exitUnreachable, exitPartly, exitRefused, exitLeft, exitInterrupted),
+` + exitHelp(exitOK, exitFailed, exitChanges, exitInvalid, exitUnreachable, exitPartly, exitRefused, exitLeft, exitRestarting, exitInterrupted),
 		SilenceErrors: true, SilenceUsage: true,
 		Args: unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

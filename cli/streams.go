@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/service"
 	"golang.org/x/term"
 )
 
@@ -46,6 +47,10 @@ type Streams struct {
 	Signals func(chan<- os.Signal) (stop func())
 	// Spawn starts pxrun again, without input. With a log file the process writes there and outlives this one. May be nil.
 	Spawn func(args []string, log string) (wait func() error, err error)
+	// Boot resumes a run after it has restarted this machine; nil refuses such runs.
+	Boot service.Booter
+	// Hostname names this machine in leases and records; "" means the system's name.
+	Hostname string
 	// SurviveBrokenPipe makes writes to a closed Out or Err fail instead of ending the process; may be nil.
 	SurviveBrokenPipe func()
 }
@@ -86,7 +91,7 @@ func SystemStreams(registries ...module.Registry) Streams {
 			before, err := term.MakeRaw(fd)
 			return func() error { return term.Restore(fd, before) }, err
 		},
-		Signals: notifySignals, Spawn: spawnSelf,
+		Signals: notifySignals, Spawn: spawnSelf, Boot: service.Systemd{},
 		// Not signal.Ignore, which child processes would inherit.
 		SurviveBrokenPipe: func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) },
 	}

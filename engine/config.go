@@ -57,6 +57,8 @@ type Config struct {
 	// Shutdown is closed when the controller goes away. The run stops waiting, gives commands under way a minute, reverts nothing
 	// and gives its lease back. It does not end: its last event is HandedOver, and the error ErrHandedOver.
 	Shutdown <-chan struct{}
+	// Restarter lets the run restart the machine that it runs on. nil refuses that.
+	Restarter Restarter
 	// Grace bounds how long waits, which change nothing, go on after the first interrupt. Default 10 s.
 	Grace time.Duration
 	// Secrets learns the outputs of sensitive tasks, and what modules make of secrets. It may be nil.

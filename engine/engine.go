@@ -30,6 +30,8 @@ type Engine struct {
 	early     atomic.Bool  // an interrupt came while planning
 	cancelled atomic.Bool  // a person has interrupted the run
 
+	restarting atomic.Pointer[string] // see restartingMachine
+
 	termsMu sync.Mutex
 	terms   event.Terms // see earlierTerms
 }

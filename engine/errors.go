@@ -68,6 +68,7 @@ const (
 	ExitPartly      = 5
 	ExitRefused     = 6
 	ExitLeft        = 7
+	ExitRestarting  = 8
 	ExitInterrupted = 130
 )
 

@@ -99,7 +99,9 @@ func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCau
 			return
 		case <-shutdown:
 			s.stop(ErrHandedOver)
-			e.tell(ctx, "", "", event.Warning{Text: "the controller is shutting down: finishing the running commands, then handing over"})
+			if e.restartingMachine() == "" {
+				e.tell(ctx, "", "", event.Warning{Text: "the controller is shutting down: finishing the running commands, then handing over"})
+			}
 			s.endWaits(ErrHandedOver)
 			shutdown, deadline = nil, time.After(shutdownGrace)
 		case <-deadline:

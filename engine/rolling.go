@@ -323,6 +323,9 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	if err == nil && len(course.Refusals) > 0 {
 		err = course.Refusals
 	}
+	if err == nil && course.Restarts != "" {
+		err = r.e.expectRestart(ctx, course.Restarts)
+	}
 	if err != nil {
 		w.refuse(err.Error())
 		return "", 0, false

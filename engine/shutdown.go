@@ -44,7 +44,8 @@ func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
 
 // handOver is the last event of a process that leaves the run unfinished.
 func (e *Engine) handOver(ctx context.Context) error {
-	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), "", "", event.HandedOver{BeginBy: e.cfg.BeginBy}); err != nil {
+	last := event.HandedOver{BeginBy: e.cfg.BeginBy, Restart: e.restartingMachine()}
+	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), "", "", last); err != nil {
 		return &UnrecordedError{err}
 	}
 	return ErrHandedOver

@@ -208,6 +208,8 @@ type (
 	HandedOver struct {
 		// BeginBy is the end of the schedule's window, if the run has one.
 		BeginBy time.Time `json:"begin_by,omitzero"`
+		// Restart names the controller's machine if the run itself restarts it. The run then continues without a person.
+		Restart string `json:"restart,omitempty"`
 	}
 	// StageStarted is a named part of a script that begins. Its name is unique in the run.
 	StageStarted struct {

@@ -65,6 +65,8 @@ type Course struct {
 	Rounds int
 	// Impact is that of the whole block: how long it takes, and every guest that stops in it.
 	Impact Impact
+	// Restarts names the machine that pxrun runs on, if the next turn may restart it without notice: see Restartable.
+	Restarts string
 	// Showing is the course for people and programs: who moves where and why, what is left, what stops.
 	Showing *Showing
 }

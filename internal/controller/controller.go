@@ -54,6 +54,11 @@ type Controller struct {
 	// while it runs. Afterwards Approve answers the run's questions, and Cancel stops it.
 	Detach func(run *journal.Run) error
 
+	// Boot resumes a run that restarts this machine; nil if nothing can. With Supervised no run needs it: the service that
+	// has started this process does that.
+	Boot       Boot
+	Supervised bool
+
 	// Now dates events and records. Clock paces the engine, and Jobs the detached jobs; their zero values use the system's time.
 	Now   func() time.Time
 	Clock engine.Clock
@@ -103,6 +108,8 @@ type Interrupts struct {
 	working atomic.Bool
 	// HandsOver says that a signal means a shutdown of the machine: no person sits in front of this process.
 	HandsOver atomic.Bool
+	// ExpectsRestart says that the run restarts this machine: SIGTERM then hands over, and a lost terminal means nothing.
+	ExpectsRestart atomic.Bool
 
 	shutdown chan struct{}
 	once     sync.Once

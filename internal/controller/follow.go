@@ -104,7 +104,7 @@ func (f *follower) follow(ctx context.Context, word string) error {
 	for {
 		var unread error // nodes restart during a run, so this matters only once the last heartbeat has expired
 		pause := followLocal
-		if onOtherController(run) && f.pull != nil {
+		if (onOtherController(run) || f.awaitsRestart(run)) && f.pull != nil {
 			pause = followRemote
 			if unread = f.pull(); unread != nil && !inconclusive(unread) {
 				return unread
@@ -114,7 +114,7 @@ func (f *follower) follow(ctx context.Context, word string) error {
 			return err
 		}
 		switch {
-		case run.State == journal.Running:
+		case run.State == journal.Running, f.awaitsRestart(run):
 		case f.done == nil && unread != nil:
 			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot tell whether run %s is still running: %w", run.ID, unread))
 		default:
@@ -158,7 +158,17 @@ func (f *follower) advance(ctx context.Context) (journal.Info, error) {
 			return tail.Info, err
 		}
 	}
+	if f.awaitsRestart(tail.Info) {
+		f.offset = 0 // another controller's copy may replace the journal
+	}
 	return tail.Info, nil
+}
+
+// awaitsRestart reports whether the run has restarted its own machine, and its next process will be seen from here.
+func (f *follower) awaitsRestart(run journal.Info) bool {
+	last, ok := f.last.Body.(event.HandedOver)
+	visible := run.HandedOver != nil && run.Remote == nil || f.pull != nil && (run.Schedule != "" || run.Remote != nil)
+	return ok && last.Restart != "" && visible && f.c.Now().Sub(f.last.Time) < restartWithin
 }
 
 func (f *follower) result(run journal.Info) error {

@@ -49,7 +49,7 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 // noteHandover marks a run that a person started and that was handed over, so that the server finds it after the restart.
 func (s *session) noteHandover() {
 	h := s.run.History().HandedOver
-	if h == nil || s.req.Schedule != "" {
+	if h == nil || s.req.Schedule != "" || s.run.Meta().HandedOver != nil { // a restart has marked it
 		return
 	}
 	if err := s.run.Update(func(m *journal.Meta) { m.HandedOver = &journal.Handover{At: s.c.Now(), BeginBy: h.BeginBy} }); err != nil {

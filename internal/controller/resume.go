@@ -148,6 +148,9 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
 		return err
 	}
+	if err := s.awaitController(ctx, record.Meta, record.History); err != nil {
+		return err
+	}
 	if err := s.awaitCeph(ctx, record.History); err != nil {
 		return err
 	}
@@ -180,8 +183,12 @@ func (s *session) noteResumption(run *journal.Run) error {
 	if err != nil {
 		return err
 	}
+	if err := s.c.removeUnit(run.Meta()); err != nil {
+		s.c.View.Warn(err.Error()) // the unit will find nothing to do
+	}
+	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover}
 	return run.Update(func(m *journal.Meta) {
-		m.Resumed = append(slices.Clone(m.Resumed), journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule})
+		m.Resumed = append(slices.Clone(m.Resumed), resumed)
 		if m.HandedOver = nil; m.Remote == nil {
 			return
 		}

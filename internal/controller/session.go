@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,20 +22,21 @@ import (
 
 // session is one run: what was loaded, the connections, and the engine with its listeners.
 type session struct {
-	c        *Controller
-	req      Request
-	doc      *runbooks.Document
-	book     *engine.Runbook
-	net      Network
-	bus      *event.Bus
-	engine   *engine.Engine
-	signals  *Interrupts
-	mirror   *records.Mirror // nil unless the run is recorded
-	detacher *detacher       // nil for a run in the foreground
-	reverted []journal.Meta  // the runs whose temporary changes this one reverts
-	run      *journal.Run    // nil unless the run is recorded
-	source   string          // digest of the files; "" unless the plan is saved or recorded
-	recorded bool            // the run is in the journal and ends with a summary
+	c         *Controller
+	req       Request
+	doc       *runbooks.Document
+	book      *engine.Runbook
+	net       Network
+	bus       *event.Bus
+	engine    *engine.Engine
+	signals   *Interrupts
+	mirror    *records.Mirror // nil unless the run is recorded
+	detacher  *detacher       // nil for a run in the foreground
+	reverted  []journal.Meta  // the runs whose temporary changes this one reverts
+	run       *journal.Run    // nil unless the run is recorded
+	source    string          // digest of the files; "" unless the plan is saved or recorded
+	recorded  bool            // the run is in the journal and ends with a summary
+	restarter *restarter      // nil until the engine is made
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
 }
@@ -137,7 +139,8 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
-	cfg.Secrets = s.c.Secrets
+	s.restarter = &restarter{s: s}
+	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Tested = s.req.Tested
 	cfg.FinishBegun = s.req.unattended()
@@ -196,6 +199,10 @@ func (s *session) Close() error {
 
 // closing ends a session and keeps the first error. The exit code of a recorded run describes the hosts, so a lost log is only a warning.
 func closing(s *session, err error) error {
+	if s.restarter.finish() {
+		err = Exit(engine.ExitRestarting)
+		defer s.c.View.Info(fmt.Sprintf("To follow it once this machine is back: pxrun runs follow %s%s", s.run.ID(), s.c.Hint(s.req)))
+	}
 	if s.run != nil {
 		s.run.SetExit(ExitCode(err))
 	}

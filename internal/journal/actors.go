@@ -12,6 +12,8 @@ type Resumption struct {
 	Controller string    `json:"controller"`
 	// Schedule is "" if the person in Controller resumed.
 	Schedule string `json:"schedule,omitempty"`
+	// Automatic says that the controller went on by itself after a boot.
+	Automatic bool `json:"automatic,omitempty"`
 }
 
 // By names the person or schedule that started the run, and those that resumed it.

@@ -85,6 +85,8 @@ type Handover struct {
 	At time.Time `json:"at"`
 	// BeginBy is the end of its window, if it has one.
 	BeginBy time.Time `json:"begin_by,omitzero"`
+	// Unit says that a unit of its own resumes the run at the next boot.
+	Unit bool `json:"unit,omitempty"`
 }
 
 // Ended is how a run ended, so that a list of runs need not read journals.

@@ -198,7 +198,7 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 			return []Message{m}
 		}
 	case event.HandedOver:
-		if !t.scheduled() && t.shared() { // no other controller looks for it
+		if !t.scheduled() && t.shared() && b.Restart == "" { // no other controller looks for it
 			m := t.handedOver()
 			m.ID = fmt.Sprintf("%s/handover/%d", t.id, t.attempts)
 			return []Message{m}

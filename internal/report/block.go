@@ -51,6 +51,9 @@ func (t transcript) turn(e event.Event) []string {
 	case event.Inherited:
 		return t.remark(e, caution, "run "+b.From+" has left an approval, a soak or tasks between hosts owed, which binds this run")
 	case event.HandedOver:
+		if b.Restart != "" {
+			return t.remark(e, caution, "Handed over for the restart of "+b.Restart+", where pxrun runs. The run continues by itself.")
+		}
 		return t.remark(e, caution, "Handed over; nothing was reverted. To go on: pxrun resume "+e.Run)
 	case module.Moved:
 		text := fmt.Sprintf("%s: %s → %s", b.Guest, b.From, b.To)

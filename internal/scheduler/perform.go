@@ -44,7 +44,12 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		renewer.Wait() // a renewal under way would bring the claim back
 	}
 	if handedOver {
-		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Expires, e.Claim.HandedOver = now, true })
+		w.restarting = controller.ExitCode(failure) == engine.ExitRestarting
+		err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Expires, e.Claim.HandedOver = now, true })
+		if w.restarting && claim.StartedBy != "" {
+			return failure
+		}
+		return err
 	}
 	if o.Status == "" { // the claim expires, and the run gets another try
 		if failure == nil {

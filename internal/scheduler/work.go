@@ -28,6 +28,8 @@ type worker struct {
 	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
 	removed    string
 	needsSweep bool
+	// restarting says that the run has ordered a restart of this machine.
+	restarting bool
 }
 
 // worker connects to nothing yet. Its board must be closed.
@@ -40,6 +42,8 @@ const (
 	// watchEvery and watchFor pace the watch over a claim that is about to expire, and over the lease of its run.
 	watchEvery = 5 * time.Second
 	watchFor   = 3 * time.Minute
+	// goingDown is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
+	goingDown = 45 * time.Second
 )
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
@@ -81,7 +85,9 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		var d schedule.Decision
 		w.failing = c.Failing
 		d, err = follow(ctx, due)
-		c.Failing = w.failing
+		if c.Failing = w.failing; w.restarting {
+			d.Until = w.c.Now().Add(goingDown)
+		}
 		if w.outbox.Due() {
 			w.outbox.Flush(ctx)
 		}

@@ -42,7 +42,7 @@ const runsText = `# Part of the pxrun package. The runs of pxrun-serve.service o
 Description=pxrun runs hand over at shutdown
 Documentation=man:pxrun-runs-hand-over(1)
 Wants=network-online.target
-After=network-online.target nss-user-lookup.target remote-fs.target
+After=network-online.target nss-user-lookup.target remote-fs.target ` + nodeServices + `
 
 [Service]
 Type=oneshot

@@ -15,7 +15,7 @@ const serviceText = `# Written by "pxrun schedule install". Make changes with "s
 [Unit]
 Description=pxrun schedules of %[2]s
 Wants=network-online.target
-After=network-online.target time-sync.target nss-user-lookup.target remote-fs.target
+After=network-online.target time-sync.target nss-user-lookup.target remote-fs.target ` + nodeServices + `
 StartLimitIntervalSec=0
 # Also refuses restarts, such as needrestart's after an upgrade of pxrun, which would interrupt a run.
 RefuseManualStart=yes
@@ -35,7 +35,7 @@ LogLevelMax=notice
 
 ` + sandboxText + specPrefix + "%[4]s\n"
 
-const sandboxText = `# No ProcSubset: pxrun reads the boot ID, so that it never restarts the node that it runs on.
+const sandboxText = `# No ProcSubset: pxrun reads the boot ID, to recognize the node that it runs on.
 UMask=0077
 CapabilityBoundingSet=
 NoNewPrivileges=yes

@@ -9,6 +9,9 @@ import (
 )
 
 // All returns the modules of this package.
-func All() []module.Module {
-	return []module.Module{drain(ownBootID(os.ReadFile), ownMachine(os.ReadFile)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(), upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(os.ReadFile))}
+func All() []module.Module { return AllOn(os.ReadFile) }
+
+// AllOn is All for a pxrun whose own machine has the files that read gives.
+func AllOn(read func(name string) ([]byte, error)) []module.Module {
+	return []module.Module{drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(), upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read))}
 }

@@ -36,7 +36,7 @@ type drainArgs struct {
 	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations from the node; half as many to each target. 0 uses the datacenter's max_workers."`
 	Bwlimit    int                `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes that go first." example:"[cluster.lab.pve3]"`
-	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if it may need a restart; it goes last. The module reboot never restarts it."`
+	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if the run could not continue after its restart. The module reboot then refuses the restart."`
 
 	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. One that does not is left running, and work on the node does not start."`
 	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to move."`
@@ -115,7 +115,7 @@ type drainOut struct {
 // drainer is the module with what it knows of the machine that pxrun runs on.
 type drainer struct {
 	ownBootID func() string
-	// ownMachine is the machine's identity (its SMBIOS UUID), by which the guest that pxrun runs in is found; "" if it cannot be told.
+	// ownMachine lists the machine's identities, by which the guest that pxrun runs in is found; "" if it cannot be told.
 	ownMachine func() string
 }
 

@@ -51,6 +51,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		c.Takes[node] = time.Duration(seconds * float64(time.Second))
 	}
 	c.Order = slices.Concat(clean, c.Order)
+	announceOwn(&c, s.Own, r)
 	if !r.Planning && len(clean) > 0 {
 		// They take nothing away, and give back what the others need.
 		c.Next, c.Why = clean[:1], ""
@@ -143,7 +144,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	if r.Percent > 0 {
 		s.Max = rolling.Limit{Percent: r.Percent, PerSite: r.PerSite}
 	}
-	s.Own = d.own(w, args)
+	s.Own = d.own(ctx, t, w, r, args)
 	var asked []string
 	for _, name := range left {
 		if !slices.Contains(r.Away, name) && !slices.Contains(r.Failed, name) {
@@ -205,26 +206,6 @@ func newest(a, b string) string {
 	return a
 }
 
-// own is where pxrun itself runs.
-func (d drainer) own(w *world, args blockArgs) rolling.Own {
-	var own rolling.Own
-	if id := d.ownBootID(); id != "" {
-		for _, s := range w.states {
-			if s.BootID == id {
-				own.Node, own.Allow = s.Host, args.of(s.Host).AllowOwn
-			}
-		}
-	}
-	if uuid := d.ownMachine(); uuid != "" {
-		for _, g := range w.Site.Guests {
-			if g.UUID == strings.ToLower(uuid) {
-				own.Guest = g.ID
-			}
-		}
-	}
-	return own
-}
-
 // siteOf is the place that a host stands in: vars = { site = "a" } in the inventory.
 func siteOf(h inventory.Host) string {
 	v, ok := h.Vars["site"]
@@ -283,15 +264,4 @@ func showingOf(p rolling.Proof) *module.Showing {
 		s.Tables = append(s.Tables, table)
 	}
 	return s
-}
-
-// ownMachine is the identity of the machine that pxrun runs on, as its board tells it.
-func ownMachine(read func(string) ([]byte, error)) func() string {
-	return func() string {
-		text, err := read("/sys/class/dmi/id/product_uuid")
-		if err != nil {
-			return "" // a container, or not allowed to know
-		}
-		return strings.TrimSpace(string(text))
-	}
 }

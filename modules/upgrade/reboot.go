@@ -126,14 +126,21 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	return s, nil
 }
 
-// own refuses to let pxrun restart itself.
-func (r rebooter) own(host string, s start) *module.Refusal {
-	if own := r.ownBootID(); own == "" || own != s.BootID {
+// isOwn reports whether pxrun runs on the node.
+func (r rebooter) isOwn(s start) bool { return s.BootID != "" && s.BootID == r.ownBootID() }
+
+// refuseOwn refuses to restart the node that pxrun runs on, unless the run continues afterwards.
+func (r rebooter) refuseOwn(ctx context.Context, t module.Target, host string, s start) *module.Refusal {
+	if !r.isOwn(s) {
+		return nil
+	}
+	err := module.CanRestart(ctx, t)
+	if err == nil {
 		return nil
 	}
 	return &module.Refusal{
-		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it", Want: "pxrun on another machine, where it can wait for the node and continue",
-		Look: "hostname", Fix: "run pxrun elsewhere, or restart this node by hand when it is empty",
+		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it, and could not continue afterwards: " + err.Error(),
+		Want: "a run that can be resumed after the boot", Look: "hostname", Fix: "remove that cause, or run pxrun on another machine",
 	}
 }
 
@@ -150,7 +157,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	}
 	if next.restart {
 		refusals := alone(t, host)
-		if own := r.own(host, s); own != nil {
+		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {
 				own.Override = `mode = "never", which restarts no node`
 			}
@@ -166,6 +173,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 			return nil, refusals
 		}
 	}
+	next.own = r.isOwn(s)
 	return changesOf(host, s, args, next), nil
 }
 
@@ -225,6 +233,7 @@ type decision struct {
 	restart, pin, unpin bool
 	reasons             []string
 	predicted           string
+	own                 bool // pxrun runs on the node
 }
 
 // decide looks at the reasons, and at what earlier attempts have left.
@@ -290,7 +299,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			Summary: "restart " + host + ": " + strings.Join(d.reasons, "; "),
 			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
-			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args) },
+			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d.own) },
 		}
 		if d.predicted != "" {
 			c.Summary, c.Before, c.After = "restart "+host+" if the installed packages require it", nil, nil

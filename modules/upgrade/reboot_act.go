@@ -19,7 +19,7 @@ import (
 )
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
-func restart(ctx context.Context, t module.Target, host string, args rebootArgs) error {
+func restart(ctx context.Context, t module.Target, host string, args rebootArgs, own bool) error {
 	s, err := readStart(ctx, t, host, boot.Probe)
 	if err != nil {
 		return module.Untouched(err)
@@ -48,7 +48,10 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs)
 	if s.Doubt() != "" { // and decided: the boot loader chooses
 		expect = ""
 	}
-	if err := send(ctx, t, host, s, expect, o.Stay); err != nil {
+	if run, ok := t.(module.Restartable); ok && own {
+		return run.Restart(ctx, host, func() error { return send(ctx, t, host, s, expect, o.Stay, handOverDelay) })
+	}
+	if err := send(ctx, t, host, s, expect, o.Stay, replyDelay); err != nil {
 		return err
 	}
 	t.Log(host, "restarting")
@@ -77,7 +80,10 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 	return nil
 }
 
-// sendScript restarts the node ($1: the boot id that it must still have) in two seconds, so that this command ends in order. The
+// The seconds until a restart begins: for the command to end in order, or for the run to be handed over too.
+const replyDelay, handOverDelay = "2", "20"
+
+// sendScript restarts the node ($1: the boot id that it must still have) in $6 seconds. The
 // note comes first. The reboot follows the node's HA shutdown policy, and guests are shut down in order (reference §7.5).
 // Without AccuracySec the timer fires up to a minute after the gates were read (systemd.timer(5)).
 const sendScript = guest.RunningFunc + `set -e
@@ -92,11 +98,11 @@ f=` + sentFile + `
 printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nat %s\n' "$2" "$1" "$3" "$4" "$(date +%s.%N)" >"$f.new"
 sync
 mv "$f.new" "$f"
-systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active=2 --timer-property=AccuracySec=100ms systemctl reboot`
+systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms systemctl reboot`
 
-func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string) error {
+func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string, delay string) error {
 	err := runOn(ctx, t, host, "restart", transport.Command{
-		Script: sendScript, Argv: []string{s.BootID, t.Run(), s.Running, expect, strings.Join(stay, " ")}, Mutates: true, Timeout: time.Minute,
+		Script: sendScript, Argv: []string{s.BootID, t.Run(), s.Running, expect, strings.Join(stay, " "), delay}, Mutates: true, Timeout: time.Minute,
 	})
 	if _, lost := errors.AsType[*transport.LostError](err); lost {
 		return nil // whether it restarts is seen from outside

@@ -134,7 +134,7 @@ runbook "rolling_upgrade" {
   argument "allow_own" {
     type        = bool
     default     = false
-    description = "Drain the node that pxrun runs on, last; a restart of it is still refused, so set reboot to never"
+    description = "Drain the node that pxrun runs on even if the run could not continue after its reboot, which is then refused"
   }
   argument "soak" {
     type        = string

@@ -129,6 +129,9 @@ func (g *Guest) hardware(values map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		value := values[key]
 		if netKey.MatchString(key) {
+			if mac := config.ParseProperties(value, "model")["hwaddr"]; mac != "" {
+				g.MACs = append(g.MACs, strings.ToLower(mac))
+			}
 			if bridge := config.ParseProperties(value, "model")["bridge"]; bridge != "" && !slices.Contains(g.Bridges, bridge) {
 				g.Bridges = append(g.Bridges, bridge)
 			}

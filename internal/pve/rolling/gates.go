@@ -238,18 +238,29 @@ func (m *sim) headroom() (all []Headroom, least Headroom) {
 // own is what is wrong with taking the node away on which pxrun runs itself.
 func (m *sim) own(at int, plans []Plan) *Block {
 	p := &m.places[at]
-	if p.name == m.s.Own.Node && p.node.Work.Reboot != No && !m.s.Own.Allow {
+	own := m.s.Own
+	stuck := func(saw string) *Block {
 		return &Block{
-			Gate: OwnGate, Saw: "pxrun itself runs on this node, and would end when it restarts", Want: "pxrun on another machine", Look: "hostname",
-			Fix: "run pxrun on another machine, or leave this node out with --limit",
+			Gate: OwnGate, Saw: saw + ", and could not continue after its restart: " + own.Obstacle,
+			Want: "a run that can be resumed after the boot", Look: "hostname",
+			Fix: "remove that cause, run pxrun on another machine, or leave this node out with --limit",
 		}
 	}
+	if p.name == own.Node && !own.Container && p.node.Work.Reboot != No && own.Obstacle != "" && !own.Allow {
+		return stuck("pxrun itself runs on this node")
+	}
 	for _, g := range plans {
-		if g.ID == m.s.Own.Guest && g.ID != 0 && (g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart) {
+		switch {
+		case g.ID != own.Guest || g.ID == 0:
+		case g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart && !own.Container:
 			return &Block{
-				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that migrates live",
-				Look: fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID), Fix: "run it from elsewhere",
+				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that migrates",
+				Look: fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID), Fix: "let the guest migrate, or run pxrun on a node",
 			}
+		case g.Way == guest.Restart && own.Obstacle != "":
+			b := stuck("pxrun itself runs in this container")
+			b.Guest = g.Guest
+			return b
 		}
 	}
 	return nil

@@ -117,10 +117,12 @@ func TestWherePxrunItselfRuns(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib)
 	w.s.Own.Node = "pve2"
+	require.Empty(t, w.prove().Blocks, "the run continues after the boot")
+	w.s.Own.Obstacle = "no systemd"
 	p := w.prove()
 	require.Len(t, p.Blocks, 1)
 	require.Equal(t, OwnGate, p.Blocks[0].Gate)
-	require.Equal(t, "pve2: pxrun itself runs on this node, and would end when it restarts", p.Blocks[0].String())
+	require.Equal(t, "pve2: pxrun itself runs on this node, and could not continue after its restart: no systemd", p.Blocks[0].String())
 	require.Equal(t, "pve2", p.Order[2])
 	require.Empty(t, p.Against("pve1"))
 	require.Len(t, p.Against("pve2"), 1)

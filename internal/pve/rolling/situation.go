@@ -184,7 +184,11 @@ type Own struct {
 	// Node is the node on which it runs as a program, Guest the guest in which it does.
 	Node  string
 	Guest int
-	// Allow lets its own node go, last: the run has to be resumed by hand.
+	// Container says that the guest is one. Node is then the node that it runs on.
+	Container bool
+	// Obstacle is why the run could not continue after a restart of that machine; "" if it could.
+	Obstacle string
+	// Allow lets its own node be drained in spite of an obstacle.
 	Allow bool
 }
 

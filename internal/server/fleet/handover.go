@@ -19,7 +19,7 @@ func (f *Fleet) continueHandedOver() {
 	}
 	for _, info := range runs {
 		h := info.HandedOver
-		if h == nil || info.State != journal.Interrupted || info.Remote != nil || f.now().Sub(h.At) > continueWithin {
+		if h == nil || h.Unit || info.State != journal.Interrupted || info.Remote != nil || f.now().Sub(h.At) > continueWithin {
 			continue
 		}
 		order, err := f.resumeOrder(info.ID)

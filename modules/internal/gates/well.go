@@ -53,6 +53,7 @@ type WellOptions struct {
 // harmlessUnits fail on many hosts and say nothing about a node.
 var harmlessUnits = []string{
 	"apt-daily*.service", "e2scrub*", "fstrim.service", "logrotate.service", "man-db.service", "pve-daily-update.service", "smartmontools.service", "systemd-networkd-wait-online.service",
+	"pxrun-schedule-*.service", // a tick fails while its node has no quorum, as after each boot
 }
 
 // networkScript names the interfaces that are to be brought up at the start, and those that are there.

@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Restarter lets a run continue after a restart of the machine that it runs on.
+type Restarter interface {
+	// Check says why the run could not continue; nil if it could. It changes nothing, and is called often.
+	Check(ctx context.Context) error
+	// Prepare arranges for a later process to continue the run, unless this one ends it. It may be called again.
+	Prepare(ctx context.Context) error
+	// HandOver closes Config.Shutdown.
+	HandOver()
+}
+
+var _ module.Restartable = (*target)(nil)
+
+// CanRestart implements module.Restartable.
+func (t *target) CanRestart(ctx context.Context) error {
+	if t.e.cfg.Restarter == nil {
+		return module.ErrNoRestart
+	}
+	return t.e.cfg.Restarter.Check(ctx)
+}
+
+// Restart implements module.Restartable.
+func (t *target) Restart(ctx context.Context, machine string, order func() error) error {
+	if !t.acts {
+		return fmt.Errorf("%s cannot be restarted while planning", machine)
+	}
+	if err := t.e.expectRestart(ctx, machine); err != nil {
+		return module.Untouched(err)
+	}
+	if err := order(); err != nil {
+		return err
+	}
+	t.e.cfg.Restarter.HandOver()
+	t.run.stop(ErrHandedOver) // before the change ends, or it would count as a failure
+	return ErrHandedOver
+}
+
+// expectRestart prepares the run for the end of its process.
+func (e *Engine) expectRestart(ctx context.Context, machine string) error {
+	err := module.ErrNoRestart
+	if e.cfg.Restarter != nil {
+		err = e.cfg.Restarter.Prepare(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("pxrun runs on %s, and could not continue after its restart: %w", machine, err)
+	}
+	e.restarting.Store(&machine)
+	return nil
+}
+
+// restartingMachine names the machine of this process if the run is about to restart it; else it is "".
+func (e *Engine) restartingMachine() string {
+	if machine := e.restarting.Load(); machine != nil {
+		return *machine
+	}
+	return ""
+}

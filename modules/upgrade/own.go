@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// own is where pxrun itself runs, and whether the run could continue after a restart of that.
+func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Roll, args blockArgs) rolling.Own {
+	var own rolling.Own
+	if id := d.ownBootID(); id != "" {
+		for _, s := range w.states {
+			if s.BootID == id {
+				own.Node = s.Host
+			}
+		}
+	}
+	ids := strings.Fields(strings.ToLower(d.ownMachine()))
+	for _, g := range w.Site.Guests {
+		isOwn := slices.Contains(ids, g.UUID) || slices.ContainsFunc(g.MACs, func(mac string) bool { return slices.Contains(ids, mac) })
+		if running, _ := w.Site.Runs(g); isOwn && (own.Guest == 0 || running) { // a copy may have the same identity
+			if own.Guest, own.Container = g.ID, g.Kind == guest.CT; own.Container {
+				own.Node = g.Node
+			}
+		}
+	}
+	h, inBlock := r.Find(own.Node)
+	if !inBlock {
+		return own
+	}
+	own.Allow = args.of(own.Node).AllowOwn
+	if work := workOf(h); own.Container || work.Reboot != rolling.No && !work.Manual {
+		if err := module.CanRestart(ctx, t); err != nil {
+			own.Obstacle = err.Error()
+		}
+	}
+	return own
+}
+
+// announceOwn adds to a course what it does to the machine that pxrun runs on.
+func announceOwn(c *module.Course, own rolling.Own, r module.Roll) {
+	h, inBlock := r.Find(own.Node)
+	if own.Obstacle != "" || !inBlock {
+		return
+	}
+	if own.Container { // HA or the release of any node may move it
+		c.Restarts = fmt.Sprintf("ct %d", own.Guest)
+	}
+	if !slices.Contains(c.Order, own.Node) {
+		return
+	}
+	var note string
+	switch work := workOf(h); {
+	case own.Container:
+		note = fmt.Sprintf("pxrun runs in %s, which restarts when it moves. The run continues by itself.", c.Restarts)
+	case work.Manual:
+		note = fmt.Sprintf("pxrun runs on %s. If you restart it, continue with: pxrun resume", own.Node)
+	case work.Reboot != rolling.No:
+		note = fmt.Sprintf("pxrun runs on %s. If that reboots, the run continues by itself.", own.Node)
+	default:
+		return
+	}
+	c.Showing.Lead = append(c.Showing.Lead, note)
+}
+
+// ownMachine lists the identities of the machine that pxrun runs on, separated by spaces: the UUID of its board, and its
+// MAC addresses. A container has only those, since LXC gives it a boot ID of its own.
+func ownMachine(read func(string) ([]byte, error)) func() string {
+	return func() string {
+		files := []string{"/sys/class/dmi/id/product_uuid"}
+		devices, _ := read("/proc/net/dev") // only Linux has it
+		for line := range strings.Lines(string(devices)) {
+			if name, _, ok := strings.Cut(line, ":"); ok {
+				files = append(files, "/sys/class/net/"+strings.TrimSpace(name)+"/address")
+			}
+		}
+		var ids []string
+		for _, file := range files {
+			if text, err := read(file); err == nil {
+				ids = append(ids, strings.TrimSpace(string(text)))
+			}
+		}
+		return strings.Join(ids, " ")
+	}
+}
