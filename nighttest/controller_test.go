@@ -29,7 +29,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var builtIn = module.NewRegistry(slices.Concat(ceph.All(), cluster.All(), ha.All(), major.All(), system.All(), upgrade.All())...)
+var builtIn = registryWith(upgrade.All())
+
+func registryWith(upgrades []module.Module) module.Registry {
+	return module.NewRegistry(slices.Concat(ceph.All(), cluster.All(), ha.All(), major.All(), system.All(), upgrades)...)
+}
 
 // controller is a machine with its own user, copy of the site and state folder.
 type controller struct {
@@ -38,6 +42,7 @@ type controller struct {
 	timer             bool
 	flags             []string     // of its ticks
 	onLine            func(string) // sees the output of its processes; may be nil
+	on                *computer    // nil outside the cluster
 	processes         conc.WaitGroup
 
 	mu          sync.Mutex
@@ -91,11 +96,15 @@ func (c *controller) must(args ...string) string {
 }
 
 func (c *controller) main(args []string, out io.Writer) int {
-	return cli.Main(args, cli.Streams{
+	streams := cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
 		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
 		Now:     time.Now, Dial: c.dial, Send: c.send, Spawn: c.spawn, Signals: c.listen,
-	})
+	}
+	if m := c.on; m != nil {
+		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), m, m.name
+	}
+	return cli.Main(args, streams)
 }
 
 // Write adds to the log that a failed test prints.

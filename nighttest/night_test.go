@@ -29,6 +29,8 @@ type night struct {
 	hosts       []string
 	labs        []*lab.Lab
 	controllers []*controller
+	machines    []*computer
+	container   bool // the first node of new clusters also runs ct 200
 	log         transcript
 
 	mu    sync.Mutex
@@ -80,6 +82,9 @@ func (n *night) skipTo(when string) {
 // step lets a second pass. At a full minute all timers fire at once.
 func (n *night) step() {
 	<-time.After(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+	for _, m := range n.machines {
+		m.power()
+	}
 	if time.Now().Second() == 0 {
 		for _, c := range n.controllers {
 			if c.timer {

@@ -88,11 +88,15 @@ func (n *night) cluster(name string, size int, updates ...string) {
 			formed.Guests[h.Name] = []guest.Spec{{ID: 100 + i, MemoryMiB: 4096, Running: true, Disks: []guest.Disk{{Storage: "san", SizeGiB: 8}}}}
 		}
 	}
+	if first := name + "1"; n.container {
+		ct := guest.Spec{ID: 200, Type: "lxc", MemoryMiB: 512, Running: true, Disks: []guest.Disk{{Storage: "san", SizeGiB: 8}}}
+		formed.Guests[first] = append(formed.Guests[first], ct)
+	}
 	formed.Corosync = "nodelist {\n" + nodes + "}\n\nquorum {\n  provider: corosync_votequorum\n}\n\ntotem {\n  cluster_name: " + name +
 		"\n  config_version: 3\n  interface {\n    linknumber: 0\n  }\n  secauth: on\n  version: 2\n}\n"
 	if len(formed.Guests) > 0 {
 		hosts = append(hosts, lab.HostSpec{Name: "nas", Address: subnet + "90", Exports: []storage.Export{{Kind: "nfs", Name: "/srv/san"}}})
-		formed.Files = map[string]string{"storage.cfg": "nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver " + subnet + "90\n\tcontent images\n"}
+		formed.Files = map[string]string{"storage.cfg": "nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver " + subnet + "90\n\tcontent images,rootdir\n"}
 	}
 	n.site += fmt.Sprintf("cluster %q {\n%s}\n", name, n.addLab("node", hosts, &formed))
 }
