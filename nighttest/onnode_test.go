@@ -217,7 +217,9 @@ func TestScenarioAMajorUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) 
 		n.threeNodes()
 		m := n.onNode("pve2", false)
 		wait := m.typed("apply", "major_upgrade", "--auto-approve", "--arg", "soak=0s", "--arg", `decided={ console = "yes", backups = "yes" }`)
-		n.until(func() bool { return n.drained("pve2") })
+		n.until(func() bool { return strings.Contains(n.log.String(), "an approval is needed") })
+		n.pass(time.Second)
+		m.must("approve")
 		code, out := wait()
 		require.Equal(t, 8, code, out)
 		code, out = m.follow()
@@ -229,7 +231,7 @@ func TestScenarioAMajorUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) 
 func TestScenarioAfterTheBootChangedFilesAreLeftToAPerson(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.threeNodes("kernel")
-		n.site += "runbook \"one\" {\n rolling \"r\" {\n over = [cluster.pve.pve1]\n task \"drain\" \"d\" {}\n" +
+		n.site += "runbook \"one\" {\n cluster = cluster.pve\n rolling \"r\" {\n over = [cluster.pve.pve1]\n task \"drain\" \"d\" {}\n" +
 			" task \"reboot\" \"b\" { mode = \"always\" }\n task \"release\" \"r\" {}\n}\n}\n"
 		m := n.onNode("pve1", false)
 		code, out := m.typed("apply", "one", "--auto-approve")()
@@ -277,7 +279,7 @@ func TestScenarioAnUpgradeTypedInAContainerContinuesAfterEachMove(t *testing.T) 
 			boot: func() string { return strings.Join(n.labs[0].Guests().Where(200), "") },
 		})
 		first := m.controller
-		first.typed(typedUpgrade...)
+		first.typed(slices.Concat(typedUpgrade, []string{"--arg", "containers=restart_container"})...)
 		n.until(func() bool { return n.drained("pve2") })
 		first.signal(syscall.SIGHUP) // its terminal is lost
 		n.until(func() bool { return m.restart == 2 })
