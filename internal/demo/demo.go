@@ -64,15 +64,17 @@ func (d demo) play(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, err := query[guest](ctx, d, guestList)
+	before, err := d.guests(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(d.out, "\n$ pxrun %s --auto-approve\n", upgrade)
-	if exit := d.command(ctx, d.args(upgrade+" --auto-approve"), d.out, true); exit != 0 {
-		return fmt.Errorf("the demo failed: the upgrade ended with exit status %d", exit)
+	for _, line := range []string{upgrade + " --auto-approve", guestList} {
+		fmt.Fprintf(d.out, "\n$ pxrun %s\n", line)
+		if exit := d.command(ctx, d.args(line), d.out, true); exit != 0 {
+			return fmt.Errorf("the demo failed: pxrun %s ended with exit status %d", line, exit)
+		}
 	}
-	after, err := query[guest](ctx, d, guestList)
+	after, err := d.guests(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,6 +133,14 @@ func query[T any](ctx context.Context, d demo, line string) ([]T, error) {
 		all = append(all, one)
 	}
 	return all, nil
+}
+
+func (d demo) guests(ctx context.Context) (all []guest, err error) {
+	objects, err := query[struct{ Guest guest }](ctx, d, guestList)
+	for _, o := range objects {
+		all = append(all, o.Guest)
+	}
+	return all, err
 }
 
 type guest struct {
