@@ -15,6 +15,17 @@ type RejectedError struct{ By string }
 
 func (e *RejectedError) Error() string { return "rejected by " + e.By }
 
+// ErrUnansweredInWindow ends a question that is still open at Config.BeginBy.
+var ErrUnansweredInWindow = errors.New("no approval before the end of the schedule's window")
+
+// WithinWindow limits the end of a question to Config.BeginBy.
+func WithinWindow(until, beginBy time.Time) time.Time {
+	if !beginBy.IsZero() && beginBy.Before(until) {
+		return beginBy
+	}
+	return until
+}
+
 // Owe binds the run to what an earlier run has left owed: see event.Terms.Owed. Call it between Plan and Apply, or
 // before Series.Do. Tasks between hosts that are owed are only in plans that are made afterwards.
 func (e *Engine) Owe(ctx context.Context, owed event.Inherited) error {
@@ -77,7 +88,9 @@ func (g *rolling) obey(ctx context.Context, v verdict) {
 	case awaitWindow:
 		g.awaitWindow(ctx, v.until)
 	case askApproval:
-		if err := g.ask(ctx, v.host, v.ask); err != nil {
+		if err := g.ask(ctx, v.host, v.ask); errors.Is(err, ErrUnansweredInWindow) {
+			g.w.postpone(fmt.Sprintf("%s was not started: %v, %s", v.host, err, stamp(v.ask.Until)))
+		} else if err != nil {
 			g.w.refuse(fmt.Sprintf("%s was not started: %v", v.host, err))
 		}
 	case postponeRest:
@@ -150,6 +163,9 @@ func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
 	waiting, stop := g.r.untilStopped(ctx)
 	defer stop()
 	expired := errors.New("no approval within " + g.b.pauseLimit().String())
+	if q.Until.Equal(e.cfg.BeginBy) {
+		expired = ErrUnansweredInWindow
+	}
 	waiting, cancel := context.WithTimeoutCause(waiting, q.Until.Sub(e.cfg.Clock.Now()), expired)
 	defer cancel()
 	return e.ask(waiting, host, q, func(body event.Body) { g.record(ctx, host, body) })

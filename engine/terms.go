@@ -77,7 +77,10 @@ func (p position) decide() verdict {
 	}
 	if h, found := p.terms.Find(p.stillAsked); found && p.needsApproval(own) {
 		again := *h.Attempt.Question
-		again.Again = true
+		if again.Again = true; !p.unattended { // the window of an earlier process does not bind a person
+			again.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
+		}
+		again.Until = WithinWindow(again.Until, p.beginBy)
 		return verdict{action: askApproval, host: h.Host, ask: again}
 	}
 	if v := p.inTime(); v.action != proceed {
@@ -128,7 +131,8 @@ func (p position) question() event.Paused {
 	if p.block.Pause != BeforeHost {
 		releases = append(releases, without(p.left, p.host)...)
 	}
-	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: p.now.Add(p.block.pauseLimit())}
+	until := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
+	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: until}
 	q.Reason = "an approval is needed before " + strings.Join(releases, ", ")
 	if h, rejected := p.rejection(); rejected {
 		q.Reason += fmt.Sprintf("; it lifts the rejection by %s", h.RejectedBy)

@@ -111,11 +111,18 @@ func (d *detacher) Close() error {
 func (d *detacher) approve(ctx context.Context, question string) error {
 	s := d.s
 	d.asked++
-	paused := event.Paused{Reason: `a task asks "` + question + `"`, Answer: "pxrun approve " + s.run.ID(), Until: s.c.Now().Add(taskApprovalLimit)}
+	until, expired := engine.WithinWindow(s.c.Now().Add(taskApprovalLimit), s.req.BeginBy), errors.New("no approval within a day")
+	if until.Equal(s.req.BeginBy) {
+		expired = engine.ErrUnansweredInWindow
+	}
+	if !s.c.Now().Before(until) {
+		return expired
+	}
+	paused := event.Paused{Reason: `a task asks "` + question + `"`, Answer: "pxrun approve " + s.run.ID(), Until: until}
 	if err := s.bus.Emit(ctx, "", "", paused); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, taskApprovalLimit, errors.New("no approval within a day"))
+	ctx, cancel := context.WithTimeoutCause(ctx, until.Sub(s.c.Now()), expired)
 	defer cancel()
 	by, err := s.consent(s.run)(ctx, engine.PausePoint{Host: "the next task", Number: taskQuestionBase + d.asked})
 	if err != nil {
