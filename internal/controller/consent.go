@@ -48,6 +48,24 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	return id, q, err
 }
 
+// Asks is the open question of a live run, as far as the store knows; "" if it has none.
+func (c *Controller) Asks(id string) string {
+	store, err := c.Store()
+	if err != nil {
+		return ""
+	}
+	q, waits := store.Waiting(id)
+	if !waits {
+		return ""
+	}
+	if record, err := store.Load(id); err == nil {
+		if asked := record.History.Terms.Of(q.Block, q.Host).Attempt.Question; asked != nil {
+			return asked.Reason
+		}
+	}
+	return "an approval is needed before " + q.Hosts()
+}
+
 var errNobodyWaits = Invalid("no run waits for an approval\nSee: pxrun runs")
 
 // openQuestion is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it

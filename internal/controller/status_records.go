@@ -40,6 +40,14 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 			status.Left, status.Err = m.leftInCluster(s.Site, cluster)
 		}
 	}
+	for _, id := range seen.Unsettled() {
+		if asks := m.c.Asks(id); asks != "" {
+			warn(pve.Finding{
+				Check: "question", Saw: "run " + id + " waits: " + asks, Look: "pxrun runs show " + id,
+				Remedy: "answer it: pxrun approve " + id + m.c.Hint(s.Request),
+			})
+		}
+	}
 	if waiting := m.undelivered(s, cluster, seen); len(waiting) > 0 {
 		warn(pve.Finding{
 			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,

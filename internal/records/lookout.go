@@ -2,6 +2,8 @@ package records
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -47,6 +49,13 @@ func (l *Lookout) News(store *journal.Store) (ids []string) {
 		}
 	}
 	return ids
+}
+
+// Unsettled are the runs that were seen, in the order of their IDs. Those that are under way are among them.
+func (l *Lookout) Unsettled() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Keys(l.unsettled))
 }
 
 type looking struct {

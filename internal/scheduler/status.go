@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -74,15 +73,10 @@ func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *sche
 	if !claim.Live(now) || claim.Run == "" {
 		return ""
 	}
-	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run)
-	if err != nil {
+	if _, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
 		return ""
 	}
-	h, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil })
-	if !open {
-		return ""
-	}
-	return h.Attempt.Question.Reason
+	return s.c.Asks(claim.Run)
 }
 
 // State is one word for the state of the schedule, and a phrase with the details.
