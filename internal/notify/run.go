@@ -3,6 +3,7 @@ package notify
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -39,10 +40,12 @@ type tracker struct {
 	failed    bool // an earlier attempt ended badly
 	reverted  int
 	nodesDone []string
-	down      []string                     // hosts, in this attempt
-	kept      map[module.KeptFile][]string // hosts
-	rebootDue map[string]string            // reason by host
-	rejected  string                       // by whom, in this attempt
+	// earlier is the work of the attempts before this one, and current that of this one so far.
+	earlier, current work
+	down             []string                     // hosts, in this attempt
+	kept             map[module.KeptFile][]string // hosts
+	rebootDue        map[string]string            // reason by host
+	rejected         string                       // by whom, in this attempt
 	// shown are all packages that were ever in a host's set, and packages the latest sets.
 	shown    map[event.TaskHost][]string
 	packages event.Packages
@@ -51,6 +54,14 @@ type tracker struct {
 	attempts, ends int
 	questions      map[string]*question // by block and host
 	answered       []string             // IDs of the questions that have ended, until the sink takes them
+}
+
+// work is what one or more attempts have done.
+type work struct {
+	changes int
+	took    time.Duration
+	since   time.Time // of a single attempt
+	ended   bool
 }
 
 // question is the latest one about a host of a block.
@@ -63,7 +74,9 @@ func newTracker(r Run) *tracker {
 	t := &tracker{Run: r, kept: map[module.KeptFile][]string{}, rebootDue: map[string]string{}, questions: map[string]*question{}}
 	t.shown = map[event.TaskHost][]string{}
 	for _, e := range r.Past {
-		t.observe(e)
+		if t.observe(e); !t.current.since.IsZero() {
+			t.current.took = max(e.Time.Sub(t.current.since), 0)
+		}
 		if done, ok := e.Body.(event.RunDone); ok {
 			t.failed = Failure(done.Status)
 		}
@@ -126,7 +139,11 @@ func (t *tracker) observe(e event.Event) {
 	t.id = e.Run
 	switch b := e.Body.(type) {
 	case event.RunStarted:
-		t.opening, t.Runbook, t.Cluster, t.reverted = b, b.Runbook, b.Cluster, 0
+		if t.opening, t.Runbook, t.Cluster = b, b.Runbook, b.Cluster; t.current.ended {
+			t.reverted = 0
+		}
+		t.earlier = work{changes: t.earlier.changes + t.current.changes, took: t.earlier.took + t.current.took}
+		t.current = work{since: e.Time}
 		t.attempts, t.down, t.rejected = t.attempts+1, nil, ""
 	case event.Paused:
 		if b.Answer != "" {
@@ -138,13 +155,17 @@ func (t *tracker) observe(e event.Event) {
 		t.rejected = b.By
 		t.answer(b.Block + "/" + e.Host)
 	case event.RunDone:
-		t.ends++
+		t.ends, t.current.ended = t.ends+1, true
 		for about := range t.questions {
 			t.answer(about)
 		}
 	case event.ChangeStarted:
 		t.began = true
 		t.changed = t.changed || !b.Change.Asks && !b.Change.CacheOnly
+	case event.ChangeDone:
+		if b.Error == "" {
+			t.current.changes++
+		}
 	case event.UndoDone:
 		if b.Error == "" && !b.ByChange {
 			t.reverted++

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -99,6 +100,23 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		"Started by schedule night (pxrun@ops).",
 		"Details, on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
 	}, " / ")}, hear(t, run, attempt(event.ChangeStarted{}, done), "failed+leftover"))
+}
+
+func TestTheLastMessageCountsTheWorkOfAllProcesses(t *testing.T) {
+	minutes := func(events []event.Event) []event.Event {
+		for i := range events {
+			events[i].Time = time.Unix(int64(60*i), 0)
+		}
+		return events
+	}
+	made := event.ChangeDone{}
+	past := slices.Concat(minutes(attempt(made, event.UndoDone{}, made)), minutes(attempt(event.ChangeDone{Error: "cut off"}, made)))
+	done := event.RunDone{Status: event.Changed, Duration: time.Minute, Summary: event.Summary{
+		Steps: []event.StepSummary{{Hosts: []event.HostSummary{{Host: "pve2", Status: event.Changed, Done: []string{"x"}}}}},
+	}}
+	heard := hear(t, notify.Run{Schedule: "night", Past: past}, attempt(made, done), "done")
+	require.Len(t, heard, 1)
+	require.Contains(t, heard[0], "4 changes in 6m0s. / Temporary changes reverted: 1.")
 }
 
 func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {

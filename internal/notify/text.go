@@ -224,7 +224,7 @@ func (t *tracker) leftOut() (chores []chore) {
 
 // progress says how far the run got.
 func (t *tracker) progress(b event.RunDone) (lines []string) {
-	changes := 0
+	changes := t.earlier.changes
 	var open []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
@@ -241,7 +241,7 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 		lines = append(lines, "Not done: "+list(open, maxItems)+".")
 	}
 	if changes > 0 || t.reverted == 0 {
-		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), b.Duration.Round(time.Second)))
+		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), (t.earlier.took+b.Duration).Round(time.Second)))
 	}
 	if t.reverted > 0 {
 		lines = append(lines, fmt.Sprintf("Temporary changes reverted: %d.", t.reverted))
