@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,8 +49,8 @@ type request struct {
 	body        any               // an object, or a string that is sent as it is
 	// accepted recognizes the service's receipt in an answer with a status of 2xx.
 	accepted func(answer) bool
-	// seeOther lets a redirect to a page with the result count as a receipt.
-	seeOther bool
+	// redirects says which redirects are receipts; nil if none is.
+	redirects *redirects
 	// skipVerify names the URL's option that turns the check of the certificate off; "" if there is none.
 	skipVerify string
 }
@@ -114,17 +113,6 @@ func (r request) build(ctx context.Context) (*http.Request, error) {
 	return built, nil
 }
 
-// loginAddress finds the words of a login page's address, and the parameters that lead back from it.
-var loginAddress = regexp.MustCompile(
-	`(?i)\b((log|sign)[-_]?[io]n|oauth2?|authorize|sso|saml2?)\b|[?&](rd|next|redirect\w*|return\w*)=`)
-
-// leadsToLogin judges the target of a redirect. Words that the request's own address has say nothing.
-func (r request) leadsToLogin(location string) bool {
-	return slices.ContainsFunc(loginAddress.FindAllString(location, -1), func(word string) bool {
-		return !strings.Contains(r.url, word)
-	})
-}
-
 func (c *call) post(ctx context.Context, r request) error {
 	_, err := c.ask(ctx, r)
 	return err
@@ -152,6 +140,9 @@ func (c *call) ask(ctx context.Context, r request) (answer, error) {
 	body, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // what has arrived is judged
 	a := answer{text: strings.TrimSpace(strings.TrimPrefix(string(body), "\ufeff"))}
 	_ = json.Unmarshal([]byte(a.text), &a.fields) // not every answer is JSON
+	if c.redirectedToResult(ctx, r, response) {
+		return a, nil
+	}
 	return a, c.judge(r, response, a)
 }
 
@@ -186,17 +177,15 @@ func certificateAdvice(err error, option string) string {
 
 // judge returns nil if a response says that the message was accepted.
 func (c *call) judge(r request, response *http.Response, a answer) error {
-	code, location := response.StatusCode, response.Header.Get("Location")
-	// Google Apps Script answers 302 where it means 303.
-	result := code == http.StatusSeeOther && !r.leadsToLogin(location) ||
-		code == http.StatusFound && strings.HasPrefix(location, "https://script.googleusercontent.com/")
-	if code/100 == 2 && r.accepted(a) || r.seeOther && result {
+	code := response.StatusCode
+	if code/100 == 2 && r.accepted(a) {
 		return nil
 	}
 	text := strings.TrimSpace(fmt.Sprintf("the service answered %d %s", code, http.StatusText(code)))
 	switch {
 	case code/100 == 3:
 		text += ", a redirect that would lose the message: check the scheme, host and path, and that no login page is in the way"
+		text += c.redirectAdvice(r, response)
 	case a.isPage():
 		text += " with a web page: check the host and path"
 	case a.text != "":

@@ -113,6 +113,63 @@ func TestAWebhookMayRedirectToItsResultOrItsNewAddress(t *testing.T) {
 	}
 }
 
+func TestWhichRedirectsOfAWebhookAreReceipts(t *testing.T) {
+	n := newInternet(t)
+	pages := map[string]string{"/thanks": "<p>Thanks", "/gate": `<input type="password">`, "/app": "<title>Sign in</title>"}
+	for _, c := range []struct {
+		status           int
+		location, option string
+		// override is what a refusal offers; "" if the message counts as sent.
+		override string
+	}{
+		{302, "/thanks", "", ""},
+		{302, "https://other.test/thanks", "", ""},
+		{302, "https://script.googleusercontent.com/macros/echo?key=1", "", ""},
+		{303, "/alerts?done=1", "", ""},
+		{302, "/gate", "", "hook.test/gate"},
+		{302, "https://id.test/app", "", "id.test/app"},
+		{302, "/hop", "", "hook.test/hop"},
+		{302, "/missing", "", "hook.test/missing"},
+		{302, "https://accounts.test/ServiceLogin?continue=x", "", "accounts.test/ServiceLogin"},
+		{301, "/thanks", "", "hook.test/thanks"},
+		{303, "/alerts/", "", "hook.test"},
+		{303, "https://www.hook.test/alerts", "", "www.hook.test"},
+		{302, "/gate", "hook.test/gate", ""},
+		{301, "https://other.test/a/b", "https://other.test/", ""},
+		{302, "/missing", "hook.test/miss", "hook.test"},
+	} {
+		posts := 0
+		n.serve(func(w http.ResponseWriter, p posted) {
+			switch page := pages[p.URL.Path]; {
+			case p.Method == http.MethodPost && p.URL.RawQuery == "":
+				posts++
+				http.Redirect(w, p.Request, c.location, c.status)
+			case p.URL.Path == "/hop":
+				http.Redirect(w, p.Request, "/thanks?next=/", http.StatusFound)
+			case page != "" && p.Header.Get("X-Key") == "":
+				io.WriteString(w, page)
+			default:
+				http.NotFound(w, p.Request)
+			}
+		})
+		err := n.send(t.Context(), secret.New("generic+https://hook.test/alerts?@X-Key=k&acceptredirect="+c.option), "a", "b")
+		if require.Equal(t, 1, posts, c); c.override == "" {
+			require.NoError(t, err, c)
+		} else {
+			require.ErrorContains(t, err, `add "acceptredirect=`+c.override+`" to the URL`, c)
+		}
+	}
+}
+
+func TestARedirectToHTTPSIsNoReceipt(t *testing.T) {
+	for _, status := range []int{301, 302, 303} {
+		plain := httptest.NewServer(http.RedirectHandler("https://hook.test/", status))
+		send := notify.Through(&http.Transport{DialContext: dialOnly(plain.Listener.Addr())})
+		require.ErrorContains(t, send(t.Context(), secret.New("generic+http://hook.test/alerts"), "a", "b"), "a redirect")
+		plain.Close()
+	}
+}
+
 func TestNoRecipientOfARepeatedOptionIsLost(t *testing.T) {
 	n := newInternet(t)
 	for address, want := range map[string]string{

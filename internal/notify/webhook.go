@@ -14,6 +14,7 @@ import (
 )
 
 func openWebhook(u *url.URL) (sendFunc, error) {
+	u, receipts := cutRedirects(u)
 	var s generic.Service
 	at, err := u, error(nil)
 	if u.Scheme != generic.Scheme {
@@ -56,9 +57,19 @@ func openWebhook(u *url.URL) (sendFunc, error) {
 		}
 		return c.post(ctx, request{
 			method: o.RequestMethod, url: o.WebhookURL().String(), header: header, body: string(body),
-			accepted: func(answer) bool { return true }, seeOther: true,
+			accepted: func(answer) bool { return true }, redirects: receipts,
 		})
 	}, nil
+}
+
+// cutRedirects takes pxrun's own option out of a URL: the webhook would get it.
+func cutRedirects(u *url.URL) (*url.URL, *redirects) {
+	rest, query := *u, u.Query()
+	r := &redirects{accepted: query[acceptRedirect]}
+	if query.Del(acceptRedirect); len(r.accepted) > 0 {
+		rest.RawQuery = query.Encode()
+	}
+	return &rest, r
 }
 
 // dashed puts a dash before each capital that begins no word yet.
