@@ -42,6 +42,33 @@ func TestAClusterKeepsTheNodesThatItCanHave(t *testing.T) {
 	}
 }
 
+func TestAClusterWithoutNodesDoesNotStopTheRest(t *testing.T) {
+	for _, hosts := range []string{"192.0.2.7\n192.0.2.8\n", "pve1.west\npve2.west\n", "pve1.east\n", ""} {
+		site, s := files{"hosts": "[east]\npve1.east\npve2.east\n[west]\n" + hosts}.site(t, "east", "west")
+		require.Len(t, site.Clusters, 1, hosts)
+		require.Equal(t, []string{"pve1", "pve2"}, site.Clusters[0].Nodes, hosts)
+		require.Contains(t, strings.Join(s.Notes, "\n"), "the cluster west is left out", hosts)
+	}
+}
+
+func TestBareAddressesAreImportedAsHosts(t *testing.T) {
+	site, s := files{"hosts": "[pve]\n192.0.2.1"}.site(t, "pve")
+	require.Len(t, site.Hosts, 1)
+	require.Contains(t, strings.Join(s.Notes, "\n"), "list it by its host name")
+}
+
+func TestABrokenFileOfAGroupDoesNotStopTheRest(t *testing.T) {
+	for _, broken := range []string{"a:\n\tb: 1\n", "- a list\n", "a: 'open\n", "\x00\x01"} {
+		site, s := files{
+			"hosts": "[web]\nh\n", "group_vars/web.yml": broken,
+			"group_vars/all/a.yml": broken, "group_vars/all/b.yml": "kept: 1\nguessed: '{{ a | default(2) }}'\n",
+		}.site(t)
+		require.Contains(t, site.Hosts[0].Vars, "kept", broken)
+		require.NotContains(t, site.Hosts[0].Vars, "guessed", broken)
+		require.Regexp(t, `group all are left out.*a\.yml(?s:.*)group web are left out.*web\.yml`, strings.Join(s.Notes, "\n"))
+	}
+}
+
 func TestAnEmptyStringIsAnEmptyDefinition(t *testing.T) {
 	site, _ := files{"hosts.yml": "all:\n  vars: ''\n  children: ''\n  hosts:\n    a: ''\n"}.site(t)
 	require.Len(t, site.Hosts, 1)

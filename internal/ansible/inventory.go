@@ -51,8 +51,8 @@ type Inventory struct {
 	folder, project string
 	// defaults are the variables that ansible.cfg stands for.
 	defaults variables
-	// mergeHashes is hash_behaviour = merge. encrypted says that a file was not read for that reason.
-	mergeHashes, encrypted bool
+	// mergeHashes is hash_behaviour = merge. incomplete says that a file is encrypted or broken, and was not read.
+	mergeHashes, incomplete bool
 }
 
 func newInventory() *Inventory {

@@ -43,23 +43,26 @@ func Load(path string, env Env) (*Inventory, error) {
 	isSource := func(name string) bool {
 		return name != "group_vars" && name != "host_vars" && !slices.Contains(ignoredExtensions, filepath.Ext(name))
 	}
-	if err := inv.eachFile(path, isSource, func(path string, text []byte) error { return read(inv, path, text) }); err != nil {
-		return nil, err
+	if errs := inv.eachFile(path, isSource, func(path string, text []byte) error { return read(inv, path, text) }); errs != nil {
+		return nil, errs[0]
 	}
 	if len(inv.hosts) == 0 {
 		return nil, errors.New(strings.Join(append(inv.notes, path+" has no hosts"), "\n"))
 	}
 	inv.finish()
-	var errs []error
 	for _, g := range inv.groups {
-		errs = append(errs, inv.readVars(filepath.Join(folder, "group_vars"), &g.member))
-	}
-	for _, h := range inv.hosts {
-		if err := inv.readVars(filepath.Join(folder, "host_vars"), &h.member); err != nil {
-			h.unread = err
+		for _, err := range inv.readVars(filepath.Join(folder, "group_vars"), &g.member) {
+			inv.incomplete = true
+			inv.notes = append(inv.notes, fmt.Sprintf(
+				"variables of the group %s are left out, so check the addresses and logins of its hosts: %v", g.name, err))
 		}
 	}
-	return inv, errors.Join(errs...)
+	for _, h := range inv.hosts {
+		if errs := inv.readVars(filepath.Join(folder, "host_vars"), &h.member); errs != nil {
+			h.unread = errs[0]
+		}
+	}
+	return inv, nil
 }
 
 // readSourceOfFolder skips a file that is no static inventory, as Ansible skips one that it cannot parse.
@@ -71,25 +74,28 @@ func (inv *Inventory) readSourceOfFolder(path string, text []byte) error {
 	return inv.readSource(path, text)
 }
 
-// eachFile reads path, or the wanted files below it in the order of their names.
-func (inv *Inventory) eachFile(path string, wanted func(name string) bool, read func(path string, text []byte) error) error {
+// eachFile reads path, or the wanted files below it in the order of their names. It returns an error for each that fails.
+func (inv *Inventory) eachFile(path string, wanted func(name string) bool, read func(path string, text []byte) error) (errs []error) {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		entries, err := os.ReadDir(path)
+		if err != nil {
+			return []error{err}
+		}
 		for _, e := range entries {
-			if name := e.Name(); err == nil && wanted(name) && name[0] != '.' && !strings.HasSuffix(name, "~") {
-				err = inv.eachFile(filepath.Join(path, name), wanted, read)
+			if name := e.Name(); wanted(name) && name[0] != '.' && !strings.HasSuffix(name, "~") {
+				errs = append(errs, inv.eachFile(filepath.Join(path, name), wanted, read)...)
 			}
 		}
-		return err
+		return errs
 	}
 	text, err := input.Load(path, input.Text)
 	if err != nil {
-		return err
+		return []error{err}
 	}
 	if bytes.HasPrefix(text, []byte(vaultHeader)) {
-		inv.notes, inv.encrypted = append(inv.notes, path+" is encrypted and was not read"), true
+		inv.notes, inv.incomplete = append(inv.notes, path+" is encrypted and was not read"), true
 	} else if err := read(path, text); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return []error{fmt.Errorf("%s: %w", path, err)}
 	}
 	return nil
 }
@@ -105,7 +111,7 @@ func (inv *Inventory) readSource(path string, text []byte) error {
 }
 
 // readVars takes the first of NAME, NAME.yml, NAME.yaml and NAME.json, as Ansible does.
-func (inv *Inventory) readVars(folder string, m *member) error {
+func (inv *Inventory) readVars(folder string, m *member) []error {
 	if !filepath.IsLocal(m.name) {
 		return nil
 	}

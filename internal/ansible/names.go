@@ -66,7 +66,8 @@ func (w *writer) nameCluster(spec string) error {
 		nodes++
 	}
 	if nodes == 0 {
-		return fmt.Errorf("the group %q has no hosts that can be nodes", source)
+		delete(w.taken, name)
+		w.note("the cluster %s is left out: the group %s has no hosts that can be nodes", name, source)
 	}
 	return nil
 }

@@ -151,7 +151,7 @@ func (w *writer) scopeOf(h *host) scope {
 		"inventory_hostname": h.name, "inventory_hostname_short": short, "ansible_host": h.name, "inventory_dir": w.inv.folder,
 	}
 	maps.Copy(vars, w.inv.effective(h))
-	return scope{vars: vars, complete: !w.inv.encrypted, secrets: w.secretValues}
+	return scope{vars: vars, complete: !w.inv.incomplete, secrets: w.secretValues}
 }
 
 // collectGroups keeps the variables that are the same for all hosts of a group: those without references.

@@ -186,7 +186,6 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"pve:\n  hosts:\n    - a\n":            "line 3: expected names with a colon",
 		"pve: &a\n  children: {b: *a}\n":       "nested",
 		"h ansible_host='{{ lookup(\"x\") }}'": "h is left out: ansible_host is a template",
-		"[pve]\n192.0.2.1":                     "list it by its host name",
 		"[pvee]\nh":                            `Did you mean "pvee"`,
 	} {
 		_, err := files{"hosts": text}.convert(t, "pve")
