@@ -14,6 +14,8 @@ import (
 type globalUses struct {
 	read     []globalRead // the first read of each, in the order of the lines
 	set      []string
+	updates  map[globalRead]int // assignments that fail while their variable is nil, as x = x + 1; it may be a local
+	updated  []string           // the globals among them
 	locals   []string
 	literals []string // strings and field names
 	required map[string]bool
@@ -42,7 +44,7 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 				name, line := p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]
 				first[name] = min(line, cmp.Or(first[name], line))
 			case lua.OP_SETGLOBAL:
-				u.set = append(u.set, p.Constants[instruction&0x3ffff].String())
+				u.assign(globalRead{p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]})
 			case lua.OP_SETLIST:
 				if instruction>>9&0x1ff == 0 {
 					i++ // the next word is an operand
@@ -56,9 +58,47 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 	slices.SortStableFunc(u.read, func(a, b globalRead) int { return a.line - b.line })
 }
 
-// scanTree finds the uses of _G and require.
+// assign notes an assignment to a global. An update cannot give it its first value.
+func (u *globalUses) assign(at globalRead) {
+	if u.updates[at] > 0 {
+		u.updates[at]--
+		u.updated = append(u.updated, at.name)
+	} else {
+		u.set = append(u.set, at.name)
+	}
+}
+
+// failsOnNil reports whether an expression raises an error whenever a variable is nil.
+func failsOnNil(expr ast.Expr, name string) bool {
+	for stack := []ast.Expr{expr}; len(stack) > 0; {
+		var operands []ast.Expr
+		top := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		switch e := top.(type) {
+		case *ast.ArithmeticOpExpr:
+			operands = []ast.Expr{e.Lhs, e.Rhs}
+		case *ast.StringConcatOpExpr:
+			operands = []ast.Expr{e.Lhs, e.Rhs}
+		case *ast.UnaryMinusOpExpr:
+			operands = []ast.Expr{e.Expr}
+		case *ast.UnaryLenOpExpr:
+			operands = []ast.Expr{e.Expr}
+		case *ast.AttrGetExpr:
+			operands = []ast.Expr{e.Object}
+		case *ast.FuncCallExpr:
+			operands, stack = []ast.Expr{e.Func, e.Receiver}, append(stack, e.Args...)
+		}
+		if slices.ContainsFunc(operands, func(operand ast.Expr) bool { return isName(operand, name) }) {
+			return true
+		}
+		stack = append(stack, operands...)
+	}
+	return false
+}
+
+// scanTree finds updates, and the uses of _G and require.
 func (u *globalUses) scanTree(chunk []ast.Stmt) {
-	u.required = map[string]bool{}
+	u.required, u.updates = map[string]bool{}, map[globalRead]int{}
 	understood := map[ast.Expr]bool{}
 	setsField := func(table, key ast.Expr) {
 		if !isName(table, "_G") {
@@ -81,6 +121,11 @@ func (u *globalUses) scanTree(chunk []ast.Stmt) {
 		switch n := node.(type) {
 		case *ast.AssignStmt:
 			assigns(n.Lhs...)
+			for i, target := range n.Lhs[:min(len(n.Lhs), len(n.Rhs))] {
+				if v, ok := target.(*ast.IdentExpr); ok && failsOnNil(n.Rhs[i], v.Value) {
+					u.updates[globalRead{v.Value, v.Line()}]++
+				}
+			}
 		case *ast.FuncDefStmt:
 			assigns(n.Name.Func)
 		case *ast.AttrGetExpr:

@@ -27,7 +27,8 @@ var providedTo = map[string]string{
 func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 	empty := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()})
 	defer empty.meter.cancel(context.Canceled)
-	known := append(empty.globalNames(), given...)
+	known := slices.DeleteFunc(empty.globalNames(), func(name string) bool { return slices.Contains(s.assigns, name) })
+	known = append(known, given...)
 	files, incomplete := s.withRequired()
 	var literals []string
 	for _, f := range files {
@@ -49,6 +50,9 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 			}
 			if slices.Contains(f.globals.locals, read.name) {
 				similar = " The local of this name is not visible here: declare it earlier, or outside its block."
+			}
+			if similar == "" && slices.Contains(f.globals.updated, read.name) {
+				similar = fmt.Sprintf(" Its assignments need its old value: declare it first, with local %s = ….", read.name)
 			}
 			hint := cmp.Or(elsewhere[read.name], providedTo[read.name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", read.name))
 			warnings = append(warnings, diag.Warning("Undefined global",
