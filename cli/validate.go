@@ -37,7 +37,9 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	if len(o.paths) > 0 && !slices.ContainsFunc(o.paths, func(path string) bool { return !luafile.Is(path) }) {
 		return validateLua(a, o.paths)
 	}
-	doc, err := a.load(ctx, o, false)
+	r := o.request(a)
+	r.CheckUnused = true
+	doc, err := a.controller(networkOptions{}).Load(ctx, r, false)
 	if err != nil {
 		return err
 	}

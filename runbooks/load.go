@@ -169,6 +169,9 @@ func (l *loader) load() {
 	l.loadRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()
+	if l.opts.CheckUnused {
+		l.checkUnused()
+	}
 }
 
 func (l *loader) setVariables() {

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -72,7 +73,7 @@ func (l *loader) loadRunbooks() {
 	}
 	for _, name := range l.wanted() {
 		if b, ok := l.callable(name); ok {
-			l.loadRunbook(b)
+			l.loadRunbook(b, nil)
 		}
 	}
 }
@@ -111,7 +112,8 @@ func bodyVariables(body hcl.Body) []hcl.Traversal {
 	return all
 }
 
-func (l *loader) loadRunbook(b *hcl.Block) {
+// loadRunbook builds a runbook. fallback is its cluster if it finds none; it may be nil.
+func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	content, diags := contentOf(b, runbookSchema)
 	l.report(diags)
 	rb := &engine.Runbook{Name: b.Labels[0], Site: l.site, Range: b.DefRange}
@@ -119,7 +121,7 @@ func (l *loader) loadRunbook(b *hcl.Block) {
 	l.attributes(content, scope{constant: true}).text("description", &info.Description)
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.blockNames = map[string]bool{}
-	bu.cluster = l.runbookCluster(content, b.Body)
+	bu.cluster = cmp.Or(l.runbookCluster(content, b.Body), fallback)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
 		bu.cluster = chosen
 	}

@@ -28,6 +28,8 @@ type Request struct {
 	SpareArguments []string
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
+	// CheckUnused is that of runbooks.Options.
+	CheckUnused bool `json:"-"`
 	// SecretsOf are the runbooks whose secrets are read; nil means all.
 	SecretsOf []string
 

@@ -1,0 +1,28 @@
+package runbooks
+
+import "slices"
+
+// checkUnused builds the built-in runbooks that the files' hooks and gates extend, only for their problems. With several
+// clusters it takes the first.
+func (l *loader) checkUnused() {
+	var names []string
+	for _, b := range l.decls.hooks {
+		names = append(names, b.Labels[0])
+	}
+	if len(l.decls.gates.order) > 0 {
+		names = append(names, "rolling_upgrade")
+	}
+	if len(l.skeleton.clusters) == 0 {
+		return
+	}
+	runbooks, infos := l.runbooks, l.infos
+	defer func() { l.runbooks, l.infos = runbooks, infos }()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if _, own := l.decls.runbooks.get(name); own || name == l.opts.Runbook {
+			continue
+		}
+		if b, ok := l.stockRunbook(name); ok {
+			l.loadRunbook(b, l.skeleton.clusters[0])
+		}
+	}
+}
