@@ -198,6 +198,26 @@ func TestASuccessorThatCannotKeepTheRecordSaysSoAtTheEndOfTheWindow(t *testing.T
 	})
 }
 
+func TestScenarioAnUpgradeByHandInMidRunSendsAMessage(t *testing.T) {
+	for _, node := range []string{"pve1", "pve2"} { // the first is done by then, the other is still to come
+		t.Run(node, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.threeNodes("release")
+				n.nightly("rolling_upgrade", `arguments = { soak = "0s" }`)
+				ann := n.server("ann")
+				n.until(func() bool { return n.drained("pve3") })
+				n.pass(40 * time.Second) // the guests have moved: libc restarts services
+				require.NoError(t, n.labs[0].AddUpdates(nil, "libc"))
+				ann.processes.Go(func() {
+					n.labs[0].Machine(node).Shell(t.Context(), "apt-get update && apt-get -y install libc6", machine.Proc{})
+				})
+				n.ends("nightly", "changed")
+				n.received("pager", `package versions differ\n.*now differ in .*libc6.*; \S+ on `+node+`\)`)
+			})
+		})
+	}
+}
+
 func TestScenarioAHoldInMidRunSendsAMessage(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.threeNodes("release", "libc")

@@ -97,6 +97,7 @@ func every() []event.Event {
 		}},
 		module.TestedPackages{By: "cluster stage", Versions: map[string]string{"libc6": "2.41-13"}, Kernels: []string{"6.17.4-1-pve"}},
 		module.NodeDown{Saw: "no route to host"},
+		module.VersionCheck{Final: true, Differ: map[string]string{"libc6": "2.41-12 on pve1; 2.41-13 on pve2"}},
 	}
 	var all []event.Event
 	for i, b := range bodies {

@@ -19,7 +19,7 @@ var kinds = []Body{
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
-	module.PackageSet{}, module.TestedPackages{},
+	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

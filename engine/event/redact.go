@@ -93,6 +93,13 @@ func redactBody(body Body, redact func(string) string) Body {
 	case module.RebootCheck:
 		b.Reasons = redactAll(b.Reasons, redact)
 		return b
+	case module.VersionCheck:
+		differ := map[string]string{}
+		for name, versions := range b.Differ {
+			differ[redact(name)] = redact(versions)
+		}
+		b.Differ = differ
+		return b
 	case RunDone:
 		b.Summary, b.Reason = b.Summary.redacted(redact), redact(b.Reason)
 		return b

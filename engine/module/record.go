@@ -74,7 +74,16 @@ type (
 	RebootCheck struct {
 		Reasons []string `json:"reasons,omitempty"`
 	}
+	// VersionCheck names the packages whose versions differ between nodes, and says for each which node has which. Unless it
+	// is Final, it is what the run's upgrade is expected to leave.
+	VersionCheck struct {
+		Final  bool              `json:"final,omitempty"`
+		Differ map[string]string `json:"differ,omitempty"`
+	}
 )
+
+// Kind names the record.
+func (VersionCheck) Kind() string { return "version_check" }
 
 // Kind names the record.
 func (Moved) Kind() string    { return "moved" }

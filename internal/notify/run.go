@@ -49,6 +49,8 @@ type tracker struct {
 	// shown are all packages that were ever in a host's set, and packages the latest sets.
 	shown    map[event.TaskHost][]string
 	packages event.Packages
+	// expected are the differences in versions that each check before an upgrade first saw, found those of each check after one.
+	expected, found map[string]map[string]string // by task and package
 
 	// What the IDs of messages are made of. It comes from the events alone, so every controller counts alike.
 	attempts, ends int
@@ -72,6 +74,7 @@ type question struct {
 
 func newTracker(r Run) *tracker {
 	t := &tracker{Run: r, kept: map[module.KeptFile][]string{}, rebootDue: map[string]string{}, questions: map[string]*question{}}
+	t.expected, t.found = map[string]map[string]string{}, map[string]map[string]string{}
 	t.shown = map[event.TaskHost][]string{}
 	for _, e := range r.Past {
 		if t.observe(e); !t.current.since.IsZero() {
@@ -185,6 +188,12 @@ func (t *tracker) observe(e event.Event) {
 					t.shown[key] = including(t.shown[key], v.Package)
 				}
 			}
+		}
+	case module.VersionCheck:
+		if _, seen := t.expected[e.Step]; b.Final {
+			t.found[e.Step] = b.Differ
+		} else if !seen {
+			t.expected[e.Step] = b.Differ
 		}
 	case module.KeptFile:
 		t.kept[b] = including(t.kept[b], e.Host)

@@ -56,6 +56,8 @@ func TestWhoHearsOfARun(t *testing.T) {
 	end := func(s event.Status) event.Body { return event.RunDone{Status: s} }
 	change, lists := event.ChangeStarted{}, event.ChangeStarted{Change: module.Change{CacheOnly: true}}
 	due, kept := module.RebootCheck{Reasons: []string{"a new kernel"}}, module.KeptFile{Path: "/etc/a", New: "/etc/a.new"}
+	differ := module.VersionCheck{Differ: map[string]string{"a": "1 on pve1; 2 on pve2"}}
+	final := module.VersionCheck{Final: true, Differ: differ.Differ}
 	for name, c := range map[string]struct {
 		run        notify.Run
 		events     []event.Event
@@ -69,6 +71,8 @@ func TestWhoHearsOfARun(t *testing.T) {
 		"resumed after failing":  {after(change, end(event.Failed)), attempt(end(event.OK)), "", "changed recovered"},
 		"reboot due":             {night, attempt(due, end(event.OK)), "", "failed ok"},
 		"attention is routed":    {night, attempt(due, end(event.OK)), "attention", "attention ok"},
+		"versions have diverged": {after(module.VersionCheck{}), attempt(differ, final, end(event.OK)), "", "failed ok"},
+		"they differed before":   {night, attempt(differ, final, end(event.OK)), "", "ok"},
 		"node left out":          {night, attempt(end(event.Deferred)), "attention", "attention failed"},
 		"deferred is routed":     {night, attempt(end(event.Deferred)), "deferred", "deferred"},
 		"cancelled night":        {night, attempt(end(event.Cancelled)), "", "failed"},

@@ -200,7 +200,28 @@ func (t *tracker) chores(b event.RunDone) []chore {
 			f.Path, list(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
 	}
 	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
-	return slices.Concat(reboots, t.leftOut(), files)
+	versions := t.leftOut()
+	if len(versions) == 0 {
+		versions = t.diverged()
+	}
+	return slices.Concat(reboots, versions, files)
+}
+
+// diverged are the differences in package versions that arose during the run, as after an upgrade by hand.
+func (t *tracker) diverged() []chore {
+	differ := map[string]string{}
+	for _, task := range slices.Sorted(maps.Keys(t.found)) {
+		maps.Copy(differ, t.found[task])
+	}
+	for _, expected := range t.expected {
+		maps.DeleteFunc(differ, func(name, _ string) bool { return expected[name] != "" })
+	}
+	if len(differ) == 0 || len(t.expected) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(differ))
+	return []chore{{"package versions differ", fmt.Sprintf("the nodes now differ in %s (%s: %s). "+
+		"See who installed it in /var/log/apt/history.log, and upgrade again.", list(names, maxItems), names[0], gist(differ[names[0]]))}}
 }
 
 // leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.

@@ -178,7 +178,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		m.soon()
 		m.barrier = m.due
 		return m.start()
-	case module.PackageSet, event.StageDone:
+	case module.PackageSet, module.VersionCheck, event.StageDone:
 		m.soon()
 	}
 	return nil

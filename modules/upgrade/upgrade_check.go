@@ -31,6 +31,7 @@ type upgradeCheckArgs struct {
 	Repos       []string `hcl:"allow_repositories,optional" doc:"As in the module upgrade."`
 	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"As in the module upgrade."`
 	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"As in the module upgrade."`
+	Final       bool     `hcl:"final,optional" doc:"Only compare the installed versions, after the upgrade, and warn of differences."`
 }
 
 func (a upgradeCheckArgs) limits() packages.Limits {
@@ -42,7 +43,10 @@ func upgradeCheck() module.Module {
 		Name: checkModule, Summary: "Check, before any node is drained, that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[upgradeCheckArgs, struct{}]{
-		Probes: func(t module.Target, _ upgradeCheckArgs) []module.Probe {
+		Probes: func(t module.Target, a upgradeCheckArgs) []module.Probe {
+			if a.Final {
+				return nil
+			}
 			var list []module.Probe
 			for _, h := range t.Hosts() {
 				for _, c := range checkProbes {
@@ -81,6 +85,10 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 }
 
 func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) ([]module.Change, error) {
+	if a.Final {
+		a.compareInstalled(ctx, t)
+		return nil, nil
+	}
 	nodes, err := readNodePackages(ctx, t)
 	if err != nil {
 		return nil, err
@@ -194,6 +202,9 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 // judge refuses an upgrade that would stop at a node or leave the nodes different. In a plan the task upgrade raises its own
 // objections.
 func (a upgradeCheckArgs) judge(t module.Target, nodes []packages.Node) error {
+	if module.Performing(t) {
+		t.Record("", module.VersionCheck{Differ: packages.Differences(nodes, a.Hold)})
+	}
 	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return !n.Upgrade.Nothing() }) {
 		return nil
 	}

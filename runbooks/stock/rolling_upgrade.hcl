@@ -375,6 +375,12 @@ runbook "rolling_upgrade" {
     may_stop = arg.may_stop
   }
 
+  task "upgrade_check" "installed" {
+    final           = true
+    hold            = arg.hold
+    allow_different = arg.allow_different
+  }
+
   task "health" "after" {
     within   = "5m"
     ignore   = arg.ignore_findings

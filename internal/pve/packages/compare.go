@@ -97,3 +97,29 @@ func Lags(nodes []Node, exempt []string) []Lag {
 	}
 	return out
 }
+
+// Differences are the packages that the nodes would have in several versions after their upgrades, each with a text that says
+// which node has which. Packages that are held, or in hold, stay as they are.
+func Differences(nodes []Node, hold []string) map[string]string {
+	hosts := map[string]map[string][]string{} // by package and version
+	for _, n := range nodes {
+		for name, version := range n.Pins(hold) {
+			if hosts[name] == nil {
+				hosts[name] = map[string][]string{}
+			}
+			hosts[name][version] = append(hosts[name][version], n.Name)
+		}
+	}
+	differ := map[string]string{}
+	for name, byVersion := range hosts {
+		if len(byVersion) < 2 {
+			continue
+		}
+		var parts []string
+		for _, version := range slices.SortedFunc(maps.Keys(byVersion), compare) {
+			parts = append(parts, version+" on "+strings.Join(byVersion[version], ", "))
+		}
+		differ[name] = strings.Join(parts, "; ")
+	}
+	return differ
+}
