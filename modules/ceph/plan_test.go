@@ -37,8 +37,8 @@ func TestAWholeClusterFromNothing(t *testing.T) {
 		"create the Ceph cluster on network 10.0.3.0/24",
 		"create a monitor on pve1", "create a monitor on pve2", "create a monitor on pve3",
 		"create a manager on pve2", "create a manager on pve3",
-		"create an OSD from ata-ACME_pve1-sdb on pve1", "create an OSD on ata-ACME_pve1-sdc on pve1", "create an OSD on ata-ACME_pve2-sdb on pve2",
-		"create an OSD from ata-ACME_pve2-sdc on pve2", "create an OSD on ata-ACME_pve3-sdb on pve3", "create an OSD on ata-ACME_pve3-sdc on pve3",
+		"create an OSD from ata-ACME_pve1-sdb on pve1", "create an OSD from ata-ACME_pve1-sdc on pve1", "create an OSD from ata-ACME_pve2-sdb on pve2",
+		"create an OSD from ata-ACME_pve2-sdc on pve2", "create an OSD from ata-ACME_pve3-sdb on pve3", "create an OSD from ata-ACME_pve3-sdc on pve3",
 		"create pool vm", "register storage vm",
 		"create a metadata server on pve1", "create a metadata server on pve2", "create CephFS cephfs",
 	}, testkit.Summaries(changes))

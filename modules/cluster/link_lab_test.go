@@ -168,7 +168,7 @@ func TestLabLinksAfterARunThatWasCutOff(t *testing.T) {
 		target := newLinkLab(t)
 		target.wantLinks(1, 2)
 		target.on("pve1", "cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new")
-		target.refused(corosyncLink(), ``, "somebody else is changing the configuration")
+		target.refused(corosyncLink(), ``, "someone else is changing the configuration")
 	})
 	t.Run("cut off in the middle", func(t *testing.T) {
 		t.Parallel()
