@@ -155,7 +155,7 @@ func valueDigest(v any) string {
 // Same compares a saved plan with the one that was made of the cluster as it is now. nil means that they do the same;
 // otherwise the saved plan is stale and the error, a *StaleError, says what differs. Nothing may be changed then.
 func (p *Plan) Same(now *Plan) error {
-	if p.Digest() == now.Digest() {
+	if p.facts() == "" && p.Digest() == now.Digest() {
 		return nil
 	}
 	now = now.alignedWith(p)

@@ -182,6 +182,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 	c.Summary, c.Shown, c.Predicted = redact(c.Summary), redact(c.Shown), redact(c.Predicted)
 	c.Repair, c.Final = redact(c.Repair), redact(c.Final)
 	c.Facts, c.Prose = nil, nil // only saved plans need them
+	c.Impact.Warnings = redactAll(c.Impact.Warnings, redact)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	if c.Undo != nil {
 		undo := redactUndo(*c.Undo, redact)

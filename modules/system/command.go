@@ -85,7 +85,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name()},
+		Facts: []any{a.name(), map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir}}, // name may be cut short
 		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)

@@ -65,7 +65,7 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts:  []any{a.name()},
+		Facts:  []any{a.name(), map[string]any{"args": a.Args, "interpreter": a.Interpreter, "env": a.Env, "dir": a.Dir}},
 		Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
