@@ -181,8 +181,12 @@ func redactChanges(changes []module.Change, redact func(string) string) []module
 func redactChange(c module.Change, redact func(string) string) module.Change {
 	c.Summary, c.Shown, c.Predicted = redact(c.Summary), redact(c.Shown), redact(c.Predicted)
 	c.Repair, c.Final = redact(c.Repair), redact(c.Final)
-	c.Facts, c.Prose = nil, nil // only saved plans need them
-	c.Impact.Warnings = redactAll(c.Impact.Warnings, redact)
+	c.Facts, c.Prose = slices.Clone(c.Facts), redactAll(c.Prose, redact)
+	for i, fact := range c.Facts {
+		c.Facts[i] = redactValue(fact, redact)
+	}
+	c.Impact.Warnings, c.Impact.Effects = redactAll(c.Impact.Warnings, redact), redactAll(c.Impact.Effects, redact)
+	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	if c.Undo != nil {
 		undo := redactUndo(*c.Undo, redact)
