@@ -88,7 +88,7 @@ type state struct {
 	mu      sync.Mutex
 	pending []pendingUndo       // temporary changes in place
 	moment  int                 // orders what is begun on hosts
-	worked  map[string]bool     // hosts on which the work of a rolling block was begun
+	worked  map[string]int      // hosts on which the work of a rolling block was begun
 	owed    map[event.Owed]bool // what a task has still to do after its changes
 	settled map[string]int      // by host: when a change without an undo was last begun, or one failed
 }

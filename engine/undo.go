@@ -21,8 +21,8 @@ type pendingUndo struct {
 	begun int
 	// on is the host that the change is about; the undo may run on another one.
 	on string
-	// prepares is module.Change.Prepares.
-	prepares bool
+	// prepares and interim are those of module.Change.
+	prepares, interim bool
 }
 
 // inherited are the temporary changes that were in place before this process.
@@ -52,9 +52,9 @@ func (r *run) begun(n *node, c module.Change) {
 	r.moment++
 	if n.block != nil && !n.yields() && !c.Prepares {
 		if r.worked == nil {
-			r.worked = map[string]bool{}
+			r.worked = map[string]int{}
 		}
-		r.worked[c.Host] = true
+		r.worked[c.Host] = r.moment
 	}
 	if c.Undo == nil {
 		r.settle(c.Host, r.moment)
@@ -66,7 +66,7 @@ func (r *run) begun(n *node, c module.Change) {
 	r.pending = slices.DeleteFunc(r.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
 		return p.begun == 0 && p.Run == r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
 	})
-	r.pending = append(r.pending, pendingUndo{begun: r.moment, on: c.Host, prepares: c.Prepares, Pending: event.Pending{
+	r.pending = append(r.pending, pendingUndo{begun: r.moment, on: c.Host, prepares: c.Prepares, interim: c.Interim, Pending: event.Pending{
 		Run: r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: r.e.cfg.Clock.Now(), Undo: *c.Undo,
 	}})
 }
@@ -89,11 +89,11 @@ func (r *run) untouched(host string, before footing) {
 	}
 }
 
-// footing is what is known of a host before a change: since when it is no longer what the earlier temporary changes found, and whether
-// the work of a rolling block was begun on it.
+// footing is what is known of a host before a change: since when it is no longer what the earlier temporary changes found, and when
+// work of a rolling block was last begun on it.
 type footing struct {
 	settled int
-	worked  bool
+	worked  int
 }
 
 func (r *run) footing(host string) footing {
@@ -225,20 +225,25 @@ func (r *run) announceBack(ctx context.Context, p pendingUndo, told map[string]b
 // was, whatever was moved off it. Call it with mu held.
 func (r *run) onlyMadeWay(p pendingUndo) bool {
 	n := r.b.byPath(p.Step)
-	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && !r.worked[p.on]
+	worked := r.worked[p.on]
+	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.begun)
 }
 
 // giveUp takes back what the tasks that make way have set for a host on which nothing else was begun: it is as it was, and goes on
 // serving, which it reports. What cannot be taken back keeps what was done before it in place too, but for what stands apart.
+// On any other host it takes back only the interim changes that no work has followed.
 func (r *run) giveUp(ctx context.Context, b *Rolling, host string) (asItWas bool) {
 	r.mu.Lock()
 	_, out := r.dropped[host]
-	spared := !out || r.worked[host]
+	spared := r.worked[host] > 0
 	all := slices.Clone(r.pending)
 	// What an earlier process has set is not known well enough to be taken back here: release works it off.
 	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.begun == 0 && strings.HasPrefix(p.ID, host+"/") })
+	if spared {
+		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.interim || !r.onlyMadeWay(p) })
+	}
 	r.mu.Unlock()
-	if spared || r.stopped() != nil {
+	if !out || r.stopped() != nil {
 		return false
 	}
 	ctx, stop := r.stopper.waiting(ctx)
@@ -259,7 +264,7 @@ func (r *run) giveUp(ctx context.Context, b *Rolling, host string) (asItWas bool
 		r.pending = slices.DeleteFunc(r.pending, func(q pendingUndo) bool { return q.begun == p.begun })
 		r.mu.Unlock()
 	}
-	return !failing
+	return !failing && !spared
 }
 
 // takeBack runs the command of an undo: on its host, or on another node of the cluster if that does not answer and the command does the

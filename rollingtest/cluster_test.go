@@ -18,6 +18,7 @@ type shape struct {
 	nodes   int
 	pve     string
 	arbiter bool   // a QDevice votes
+	lone    bool   // one node, in no cluster
 	ceph    bool   // on the first three nodes
 	rules   bool   // HA rules (groups in Proxmox VE 8) for the HA guests
 	prefer  string // nodes of a node affinity for the HA guests in Proxmox VE 9, instead of all
@@ -121,6 +122,9 @@ func (s shape) formed() lab.Formed {
 	f := lab.Formed{
 		Corosync: s.corosync(), Files: map[string]string{"storage.cfg": s.storages()}, HA: map[string]string{},
 		Guests: map[string][]guest.Spec{}, Lists: map[string]time.Duration{},
+	}
+	if s.lone {
+		f.Corosync = ""
 	}
 	resources, members := "", []string{}
 	for _, g := range s.guests {

@@ -153,6 +153,9 @@ type Change struct {
 	// Prepares marks a change with an Undo that only prepares the next one. If a rolling block fails on the host before any other
 	// work was begun, it is reverted and the host returns to service.
 	Prepares bool `json:"-"`
+	// Interim marks a change that Prepares and must not outlast a failure, such as the shutdown of a guest for a reboot.
+	// It is reverted also if earlier work keeps the host out of service, unless further work was begun after it.
+	Interim bool `json:"-"`
 	// Undoes names temporary changes, by their IDs, that this one takes back for good ("pve3/maintenance"). Once it is
 	// made and proved, their registered undos on the same host are crossed off the journal.
 	Undoes []string `json:"undoes,omitempty"`

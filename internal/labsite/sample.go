@@ -48,7 +48,7 @@ func declaresOSDs(site *inventory.Site, c *inventory.Cluster) bool {
 	return slices.ContainsFunc(site.Hosts, func(h inventory.Host) bool { return h.Cluster == c.Name && h.Node != nil && len(h.Node.OSDs) > 0 })
 }
 
-// sampleGuests spreads a few guests over the nodes. Only those that can migrate live run, so that no guest policy is needed.
+// sampleGuests spreads a few guests over the nodes. Only VMs run, so that a cluster needs no guest policy.
 func sampleGuests(nodes []string, firstID int) []Guest {
 	canMigrate := len(nodes) > 1
 	var guests []Guest
@@ -62,7 +62,7 @@ func sampleGuests(nodes []string, firstID int) []Guest {
 	} {
 		spec.ID, spec.MemoryMiB, spec.Disks = firstID+i, 2048, []guest.Disk{{Storage: "shared", SizeGiB: 16}}
 		if spec.Type != "lxc" {
-			spec.Running, spec.Disks[0].Format = canMigrate, "qcow2" // raw files have no snapshots
+			spec.Running, spec.Disks[0].Format = true, "qcow2" // raw files have no snapshots
 		}
 		g := Guest{Node: nodes[i%len(nodes)], Spec: spec}
 		if canMigrate && slices.Contains(spec.Tags, "database") {

@@ -40,13 +40,15 @@ type Finding struct {
 
 // Report is the state of a cluster for people and for monitoring.
 type Report struct {
-	Cluster string       `json:"cluster"`
-	Formed  bool         `json:"formed"` // the cluster exists
-	Quorate bool         `json:"quorate"`
-	Version int          `json:"config_version,omitempty"`
-	Votes   VoteReport   `json:"votes"`
-	Nodes   []NodeReport `json:"nodes"`
-	Drift   Drift        `json:"drift"`
+	Cluster string `json:"cluster"`
+	Formed  bool   `json:"formed"` // the cluster exists
+	// Standalone says that the site is one node that is in no cluster. Quorate then says that its /etc/pve is writable.
+	Standalone bool         `json:"standalone,omitempty"`
+	Quorate    bool         `json:"quorate"`
+	Version    int          `json:"config_version,omitempty"`
+	Votes      VoteReport   `json:"votes"`
+	Nodes      []NodeReport `json:"nodes"`
+	Drift      Drift        `json:"drift"`
 	// Lost are members that are out of the cluster now.
 	Lost []Lost `json:"-"`
 	// Findings are sorted by severity, worst first.
@@ -97,6 +99,10 @@ func Status(states []NodeState, w Wanted) Report {
 	witnesses := Witnesses(members)
 	for _, s := range states {
 		r.Nodes = append(r.Nodes, nodeReport(w.Cluster, s, members, witnesses))
+	}
+	if Standalone(states) {
+		r.standalone(states[0])
+		return r
 	}
 	if !r.Formed {
 		r.unformed(states)
@@ -171,6 +177,19 @@ func (r Report) Unknown() bool {
 	return !r.Formed && slices.ContainsFunc(r.Nodes, func(n NodeReport) bool { return n.Error != "" })
 }
 
+// Standalone reports whether the nodes of a site are a single one that is in no cluster.
+func Standalone(states []NodeState) bool {
+	return len(states) == 1 && states[0].IsPVE() && ClassifyJoin("", states[0], nil).Phase == PhaseFresh
+}
+
+func (r *Report) standalone(s NodeState) {
+	n := &r.Nodes[0]
+	r.Standalone, r.Quorate, r.Votes.Bearable, n.Online, n.Quorate = true, s.Writable, 0, true, s.Writable
+	r.services(s, *n)
+	r.clock(s)
+	r.sort()
+}
+
 // unformed reports on nodes none of which is in the wanted cluster.
 func (r *Report) unformed(states []NodeState) {
 	f := Finding{
@@ -206,7 +225,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 			Severity: Critical, Check: "quorum", Cause: CauseQuorum, Saw: "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved",
 			Look: "pvecm status", Remedy: "bring offline nodes or their network back; never lower the expected votes while another part of the cluster may be running",
 		})
-	case r.Votes.Bearable < 1:
+	case r.Votes.Bearable < 1 && len(conf.Nodes) > 1:
 		follows := ""
 		if all := BallotOf(conf, func(string) bool { return true }, casting); len(r.Lost) > 0 && all.Bearable() > 0 {
 			follows = r.Lost[0].cause()
@@ -357,7 +376,7 @@ func (r *Report) versions(states, members []NodeState) {
 }
 
 func (r *Report) services(s NodeState, n NodeReport) {
-	if s.Err != nil || n.Phase == PhaseFresh || n.Phase == PhaseRunning { // pvecm restarts services
+	if s.Err != nil || n.Phase == PhaseFresh && !r.Standalone || n.Phase == PhaseRunning { // pvecm restarts services
 		return
 	}
 	var down []string

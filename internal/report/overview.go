@@ -52,6 +52,8 @@ func (c Cluster) summary() (string, role) {
 	switch {
 	case r.Unknown():
 		state, level = "no member answers", bad
+	case r.Standalone:
+		state = "a single node"
 	case !r.Formed:
 		state, level = "does not exist yet", caution
 	case !r.Quorate:

@@ -28,6 +28,9 @@ func (l Look) statusHead(r health.Report) []string {
 	if r.Unknown() {
 		return []string{name + ": " + l.paint(bad, "state unknown, no member answers")}
 	}
+	if r.Standalone {
+		return append([]string{l.paint(strong, "Site "+r.Cluster) + ": a single node, in no cluster"}, l.subsystems(r)...)
+	}
 	if !r.Formed {
 		return []string{name + ": " + l.paint(caution, "does not exist yet")}
 	}
@@ -40,7 +43,7 @@ func (l Look) statusHead(r health.Report) []string {
 	switch {
 	case r.Votes.Bearable > 0:
 		votes += "; " + Count(r.Votes.Bearable, "more node") + " may fail"
-	case r.Votes.Bearable == 0:
+	case r.Votes.Bearable == 0 && r.Votes.Expected > 1:
 		votes += "; " + l.paint(caution, "no node may fail")
 	}
 	lines := []string{head, votes}
@@ -191,6 +194,8 @@ func (l Look) phase(n pve.NodeReport) cell {
 		return cell{"member", good}
 	case n.Phase == pve.PhaseMember:
 		return cell{"member, not quorate", bad}
+	case n.Phase == pve.PhaseFresh && n.Online:
+		return cell{"standalone", good}
 	case n.Phase == pve.PhaseFresh:
 		return cell{"fresh", caution}
 	default:

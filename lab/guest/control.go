@@ -1,10 +1,13 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -119,9 +122,13 @@ func (a *actor) powerDown(ctx context.Context, k *kind, id int, timeout time.Dur
 
 // boot starts the guests that are to start with the node, in the background: pve-guests waits for the quorum first.
 func (h *Host) boot(context.Context) error {
-	h.m.Work([]string{"/usr/bin/perl", "-T", "/usr/bin/pvesh", "--nooutput", "create", "/nodes/localhost/startall"}, func(ctx context.Context) {
+	h.booting.Add(1)
+	if !h.m.Work([]string{"/usr/bin/perl", "-T", "/usr/bin/pvesh", "--nooutput", "create", "/nodes/localhost/startall"}, func(ctx context.Context) {
+		defer h.booting.Add(-1)
 		h.startAll(ctx, false, nil)
-	})
+	}) {
+		h.booting.Add(-1)
+	}
 	return nil
 }
 
@@ -134,26 +141,48 @@ func (h *Host) startAll(ctx context.Context, force bool, only map[int]bool) {
 	}
 	a := h.byDaemon(ctx)
 	_, _ = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: "startall"}, worker(func(ctx context.Context, say func(string)) error {
-		for _, k := range []*kind{vm, ct} {
-			for _, id := range a.ids(k, a.name) {
-				conf, err := a.load(k, id)
-				if err != nil || !conf.is("onboot") && !force || conf.is("template") || a.managed(k, id) || a.runs(id) || only != nil && !only[id] {
-					continue
-				}
-				say(fmt.Sprintf("Starting %s %d", k.noun, id))
-				_, err = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: k.task + "start", ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
-					return a.launch(ctx, k, id, startOptions{}, say)
-				}))
-				if err != nil {
-					say(fmt.Sprintf("Starting %s %d failed: %s", k.noun, id, err))
-				}
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
+		for _, g := range a.inStartOrder() {
+			k, id := g.k, g.id
+			conf, err := a.load(k, id)
+			if err != nil || !conf.is("onboot") && !force || conf.is("template") || a.managed(k, id) || a.runs(id) || only != nil && !only[id] {
+				continue
+			}
+			say(fmt.Sprintf("Starting %s %d", k.noun, id))
+			_, err = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: k.task + "start", ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
+				return a.launch(ctx, k, id, startOptions{}, say)
+			}))
+			if err != nil {
+				say(fmt.Sprintf("Starting %s %d failed: %s", k.noun, id, err))
+			}
+			if ctx.Err() != nil {
+				return ctx.Err()
 			}
 		}
 		return nil
 	}))
+}
+
+type ranked struct {
+	k         *kind
+	id, order int
+}
+
+// inStartOrder sorts the node's guests by the order in their option startup, then by ID. Those without one come last.
+func (a *actor) inStartOrder() (all []ranked) {
+	for _, k := range []*kind{vm, ct} {
+		for _, id := range a.ids(k, a.name) {
+			g := ranked{k, id, math.MaxInt}
+			if conf, err := a.load(k, id); err == nil {
+				p := properties(conf.Values["startup"])
+				if n, err := strconv.Atoi(cmp.Or(p["order"], p[""])); err == nil {
+					g.order = n
+				}
+			}
+			all = append(all, g)
+		}
+	}
+	slices.SortFunc(all, func(x, y ranked) int { return cmp.Or(cmp.Compare(x.order, y.order), cmp.Compare(x.id, y.id)) })
+	return all
 }
 
 // shutdown stops the guests before the node goes down: all that run and that the HA manager does not look after.

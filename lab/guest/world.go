@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -88,6 +89,8 @@ func (w *World) AddResources(rows func(node *cluster.Node) []pvetool.Object) {
 
 // Host is the guests of one node.
 type Host struct {
+	booting atomic.Int32 // starts of pve-guests in progress
+
 	w    *World
 	node *cluster.Node
 	m    *machine.Machine
@@ -115,7 +118,8 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 	h.m.Register("lxc-info", h.lxcInfo)
 	h.m.Register("/usr/sbin/qm", h.program(vm))
 	h.m.Register("/usr/sbin/pct", h.program(ct))
-	h.m.AddUnit(machine.Unit{Name: "pve-guests.service", Description: "PVE guests", Enabled: true, Oneshot: true, OnStart: h.boot, OnStop: h.shutdown})
+	h.m.AddUnit(machine.Unit{Name: "pve-guests.service", Description: "PVE guests", Enabled: true, Oneshot: true, OnStart: h.boot, OnStop: h.shutdown,
+		Starting: func() bool { return h.booting.Load() > 0 }})
 	h.m.OnPower(func(up bool) {
 		if !up {
 			h.powerLost()

@@ -49,6 +49,8 @@ type Unit struct {
 	OnReload func(ctx context.Context) error
 	// Condition is asked before a start, as ConditionPathExists= is: false leaves the unit inactive without an error.
 	Condition func() bool
+	// Starting, if set, reports that the start goes on in the background: systemctl show says "activating" then.
+	Starting func() bool
 	// Oneshot units have no process: they are "active (exited)" after their start.
 	Oneshot bool
 	// Static units cannot be enabled or disabled.

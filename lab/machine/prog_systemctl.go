@@ -171,6 +171,9 @@ func (s *systemctl) systemRunning() int {
 
 // properties are what show knows, in its order.
 func properties(u UnitState) [][2]string {
+	if u.Active == "active" && u.Starting != nil && u.Starting() {
+		u.Active, u.Sub = "activating", "start"
+	}
 	enter := ""
 	if !u.Since.IsZero() {
 		enter = u.Since.UTC().Format("Mon 2006-01-02 15:04:05 UTC")

@@ -291,15 +291,18 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 	return found
 }
 
-// running checks that the cluster is there and every node is in it.
+// running checks that the cluster is there and every node is in it. A single node needs none.
 func (v siteView) running(majorUpgrade bool) []problem {
+	if pve.Standalone(v.states) {
+		return nil
+	}
 	members := pve.MembersOf(v.states, v.cluster)
 	var found []problem
 	for _, s := range v.states {
 		if j := pve.ClassifyJoin(v.cluster, s, members); j.Phase != pve.PhaseMember {
 			p := problem{check: checkCluster, host: s.Host, saw: j.Saw, want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy}
-			if majorUpgrade && j.Phase == pve.PhaseFresh {
-				p.cure, p.noOverride = "major_upgrade works only on a cluster: upgrade this node by hand, starting with pve8to9", true
+			if j.Phase == pve.PhaseFresh {
+				p.cure, p.noOverride = "join it to the cluster, or give it a cluster block of its own", majorUpgrade
 			}
 			found = append(found, p)
 		}

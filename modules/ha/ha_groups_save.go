@@ -44,6 +44,9 @@ func planGroupsSave(ctx context.Context, t module.Target, _ struct{}) ([]module.
 	if b := t.Block(); b != nil && b.Planning {
 		return nil, nil // edits during the run cannot be predicted
 	}
+	if standalone(ctx, t) {
+		return nil, nil
+	}
 	w, err := look(ctx, t)
 	if err != nil || w.conversionBegun() {
 		return nil, err

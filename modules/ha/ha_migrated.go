@@ -37,6 +37,9 @@ func haMigrated() module.Module {
 }
 
 func planMigrated(ctx context.Context, t module.Target, args migratedArgs) ([]module.Change, error) {
+	if standalone(ctx, t) {
+		return nil, nil
+	}
 	w, err := look(ctx, t)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,12 @@ func probes(t module.Target) []module.Probe {
 	return list
 }
 
+// standalone reports whether the site is a single node in no cluster, which has no HA groups to convert.
+func standalone(ctx context.Context, t module.Target) bool {
+	c := t.Cluster()
+	return c != nil && len(c.Nodes) == 1 && pve.Standalone(pve.ReadCluster(ctx, c.Nodes, pve.Options{}, t.Conn))
+}
+
 // look reads the world. A cluster that does not exist is fine while an earlier task of the plan is going to make it.
 func look(ctx context.Context, t module.Target) (*world, error) {
 	if t.Cluster() == nil {

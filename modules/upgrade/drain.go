@@ -38,7 +38,10 @@ type drainArgs struct {
 	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes that go first." example:"[cluster.lab.pve3]"`
 	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if the run could not continue after its restart. The module reboot then refuses the restart."`
 
-	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. One that does not is left running, and work on the node does not start."`
+	DeferStops bool `hcl:"defer_stops,optional" doc:"On a single node, or two without a QDevice: guests keep running until a later reboot task of the rolling block restarts their node, and do not stop if it does not."`
+	QuorumLoss bool `hcl:"allow_quorum_loss,optional" doc:"Let one of two nodes without a QDevice go down, although the other loses quorum. Refused while HA is active."`
+
+	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down, unless its option startup has a value for down. One that does not is left running, and work on the node does not start."`
 	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to move."`
 	Lock     time.Duration      `hcl:"lock_timeout,optional" default:"30m" min:"0s" doc:"How long to wait for locked guests, for example during a backup."`
 	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"What to do when a VM reaches move_timeout because it dirties memory faster than the network transfers it: the migration is cancelled, and the VM stays or is shut down."`
@@ -135,6 +138,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away, Policies: args.policies(), Return: rolling.Return(args.BringHome),
 		Tolerated: args.Tolerate, Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
+		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss,
 	}
 }
 
@@ -184,6 +188,12 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if !slices.Contains(w.Names(), node) {
 		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "it is not a member of the cluster", Want: "a member", Look: "pvecm nodes"}}
 	}
+	if w.small() && old != nil && old.Run == t.Run() {
+		// The guests that a reboot during manual work has started are not shut down a second time.
+		if heldBy, _, err := readHandover(ctx, t, node); err != nil || heldBy != "" {
+			return nil, false, err
+		}
+	}
 	e := emptying{node: node, args: args, w: w, old: old, closed: closed, workers: workersOf(w, args)}
 	if refusals := e.taken(); len(refusals) > 0 {
 		return nil, false, refusals
@@ -191,11 +201,15 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	s := d.situation(w, args, node, away)
 	s.Done, s.Failed, s.Suspended = done, failed, old.suspendedIDs(w.Site)
 	s.Preconditions = w.consult(ctx, t, []string{node})
+	if s.DeferStops = s.DeferStops && b != nil; s.DeferStops {
+		s.Nodes[0].Work.Reboot = rolling.No // what a reboot needs is left to that task
+	}
+	e.deferring = s.DeferStops
 	for _, name := range later {
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
 	}
 	plans := rolling.Targets(s, node, away)
-	if refusals := refusalsOf("drain "+node, blocksOf(plans)); len(refusals) > 0 {
+	if refusals := refusalsOf("drain "+node, rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	if refusals, err := w.tryRoutes(ctx, t, args.routes(plans)); err != nil {
@@ -212,7 +226,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore,
-		Noout: old.noouts(), Settle: e.gateWait(module.Performing(t)),
+		Noout: old.noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
 		return nil, false, err
@@ -241,14 +255,6 @@ func workersOf(w *world, args drainArgs) int {
 		return w.MaxWorkers
 	}
 	return 4 // the HA manager's own default (reference §5.5)
-}
-
-func blocksOf(plans []rolling.Plan) []rolling.Block {
-	var out []rolling.Block
-	for _, p := range plans {
-		out = append(out, p.Blocks...)
-	}
-	return out
 }
 
 // refusalsOf makes refusals of what stands against a node, or against all.
@@ -281,7 +287,7 @@ func readDrain(ctx context.Context, t module.Target, _ drainArgs) (drainOut, err
 	out := drainOut{Empty: true, Left: []string{}}
 	for _, id := range slices.Sorted(maps.Keys(n.Running)) {
 		sid := fmt.Sprintf("%s:%d", n.Running[id], id)
-		if g, ok := l.find(sid); ok && g.Fate == fateLeft {
+		if g, ok := l.find(sid); ok && g.mayRun() {
 			out.Left = append(out.Left, sid)
 			continue
 		}

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,6 +134,7 @@ mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3" || exit 1
 
 // shutdownLimit is how long a shutdown with a timeout takes at most: pct waits twice (pve-container 6.1.10, LXC.pm, vm_stop).
 func shutdownLimit(g guest.Guest, timeout time.Duration) time.Duration {
+	timeout = cmp.Or(g.Startup.Down, timeout)
 	if g.Kind == guest.CT {
 		return 2*timeout + 5*time.Second
 	}
@@ -158,13 +160,14 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 	if err := e.unlocked(ctx, t, g); err != nil {
 		return err
 	}
+	timeout := cmp.Or(g.Startup.Down, e.args.Shutdown)
 	c := transport.Command{
-		Script: shutDownScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID(), strconv.Itoa(int(e.args.Shutdown.Seconds()))},
+		Script: shutDownScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID(), strconv.Itoa(int(timeout.Seconds()))},
 		Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + time.Minute,
 	}
 	err := e.powerDown(ctx, t, g, c)
 	// What a program says of a shutdown counts less than whether the process is there.
-	stopped := t.WaitFor(ctx, module.Condition{Name: g.String() + " has stopped", Timeout: e.args.Shutdown + time.Minute, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	stopped := t.WaitFor(ctx, module.Condition{Name: g.String() + " has stopped", Timeout: timeout + time.Minute, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		conn, failed := t.Conn(ctx, e.node)
 		if failed != nil {
 			return failed

@@ -28,6 +28,8 @@ type emptying struct {
 	closed *ledger
 	// keepStopped are guests that a restart of the node must not start.
 	keepStopped []guest.Guest
+	// deferring says that the reboot shuts guests down, if there is one.
+	deferring bool
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.
@@ -37,7 +39,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		l = *e.old
 		if l.Run != t.Run() {
 			// What another run allowed to stay is allowed anew, or not.
-			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.Fate == fateLeft })
+			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.goesDown() })
 		}
 		l.takeOver(t.Run())
 		l.Home = e.args.BringHome
@@ -45,7 +47,10 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	ignored := map[string]string{}
 	maps.Copy(ignored, l.Ignored)
 	l.Ignored = ignored
-	l.Elsewhere = e.elsewhere()
+	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
+	if e.deferring {
+		l.Deferred = &deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
+	}
 	var acts []module.Change
 	if unset := e.wantsNoout(); len(unset) > 0 {
 		l.NooutHosts, l.Noout, l.NooutFrom = union(l.NooutHosts, unset), true, e.w.ceph.From
@@ -55,7 +60,8 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	l.Maintenance = l.Maintenance || enter
 	var decided []ledgerGuest
 	// HA is suspended for the guests that stay before the maintenance begins. Guests are stopped as late as can be, since they are away until the node is back.
-	var early, moving, late []module.Change
+	var early, moving []module.Change
+	var stopping []guest.Guest
 	following := false
 	for _, p := range plans {
 		g, ok := e.w.Guest(p.ID)
@@ -69,11 +75,16 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			if was, _ := e.old.find(d.SID); was.Fate == fateStopped {
 				d = was // an older version of pxrun asked for that, and release must start it
 			}
+		case p.Deferred:
+			d.Fate, d.To, d.AtReboot = fateLeft, "", p.Policy
+			if was, _ := e.old.find(d.SID); was.Fate == fateStopped {
+				d.Fate = fateStopped // it may be shutting down
+			}
 		case p.Fate == rolling.Stays:
 			d.Fate, d.To = fateLeft, ""
 		case p.Fate == rolling.StopsIt:
 			d.Fate, d.To = fateStopped, ""
-			late = append(late, e.stop(g))
+			stopping = append(stopping, g)
 		case p.ByHA:
 			d.Fate, following = fateHA, true
 		default:
@@ -92,10 +103,9 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	if enter || maintenance && following {
 		acts = append(acts, e.maintain(plans, enter, len(moving) > 0))
 	}
-	acts = append(append(acts, moving...), late...)
-	acts = append(acts, e.suspendOnboot(&l)...)
 	l = l.with(decided)
-	ours := e.old == nil || t.Run() == "" || e.old.Run == t.Run()
+	acts = slices.Concat(acts, moving, e.goDown(&l, stopping))
+	ours := e.old == nil || (t.Run() == "" || e.old.Run == t.Run()) && e.old.QuorumLoss == l.QuorumLoss
 	// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
 	if len(acts) == 0 && ours && (e.old != nil && e.noted(decided) || len(decided) == 0 && t.Block() == nil) {
 		return nil
@@ -118,7 +128,7 @@ func (e emptying) elsewhere() []string {
 func (e emptying) noted(decided []ledgerGuest) bool {
 	return !slices.ContainsFunc(decided, func(d ledgerGuest) bool {
 		was, ok := e.old.find(d.SID)
-		return !ok || was.Fate != d.Fate
+		return !ok || was.Fate != d.Fate || was.AtReboot != d.AtReboot
 	})
 }
 
@@ -126,7 +136,7 @@ func (e emptying) noted(decided []ledgerGuest) bool {
 func (e emptying) note(l ledger) module.Change {
 	var left []string
 	for _, g := range l.Guests {
-		if g.Fate == fateLeft {
+		if g.goesDown() {
 			left = append(left, g.Guest)
 		}
 	}
@@ -336,14 +346,14 @@ cat "$log"; rm -f "$log"
 // stop shuts a guest down for the time that the node is away.
 func (e emptying) stop(g guest.Guest) module.Change {
 	c := module.Change{
-		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: e.node + "/stop",
+		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: stage(e.node+"/stop", g),
 		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
 		Facts: []any{g.String()},
-		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: transport.Command{
+		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: e.w.inOrder(g, transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
-		}, Apart: true, Guest: e.startedHere(g)},
+		}), Apart: true, Guest: e.startedHere(g)},
 		Apply: func(ctx context.Context, t module.Target) error { return e.shutDown(ctx, t, g) },
 	}
 	return c

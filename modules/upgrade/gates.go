@@ -67,16 +67,16 @@ func leftOut(ctx context.Context, t module.Target, but []string) []string {
 }
 
 // fromLedger takes what the gates must know of it: where this run, or one before it that was cut off, has set noout for the node's
-// OSDs, and which guests were left running there by their policy.
-func fromLedger(ctx context.Context, t module.Target, node string) (noout, left []string) {
+// OSDs, which guests were left running there by their policy, and whether quorum may be lost.
+func fromLedger(ctx context.Context, t module.Target, node string) (noout, left []string, quorumLoss bool) {
 	l, err := readLedger(ctx, t, node)
 	if err != nil || l == nil {
-		return nil, nil
+		return nil, nil, false
 	}
 	for _, g := range l.Guests {
-		if g.Fate == fateLeft && l.Run == t.Run() { // what an earlier run allowed is not allowed now
+		if g.goesDown() && l.Run == t.Run() { // what an earlier run allowed is not allowed now
 			left = append(left, g.SID)
 		}
 	}
-	return l.noouts(), left
+	return l.noouts(), left, l.QuorumLoss && l.Run == t.Run()
 }

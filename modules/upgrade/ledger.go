@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -39,6 +40,10 @@ type ledger struct {
 	Runs []string `json:"runs,omitempty"`
 	// Elsewhere are the guests that ran on other nodes, by their ids in the HA manager.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// QuorumLoss is the drain's allow_quorum_loss, for the later tasks of the same run.
+	QuorumLoss bool `json:"quorum_loss,omitempty"`
+	// Deferred is set if the drain has left the shutdown of guests to the reboot.
+	Deferred *deferral `json:"deferred,omitempty"`
 }
 
 // ledgerGuest is a guest that ran on the node, and what was decided for it.
@@ -50,7 +55,15 @@ type ledgerGuest struct {
 	To   string `json:"to,omitempty"`
 	// State is what the HA manager was told to hold the guest in; "" for a guest that is not under HA.
 	State string `json:"state,omitempty"`
+	// AtReboot is the policy of a guest that runs on until the node reboots: shutdown or block.
+	AtReboot rolling.Policy `json:"at_reboot,omitempty"`
 }
+
+// mayRun reports whether the guest may run on the node while packages are installed.
+func (g ledgerGuest) mayRun() bool { return g.Fate == fateLeft || g.AtReboot != "" }
+
+// goesDown reports whether the guest may go down with the node.
+func (g ledgerGuest) goesDown() bool { return g.Fate == fateLeft && g.AtReboot == "" }
 
 // The fates of guests in a ledger.
 const (

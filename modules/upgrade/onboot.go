@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -40,22 +41,30 @@ func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 // suspendOnboot keeps those guests stopped over a restart, and enters them in the ledger.
 func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	var out []module.Change
-	for _, g := range e.keepStopped {
+	for _, g := range e.heldBack(l) {
+		why := "it was stopped outside this run"
+		if _, ran := l.find(g.SID()); ran {
+			why = "it starts after a guest without onboot"
+		} else if e.w.small() {
+			why = "it is stopped, and stays so"
+		}
 		l.OnbootOff = union(l.OnbootOff, []string{g.SID()})
 		out = append(out, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
-			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: it was stopped outside this run", g, e.node),
+			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
 			Facts:   []any{g.String()},
 			Undo: &module.Undo{
 				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(), Minor: true, Command: restoreOnbootCommand(g), Apart: true,
 				ByHand: fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
 			},
 			Apply: func(ctx context.Context, t module.Target) error {
-				if err := e.unlocked(ctx, t, g); err != nil {
-					return err
+				if g.Lock != hibernated {
+					if err := e.unlocked(ctx, t, g); err != nil {
+						return err
+					}
 				}
 				return runOn(ctx, t, e.node, "turn off onboot of "+g.String(), transport.Command{
-					Argv: []string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, Mutates: true, Timeout: time.Minute,
+					Argv: append([]string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, skipLock(g)...), Mutates: true, Timeout: time.Minute,
 				})
 			},
 		})
@@ -63,20 +72,38 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	return out
 }
 
-// restoreOnbootScript turns onboot of a guest ($2, with the program $1) on again, unless the guest is gone. It waits up to 30 minutes for pve-guests,
-// which reads the option only after quorum and the node's startall-onboot-delay (pve-manager 8.4 to 9.2.11, pve-guests.service).
-const restoreOnbootScript = `n=0
+// hibernated is the lock of a VM that is suspended to disk. It lasts until the VM is started.
+const hibernated = "suspended"
+
+func skipLock(g guest.Guest) []string {
+	if g.Kind == guest.VM && g.Lock == hibernated {
+		return []string{"--skiplock", "1"}
+	}
+	return nil
+}
+
+// awaitBootScript waits up to 30 minutes for pve-guests, which reads onboot only after quorum and the node's
+// startall-onboot-delay (pve-manager 8.4 to 9.2.11, pve-guests.service).
+const awaitBootScript = `n=0
 while systemctl show -p ActiveState -p Job pve-guests.service | grep -qE '^(ActiveState=activating|Job=[1-9])'; do
 	n=$((n + 1))
 	[ "$n" -le 900 ] || { echo "pve-guests.service is still starting guests" >&2; exit 1; }
 	sleep 2
 done
-grep -q "\"$2\":" /etc/pve/.vmlist
+`
+
+const awaitBootLimit = 30 * time.Minute
+
+// restoreOnbootScript turns onboot of a guest ($2, with the program $1) on again, unless the guest is gone.
+const restoreOnbootScript = awaitBootScript + `grep -q "\"$2\":" /etc/pve/.vmlist
 [ $? != 1 ] || exit 0
 exec "$1" set "$2" --onboot 1`
 
 func restoreOnbootCommand(g guest.Guest) transport.Command {
-	return transport.Command{Script: restoreOnbootScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID)}, Mutates: true, Timeout: 32 * time.Minute}
+	return transport.Command{
+		Script: strings.Join(append([]string{restoreOnbootScript}, skipLock(g)...), " "), Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID)},
+		Mutates: true, Timeout: awaitBootLimit + 2*time.Minute,
+	}
 }
 
 // restoreOnboot reverts suspendOnboot, on the node that each guest is on now.

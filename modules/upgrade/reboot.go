@@ -174,7 +174,12 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 		}
 	}
 	next.own = r.isOwn(s)
-	return changesOf(host, s, args, next), nil
+	changes := changesOf(host, s, args, next)
+	if !next.restart {
+		return changes, nil
+	}
+	stops, err := deferredStops(ctx, t, host, args)
+	return append(stops, changes...), err
 }
 
 // tended reports whether the gates need not be read in a plan, since the run sees to the node: in a rolling block they are read when its
@@ -324,9 +329,9 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o := gateOptions{Gate: "restart " + host, Empty: true, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
-	noout, left := fromLedger(ctx, t, host)
+	noout, left, quorumLoss := fromLedger(ctx, t, host)
 	others.Wait()
-	o.Noout, o.Stay = noout, append(left, args.Guests...)
+	o.Noout, o.Stay, o.QuorumLoss = noout, append(left, args.Guests...), quorumLoss
 	if t.Block() == nil { // in a block, the drain decides which guests stay
 		o.StayOverride = "name each guest that may be shut down with the node: guests = [%q]"
 	}

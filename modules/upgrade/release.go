@@ -197,7 +197,7 @@ func (f filling) leave() module.Change {
 // starts are the guests that were shut down for the node, or went down with it, and are still where they were; and those that were moved
 // off it and have died since.
 func (f filling) starts() (out []module.Change, away []string) {
-	for _, d := range f.l.Guests {
+	for _, d := range f.inStartOrder() {
 		if g, died := f.died(d); died {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
@@ -227,7 +227,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 			continue
 		}
 		out = append(out, module.Change{
-			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + f.node: max(f.args.Parallel, 2)},
+			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: stage(f.node+"/start", g), Slots: map[string]int{"start on " + f.node: f.starters(g)},
 			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, ignoreID(f.node, d.SID)},
 			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error { return f.start(ctx, t, g, d) },

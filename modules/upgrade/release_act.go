@@ -129,10 +129,10 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	if !g.ByHA() {
 		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
 	}
-	err := runOn(ctx, t, f.node, "start "+g.String(), transport.Command{
+	err := runOn(ctx, t, f.node, "start "+g.String(), f.w.inOrder(g, transport.Command{
 		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.Fate, shutDownUnit(f.node, g)}, Mutates: true,
 		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
-	})
+	}))
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}

@@ -100,7 +100,7 @@ func (w *world) flagComplaints(ctx context.Context, t module.Target, away, accep
 		case slices.Contains(away, node):
 			own = append(own, buckets...)
 		case slices.ContainsFunc(buckets, w.nooutSet):
-			noout, _ := fromLedger(ctx, t, node)
+			noout, _, _ := fromLedger(ctx, t, node)
 			own = append(own, noout...)
 		}
 	}

@@ -253,7 +253,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 			return module.Refusals{{Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile}}
 		}
 		if drained != nil && drained.Run == t.Run() {
-			o.Empty, o.Stay = true, drained.staying()
+			o.Empty, o.Stay, o.QuorumLoss = true, drained.staying(), drained.QuorumLoss
 			want = append(want, gates.Guests)
 		}
 	}
@@ -284,7 +284,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 func (l *ledger) staying() []string {
 	var out []string
 	for _, g := range l.Guests {
-		if g.Fate == fateLeft {
+		if g.mayRun() {
 			out = append(out, g.SID)
 		}
 	}

@@ -23,7 +23,7 @@ runbook "maintenance" {
   }
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
 
   # Time limits. The work itself has none.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
@@ -39,7 +39,8 @@ runbook "maintenance" {
     over = [arg.node]
 
     task "drain" "evacuate" {
-      ignore_options = arg.ignore_options
+      ignore_options    = arg.ignore_options
+      allow_quorum_loss = arg.allow_quorum_loss
 
       policy      = arg.policy
       containers  = arg.containers

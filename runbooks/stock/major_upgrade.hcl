@@ -73,7 +73,7 @@ runbook "major_upgrade" {
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
   # Overrides, by exact name. The report lists those that were needed.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop" {}
   argument "accept_rules" {
     type        = list(string)
     default     = []
@@ -122,7 +122,8 @@ runbook "major_upgrade" {
     stop_after    = arg.stop_after
 
     task "drain" "evacuate" {
-      ignore_options = arg.ignore_options
+      ignore_options    = arg.ignore_options
+      allow_quorum_loss = arg.allow_quorum_loss
 
       policy     = arg.policy
       containers = arg.containers

@@ -178,6 +178,11 @@ runbook "rolling_upgrade" {
     default     = []
     description = "Nodes that may be down or in maintenance during the run"
   }
+  argument "allow_quorum_loss" {
+    type        = bool
+    default     = false
+    description = "Let one of two nodes without a QDevice go down, although the other loses quorum"
+  }
   argument "ignore" {
     type        = list(string)
     default     = []
@@ -306,7 +311,9 @@ runbook "rolling_upgrade" {
     on_node_failure = arg.on_node_failure
 
     task "drain" "evacuate" {
-      ignore_options = arg.ignore_options
+      ignore_options    = arg.ignore_options
+      allow_quorum_loss = arg.allow_quorum_loss
+      defer_stops       = true
 
       policy      = arg.policy
       containers  = arg.containers

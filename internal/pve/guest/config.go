@@ -102,6 +102,7 @@ func (g *Guest) plain(values map[string]string) {
 	g.Tags = config.SplitList(values["tags"])
 	g.Lock = values["lock"]
 	g.Template, g.OnBoot = config.Bool(values["template"]), config.Bool(values["onboot"])
+	g.Startup = parseStartup(values["startup"])
 	const standard = 512 // MiB, of both kinds
 	memory := strings.TrimPrefix(values["memory"], "current=")
 	g.Memory = int64(number(memory, standard)) << 20

@@ -50,6 +50,7 @@ type Guest struct {
 	Lock     string
 	Template bool
 	OnBoot   bool
+	Startup  Startup
 	// Memory is the configured maximum in bytes, Cores all virtual processors.
 	Memory int64
 	Cores  int

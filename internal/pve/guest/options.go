@@ -33,8 +33,8 @@ var knownOptions = map[Kind]optionTable{
 		option{keys: `acpi agent allow-ksm autostart balloon bios boot bootdisk cipassword citype ciupgrade ciuser cpulimit
 			cpuunits description freeze hotplug ipconfig# keephugepages keyboard localtime meta migrate_downtime migrate_speed
 			nameserver numa ostype parent protection reboot running-nets-host-mtu runningcpu runningmachine scsihw searchdomain
-			shares snapstate snaptime spice_enhancements sshkeys startdate startup tablet tdf vcpus vmgenid vmstatestorage watchdog`},
-		option{keys: "name tags lock template onboot smbios1 vmstate delete", read: true},
+			shares snapstate snaptime spice_enhancements sshkeys startdate tablet tdf vcpus vmgenid vmstatestorage watchdog`},
+		option{keys: "name tags lock template onboot startup smbios1 vmstate delete", read: true},
 
 		// The target needs as many CPUs, the same architecture, KVM, memory, and a QEMU that is not older.
 		option{keys: "cores sockets smp kvm arch", read: true},
@@ -65,9 +65,9 @@ var knownOptions = map[Kind]optionTable{
 	),
 	CT: newOptionTable(
 		option{keys: `cmode console cpulimit cpuunits debug description entrypoint env nameserver ostype parent protection
-			searchdomain snapstate snaptime startup swap timezone tty unprivileged`},
+			searchdomain snapstate snaptime swap timezone tty unprivileged`},
 		// A container takes the cores that a node has.
-		option{keys: "hostname tags lock template onboot memory cores arch delete", read: true},
+		option{keys: "hostname tags lock template onboot startup memory cores arch delete", read: true},
 		option{keys: "features", parts: "mount nesting keyctl fuse mknod force_rw_sys"},
 		option{keys: "rootfs mp# unused#", ties: drive, parts: "volume mp size acl mountoptions idmap ro quota replicate shared backup keepattrs"},
 		option{keys: "net#", ties: cardMTU, parts: "name type bridge hwaddr mtu ip gw ip6 gw6 firewall tag trunks rate link_down host-managed"},

@@ -118,7 +118,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.storages(source, rrd, members)
 		r.memory(rrd, s)
 		r.statistics(source, rrd, members)
-	} else if r.Formed {
+	} else if r.Formed || r.Standalone {
 		r.add(pve.Finding{
 			Severity: pve.Critical, Check: "pmxcfs", Saw: "no node that answers has /etc/pve: high availability, storages and guests could not be checked",
 			Look: "systemctl status pve-cluster", Remedy: "bring pve-cluster back on a node",

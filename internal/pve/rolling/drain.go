@@ -99,7 +99,9 @@ func (m *sim) sort(i int) leaving {
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
-		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "the guest not running on this node", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: "give it another policy"})
+		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "the guest not running on this node", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: shutIt})
+	case m.single():
+		m.alone(&l)
 	case suspended && r.policy != Shutdown && r.policy != Leave:
 		l.fixed = true
 		l.block(Block{
@@ -143,7 +145,20 @@ func (l *leaving) block(b Block) {
 
 // stop has a guest shut down and started again on the same node.
 func (m *sim) stop(l *leaving, why string) {
-	if r := &m.guests[l.i]; l.ha && r.Managed.Service.State == "error" {
+	if m.keep(l, Shutdown) {
+		return
+	}
+	r := &m.guests[l.i]
+	if r.Paused() {
+		l.fixed = true
+		l.block(Block{
+			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that runs or is stopped",
+			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
+			Override: `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`,
+		})
+		return
+	}
+	if l.ha && r.Managed.Service.State == "error" {
 		// No other state than "disabled" can be set (pve-ha-manager 5.2.0, API2/HA/Resources.pm, check_service_state).
 		l.fixed = true
 		l.block(Block{
@@ -153,6 +168,9 @@ func (m *sim) stop(l *leaving, why string) {
 		return
 	}
 	l.plan.Fate, l.plan.Policy, l.plan.Why = StopsIt, Shutdown, why
+	if l.plan.Deferred = m.s.DeferStops; l.plan.Deferred {
+		l.plan.Notes = append(l.plan.Notes, "it stops only if the node reboots")
+	}
 	l.noteSuspension()
 }
 
@@ -207,6 +225,7 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 		m.stop(l, "it cannot move: "+blocks[0].Saw)
 	case l.otherwise == Leave && !short:
 		m.leave(l, "it cannot move: "+blocks[0].Saw)
+	case !short && m.keep(l, Refuse):
 	default:
 		for _, b := range blocks {
 			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {

@@ -81,6 +81,9 @@ func (m *sim) unready(p *place) *Block {
 
 // votes counts the votes while a set is out.
 func (m *sim) votes(set []int) Votes {
+	if m.single() {
+		return Votes{}
+	}
 	rest := m.s.Ballot.Without(m.without(set)...)
 	v := Votes{Left: rest.Total(), Needed: rest.Quorum()}
 	if rest.DeviceOnline && v.Left > 0 {
@@ -92,7 +95,7 @@ func (m *sim) votes(set []int) Votes {
 // lacksVotes is what is wrong with the votes while a set is out; nil if nothing is.
 func (m *sim) lacksVotes(set []int) *Block {
 	v := m.votes(set)
-	if members := m.s.Site.Members; members != nil && members.Cluster == nil {
+	if m.single() {
 		return nil // a node of its own needs nobody's votes
 	}
 	if len(m.s.Ballot.Nodes) == 0 {
@@ -105,11 +108,15 @@ func (m *sim) lacksVotes(set []int) *Block {
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
 		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
 	}
-	return &Block{
+	b := &Block{
 		Gate: VotesGate, ShortVotes: v.Needed - v.Left,
 		Saw:  fmt.Sprintf("without %s %d of %d votes would be left, %d short%s", strings.Join(m.without(set), ", "), v.Left, m.s.Ballot.Expected(), v.Needed-v.Left, device),
 		Want: fmt.Sprintf("%d votes", v.Needed), Look: look, Fix: fix,
 	}
+	if m.s.Ballot.Pair() && len(m.without(set)) == 1 {
+		return m.lacksPartner(b)
+	}
+	return b
 }
 
 // cephAtLarge is what is wrong with Ceph whichever node goes.

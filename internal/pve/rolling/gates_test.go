@@ -3,6 +3,7 @@ package rolling
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,7 +16,7 @@ func TestVotesWhileANodeIsAway(t *testing.T) {
 		short   int
 	}{
 		"three nodes":               {[]string{"pve1", "pve2", "pve3"}, func(*world) {}, Votes{2, 2, 0}, "", 0},
-		"two nodes":                 {[]string{"pve1", "pve2"}, func(*world) {}, Votes{1, 2, 0}, "without pve1 1 of 2 votes would be left, 1 short", 1},
+		"two nodes":                 {[]string{"pve1", "pve2"}, func(*world) {}, Votes{1, 2, 0}, "without pve1 1 of 2 votes would be left, 1 short; " + pve.QuorumLossCost, 1},
 		"two nodes and a QDevice":   {[]string{"pve1", "pve2"}, func(w *world) { w.s.Ballot.Device, w.s.Ballot.DeviceOnline = 1, true }, Votes{2, 2, 1}, "", 0},
 		"a QDevice that is away":    {[]string{"pve1", "pve2"}, func(w *world) { w.s.Ballot.Device = 1 }, Votes{1, 2, 0}, "without pve1 1 of 3 votes would be left, 1 short; the QDevice does not vote", 1},
 		"four nodes":                {[]string{"pve1", "pve2", "pve3", "pve4"}, func(*world) {}, Votes{3, 3, 0}, "", 0},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -35,6 +36,9 @@ func (m *sim) warnings(p *Proof) []string {
 	out = append(out, m.schedulerWarnings()...)
 	out = append(out, m.nobody()...)
 	out = append(out, m.autostartWarnings(p)...)
+	if m.s.Ballot.Pair() && m.s.QuorumLoss && slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed }) {
+		out = append(out, "no QDevice: "+pve.QuorumLossCost)
+	}
 	for i := range m.places {
 		if n := &m.places[i]; n.capacity > 0 && n.first < 0 {
 			out = append(out, fmt.Sprintf("the running guests of %s may use %s more memory than it has outside its reserve", n.name, guest.FormatBytes(-n.first)))
@@ -68,6 +72,9 @@ func (m *sim) mayChange(p *Proof) []string {
 		return nil
 	}
 	out := []string{"Guests that are started, stopped, moved or given more memory in the meantime change the placement; it is recalculated before each node."}
+	if m.single() {
+		out = nil
+	}
 	some := func(f func(Plan) bool) bool {
 		return slices.ContainsFunc(p.Rounds, func(r Round) bool {
 			return slices.ContainsFunc(r.Steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })

@@ -10,7 +10,7 @@ import (
 // autostarted are the stopped guests that Proxmox VE starts if the run restarts a node, and their memory.
 func (m *sim) autostarted(at int) (names []string, memory int64) {
 	p := &m.places[at]
-	if p.node == nil || p.node.Work.Reboot == No {
+	if p.node == nil || p.node.Work.Reboot == No || m.single() || m.s.Ballot.Pair() { // there drain keeps them stopped
 		return nil, 0
 	}
 	for _, i := range p.here {

@@ -125,6 +125,8 @@ type Plan struct {
 	// Seconds is about how long the move takes, Downtime how long the guest does not answer.
 	Seconds  float64 `json:"duration_seconds,omitempty"`
 	Downtime float64 `json:"downtime_seconds,omitempty"`
+	// Deferred says that it runs on while packages are installed, and that Policy applies only if its node restarts.
+	Deferred bool `json:"deferred,omitempty"`
 	// Locked is the lock that holds it now, and that is waited for.
 	Locked string `json:"locked,omitempty"`
 	// Notes are worth knowing.
@@ -152,6 +154,7 @@ const (
 	CephGate    Gate = "ceph"
 	MemoryGate  Gate = "memory"
 	GuestGate   Gate = "guest"
+	SingleGate  Gate = "single node" // guests have no other node to go to
 	HAGate      Gate = "ha"
 	OwnGate     Gate = "own"
 	AwayGate    Gate = "away" // too many nodes are out already

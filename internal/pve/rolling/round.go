@@ -203,9 +203,7 @@ func (m *sim) round(s set) (Round, []Block) {
 				blocks = append(blocks, *b)
 			}
 		}
-		for _, g := range step.Guests {
-			blocks = append(blocks, g.Blocks...)
-		}
+		blocks = append(blocks, BlocksOf(step.Guests)...)
 		r.Nodes = append(r.Nodes, step.Node)
 		r.Steps = append(r.Steps, step)
 	}

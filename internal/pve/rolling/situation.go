@@ -58,6 +58,10 @@ type Situation struct {
 	Pack bool
 	// Overcommit lets nodes take more memory than they have.
 	Overcommit bool
+	// DeferStops says that guests that cannot move keep running until their node restarts, if it does.
+	DeferStops bool
+	// QuorumLoss lets one of two nodes without a QDevice go.
+	QuorumLoss bool
 }
 
 // Node is a node that the run goes over.

@@ -125,10 +125,17 @@ func (p Proof) Overview() Table {
 				longest = max(longest, g.Seconds)
 			}
 			t.add(mark, fmt.Sprint(k+1), s.Node, s.Work, fmt.Sprint(s.MoveOuts), dash(longest), fmt.Sprint(s.Stops), r.Least.String(),
-				fmt.Sprintf("%d/%d", r.Votes.Left, r.Votes.Needed), cmp.Or(r.Ceph, "-"), about(s.Seconds), s.Why)
+				r.Votes.String(), cmp.Or(r.Ceph, "-"), about(s.Seconds), s.Why)
 		}
 	}
 	return t
+}
+
+func (v Votes) String() string {
+	if v == (Votes{}) {
+		return "-"
+	}
+	return fmt.Sprintf("%d/%d", v.Left, v.Needed)
 }
 
 func dash(seconds float64) string {

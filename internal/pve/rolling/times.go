@@ -80,15 +80,16 @@ func (m *sim) stepTimes(s *Step, inbound map[string]int64) {
 		verify += cmp.Or(t.SettleSeconds, usualSettle)
 	}
 	release := releaseSeconds + m.makespan(s.Home, nil)
+	stages, delays := m.startupOf(s.Guests)
 	if stopped {
-		release += usualStart
+		release += usualStart + delays
 	}
 	if manager {
 		drain += managerRounds
 		release += managerRounds
 	}
 	if stopped {
-		drain += shutdown
+		drain += stages * shutdown
 	}
 	s.Phases = []Phase{{"drain", drain}, {"upgrade", upgrade}, {"reboot", reboot}, {"verify", verify}, {"release", release}}
 	if t.SoakSeconds > 0 {
@@ -101,12 +102,28 @@ func (m *sim) stepTimes(s *Step, inbound map[string]int64) {
 		g := &s.Guests[k]
 		switch {
 		case g.Fate == StopsIt:
-			g.Downtime = shutdown + upgrade + reboot + verify + usualStart
+			g.Downtime = stages*shutdown + reboot + verify + usualStart + delays
+			if !g.Deferred {
+				g.Downtime += upgrade
+			}
 		case g.Policy == Leave && reboot > 0:
 			g.Downtime = shutdown + reboot
 		}
 	}
 	s.count()
+}
+
+// startupOf counts the stages in which guests stop, one for each startup order, and the seconds of their start delays.
+func (m *sim) startupOf(plans []Plan) (stages, delays float64) {
+	ranks := map[int]bool{}
+	for _, p := range plans {
+		if p.Fate == StopsIt {
+			g, _ := m.s.Site.Guest(p.ID)
+			ranks[g.Startup.Rank()] = true
+			delays += g.Startup.Up.Seconds()
+		}
+	}
+	return float64(len(ranks)), delays
 }
 
 // makespan is how long some moves take with so many at once: each by itself, and all together over the network of the node and

@@ -59,6 +59,8 @@ type Options struct {
 	CephAccept []string
 	// Ignore are gates that do not count.
 	Ignore []string
+	// QuorumLoss lets one of two nodes without a QDevice go down, unless HA could fence the other.
+	QuorumLoss bool
 	// NoCeph says that Ceph is not asked, and not judged: what is done lets its daemons be.
 	NoCeph bool
 	// Settle is for how long gates that are closed are read again, as long as all of them may open by themselves.

@@ -167,6 +167,13 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	v := closed(Quorum, saw, want, quorumLook, "bring offline nodes back, or add a node or a QDevice")
 	v.Lasting = mute == "" && len(f.down(o)) == 0
+	if o.QuorumLoss && len(conf.Nodes) == 2 && conf.Device == nil && len(q.Members) == 2 && len(o.Away) == 0 {
+		why := f.HA.Armed()
+		if why == "" {
+			return overridden(v, "allow_quorum_loss = true"), votes
+		}
+		v.Saw, v.Look, v.Fix = v.Saw+"; "+why+", so the other node could fence itself", "ha-manager status", ha.Disarm
+	}
 	return v, votes
 }
 

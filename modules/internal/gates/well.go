@@ -93,6 +93,8 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 		out = append(out, closed(WellPmxcfs, "no node has a corosync.conf that can be read", "/etc/pve mounted and writable", "stat /etc/pve/local", ""))
 	} else if f.clustered() {
 		out = append(out, w.pmxcfs(), w.membership(), w.links(), w.lrm())
+	} else if f.Proxmox {
+		out = append(out, w.pmxcfs())
 	}
 	if f.Proxmox {
 		out = append(out, w.services(), w.storages())

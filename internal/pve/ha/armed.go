@@ -1,0 +1,34 @@
+package ha
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// writesWithin is how old the status of an HA daemon can be that still runs: it writes every ten seconds.
+const writesWithin = 2 * time.Minute
+
+// Armed says why a node may reset itself when it loses quorum; "" if none would. The master and every agent that is
+// not idle hold a watchdog, and keep it for some minutes after the last resource is removed.
+func (s *State) Armed() string {
+	if s == nil || len(s.Unread) > 0 {
+		return "the HA state cannot be read"
+	}
+	if len(s.Resources) > 0 {
+		return "HA manages " + s.Resources[0].SID
+	}
+	if m := s.Manager; m != nil && s.Now.Sub(m.Time) < writesWithin {
+		return "the HA master on " + m.Master + " is still active"
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.LRMs)) {
+		if lrm := s.LRMs[node]; lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < writesWithin {
+			return "the HA agent on " + node + " is still active"
+		}
+	}
+	return ""
+}
+
+// Disarm is the remedy for what Armed reports on two nodes.
+const Disarm = "set up a QDevice; or remove all HA resources (ha-manager remove) and wait until ha-manager status " +
+	"shows the master and both agents as idle"

@@ -1,0 +1,101 @@
+package rolling
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+)
+
+// single reports whether there is one node, in a cluster or not.
+func (m *sim) single() bool { return len(m.places) == 1 && len(m.s.Ballot.Nodes) <= 1 }
+
+// alone decides about a running guest of a single node.
+func (m *sim) alone(l *leaving) {
+	const why = "there is no other node"
+	switch r := &m.guests[l.i]; {
+	case r.policy == Shutdown:
+		m.stop(l, why)
+	case r.policy == Leave:
+		m.leave(l, why)
+	case !m.keep(l, Refuse):
+		l.fixed = true
+		override := m.permission(r.at)
+		l.block(Block{
+			Gate: SingleGate, Saw: "running, and " + why + " to move to", Want: "permission to shut guests down and start them again",
+			Look: "qm list; pct list", Override: override,
+			Fix: "stop the guests yourself, or use the override; a schedule takes it as arguments = { " + override + " }",
+		})
+	}
+}
+
+// permission is one override that lets all running guests of a node stop.
+func (m *sim) permission(at int) string {
+	var vms, containers bool
+	var named, parts []string
+	for _, i := range m.places[at].here {
+		switch r := &m.guests[i]; {
+		case !r.running || r.policy == Shutdown || r.policy == Leave:
+		case r.named:
+			named = append(named, fmt.Sprintf(`"%d" = "shutdown"`, r.ID))
+		case r.Kind == guest.CT:
+			containers = true
+		default:
+			vms = true
+		}
+	}
+	if vms {
+		parts = append(parts, `policy = "shutdown"`)
+	}
+	if containers {
+		parts = append(parts, `containers = "shutdown"`)
+	}
+	if len(named) > 0 {
+		parts = append(parts, "guests = { "+strings.Join(named, ", ")+" }")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// keep lets a guest run on if stops are deferred and its node does not reboot, and reports whether it does. otherwise
+// is its policy for a reboot.
+func (m *sim) keep(l *leaving, otherwise Policy) bool {
+	node := m.places[m.guests[l.i].at].node
+	if !m.s.DeferStops || node == nil || node.Work.Reboot != No {
+		return false
+	}
+	l.plan.Fate, l.plan.Policy, l.plan.Deferred, l.plan.Why = Stays, otherwise, true, "the node does not reboot"
+	l.noteSuspension()
+	return true
+}
+
+// BlocksOf are the blocks of some guests. Those that one permission lifts on a single node become one.
+func BlocksOf(plans []Plan) (out []Block) {
+	for _, p := range plans {
+		for _, b := range p.Blocks {
+			if i := slices.IndexFunc(out, func(o Block) bool { return o.Gate == SingleGate }); i >= 0 && b.Gate == SingleGate {
+				out[i].Guest += ", " + b.Guest
+				continue
+			}
+			out = append(out, b)
+		}
+	}
+	return out
+}
+
+// lacksPartner completes the block for one of two nodes without a QDevice; nil if the loss of quorum is allowed.
+func (m *sim) lacksPartner(b *Block) *Block {
+	if why := m.s.Site.HA.Armed(); why != "" {
+		b.Saw += "; " + why + ", so the other node could fence itself"
+		b.Look, b.Fix = "ha-manager status", ha.Disarm
+		return b
+	}
+	if m.s.QuorumLoss {
+		return nil
+	}
+	b.Saw += "; " + pve.QuorumLossCost
+	b.Fix, b.Override = "set up a QDevice", "allow_quorum_loss = true"
+	return b
+}

@@ -1,0 +1,106 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+// deferral holds the arguments of a drain that has left the shutdown of guests to the reboot.
+type deferral struct {
+	Shutdown time.Duration `json:"shutdown_ns"`
+	Lock     time.Duration `json:"lock_ns"`
+	Workers  int           `json:"workers"`
+}
+
+// deferredStops are the changes that a drain with defer_stops has left for the moment before a reboot.
+func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
+	b, c := t.Block(), t.Cluster()
+	if b == nil || c == nil || len(c.Nodes) > 2 || !slices.Contains(c.Nodes, node) {
+		return nil, nil
+	}
+	if b.Planning {
+		return predictStops(ctx, t, node), nil
+	}
+	l, err := readLedger(ctx, t, node)
+	if err != nil || l == nil || l.Deferred == nil || l.Run != t.Run() {
+		return nil, err
+	}
+	w, err := look(ctx, t, node, b.Out())
+	if err != nil {
+		return nil, err
+	}
+	e := emptying{
+		node: node, w: w, old: l, workers: l.Deferred.Workers,
+		args: drainArgs{Shutdown: l.Deferred.Shutdown, Lock: l.Deferred.Lock, Wait: args.Wait},
+	}
+	var stopping []guest.Guest
+	var decided []ledgerGuest
+	var running []string
+	for _, g := range w.Guests {
+		d, _ := l.find(g.SID())
+		if runs, _ := w.Runs(g); runs && g.Node == node && d.AtReboot == rolling.Shutdown {
+			d.Fate = fateStopped
+			stopping, decided, running = append(stopping, g), append(decided, d), append(running, d.SID)
+		}
+	}
+	next := l.with(decided)
+	changes := e.goDown(&next, stopping)
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	for i := range changes {
+		changes[i].Prepares, changes[i].Interim = true, true
+	}
+	return slices.Concat([]module.Change{{
+		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true, Prepares: true,
+		Summary: "check that " + node + " may reboot, before any guest stops",
+		Apply: func(ctx context.Context, t module.Target) error {
+			if err := e.mayReboot(ctx, t, args, running); err != nil {
+				return module.Untouched(err)
+			}
+			return writeLedger(ctx, t, next)
+		},
+	}}, changes, []module.Change{{
+		ID: node + "/stops/census", Host: node, Action: module.Run, Imperative: true, Prepares: true,
+		Summary: "record which guests still run on " + node,
+		Apply: func(ctx context.Context, t module.Target) error {
+			_, err := look(ctx, t, node, b.Out()) // else they would count as lost with the node
+			return err
+		},
+	}}), nil
+}
+
+// predictStops announces what deferredStops may do, so that the approved plan covers it.
+func predictStops(ctx context.Context, t module.Target, node string) []module.Change {
+	w, err := look(ctx, t, "", nil)
+	if err != nil || !w.small() { // drain reports a cluster that cannot be read
+		return nil
+	}
+	return []module.Change{{
+		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true,
+		Summary: "shut down the guests that remain on " + node + ", in their startup order", Predicted: "only if it reboots",
+		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
+	}}
+}
+
+// mayReboot reads the gates of a reboot while the guests that are about to stop still run.
+func (e emptying) mayReboot(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
+	o := gateOptionsOf(ctx, t, e.node, args)
+	o.Stay, o.Settle = append(o.Stay, running...), e.gateWait(true)
+	refusals, _, err := mayGoDown(ctx, t, e.node, o)
+	if err != nil {
+		return err
+	}
+	if len(refusals) == 0 {
+		refusals = gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{})
+	}
+	return asError(refusals)
+}

@@ -1,0 +1,100 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// small reports whether the site is a single node, or two without a QDevice.
+func (w *world) small() bool { return len(w.Names()) == 1 || w.ballot().Pair() }
+
+// stage names the group of changes for guests with the same startup order.
+func stage(group string, g guest.Guest) string {
+	if !g.Startup.Ordered {
+		return group
+	}
+	return fmt.Sprintf("%s/%d", group, g.Startup.Order)
+}
+
+// goDown shuts guests down as stopall does, but never by force, and turns off onboot where a boot must not start a guest.
+func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
+	if e.w.small() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered }) {
+		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
+	}
+	locked := slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool { return g.Lock == "" })
+	var out []module.Change
+	for _, g := range guests {
+		c := e.stop(g)
+		stop := c.Apply
+		c.Apply = func(ctx context.Context, t module.Target) error {
+			for _, other := range locked { // no guest is down while the lock of another is waited for
+				if err := e.unlocked(ctx, t, other); err != nil {
+					return err
+				}
+			}
+			return stop(ctx, t)
+		}
+		out = append(out, c)
+	}
+	if e.deferring {
+		return out
+	}
+	return append(out, e.suspendOnboot(l)...)
+}
+
+// heldBack are the guests that the node's boot must not start. On a small site these are all that did not run, and
+// those that come after a guest which only release will start.
+func (e emptying) heldBack(l *ledger) []guest.Guest {
+	if !e.w.small() {
+		return e.keepStopped
+	}
+	firstByRelease := math.MaxInt
+	for _, g := range e.w.Guests {
+		if d, _ := l.find(g.SID()); d.Fate == fateStopped && !g.OnBoot {
+			firstByRelease = min(firstByRelease, g.Startup.Rank())
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(e.w.Guests), func(g guest.Guest) bool {
+		d, ran := l.find(g.SID())
+		return g.Node != e.node || !g.Autostarts() || ran && (d.Fate != fateStopped || g.Startup.Rank() <= firstByRelease)
+	})
+}
+
+// inOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
+// waits the guest's delay afterwards.
+func (w *world) inOrder(g guest.Guest, c transport.Command) transport.Command {
+	if w.small() || g.Startup.Ordered {
+		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
+	}
+	if up := g.Startup.Up; up > 0 {
+		c.Script, c.Timeout = fmt.Sprintf("%s\nsleep %d", c.Script, int(up.Seconds())), c.Timeout+up
+	}
+	return c
+}
+
+// inStartOrder are the guests of the ledger in the order in which startall would start them.
+func (f filling) inStartOrder() []ledgerGuest {
+	bySID := map[string]guest.Guest{}
+	for _, g := range f.w.Guests {
+		bySID[g.SID()] = g
+	}
+	return slices.SortedStableFunc(slices.Values(f.l.Guests), func(a, b ledgerGuest) int {
+		return guest.StartOrder(bySID[a.SID], bySID[b.SID])
+	})
+}
+
+// starters is how many guests start at once in the stage of a guest. A start delay holds up the next guest.
+func (f filling) starters(g guest.Guest) int {
+	if slices.ContainsFunc(f.w.Guests, func(o guest.Guest) bool {
+		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Rank() == g.Startup.Rank()
+	}) {
+		return 1
+	}
+	return max(f.args.Parallel, 2)
+}
