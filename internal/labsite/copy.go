@@ -80,7 +80,7 @@ func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 	if !n.Online || n.Version == "" {
 		c.note("%s could not be read: in the rehearsal it is like %s, and off", n.Name, like.Name)
 		c.formed.Off = append(c.formed.Off, n.Name)
-		n, like.Interfaces = copyAs(like, n), nil
+		n = copyAs(like, n)
 	}
 	h := lab.HostSpec{
 		Name: n.Name, Address: n.Address, PVE: release(n.Version), MemoryMiB: int(n.Memory >> 20), CPUs: n.CPUs, CPUModel: n.CPUModel, CPULevel: level(n.CPUFlags),
