@@ -113,7 +113,11 @@ func runFaultList(ctx context.Context, a *app, site siteOptions) error {
 	for _, k := range lab.FaultKinds() {
 		rows = append(rows, []string{k.Name, k.Summary, k.Value})
 	}
-	return report.Table(a.Out, []string{"kind", "what happens", "value"}, rows, a.look())
+	look := a.look()
+	if look.Width == 0 { // a pager would break the long rows inside words
+		look.Width = 100
+	}
+	return report.Table(a.Out, []string{"kind", "what happens", "value"}, rows, look)
 }
 
 func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {

@@ -12,6 +12,7 @@ type step struct {
 	id, summary   string
 	action        module.Action
 	risk          module.Risk
+	stops         []module.Stop
 	before, after any
 	predicted     string
 	facts         []any
@@ -35,7 +36,8 @@ func (w *world) changes(steps []step) []module.Change {
 		}
 		out[i] = module.Change{
 			ID: "ha/" + s.id, Host: host, Summary: s.summary, Action: s.action, Risk: s.risk, Before: s.before, After: s.after, Predicted: s.predicted,
-			Facts: s.facts,
+			Impact: module.Impact{Stops: s.stops},
+			Facts:  s.facts,
 			Apply: func(ctx context.Context, t module.Target) error {
 				if s.first != nil {
 					if err := s.first(ctx, t, host); err != nil {

@@ -243,7 +243,7 @@ func (w *world) runs(s *step, guest ha.Guest, state string) {
 		s.facts = []any{true}
 	case (state == "stopped" || state == "disabled") && guest.Running == "running":
 		s.summary += ", which stops it"
-		s.risk = module.RiskDisruptive
+		s.risk, s.stops = module.RiskDisruptive, []module.Stop{{Guest: guest.SID}}
 	}
 }
 
