@@ -81,8 +81,8 @@ func TestScenarioMessagesOfGoodNights(t *testing.T) {
 		c.w.must("pve2", "touch -d @0 /var/lib/apt/lists")
 		require.Empty(t, next())
 		_, out := c.run("runs", "show")
-		require.Contains(t, out, "pve2: fetch the package lists")
-		require.NotContains(t, out, "into maintenance")
+		require.Contains(t, out, "pve2: refresh the package lists")
+		require.NotContains(t, out, "enable maintenance mode")
 	})
 }
 
