@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -18,10 +19,13 @@ func (e *advisedError) Error() string { return e.text }
 // Unwrap gives the cause.
 func (e *advisedError) Unwrap() error { return e.cause }
 
-// advise rewrites the fixes and overrides of the refusals in an error, once.
+// nextStep is the line of an error that says how to go on.
+var nextStep = regexp.MustCompile(`(?m)^ +next: .*`)
+
+// advise rewrites the next step of an error, and the fixes and overrides of its refusals, once.
 func (n *node) advise(err error) error {
 	all := refusals(err)
-	if _, done := errors.AsType[*advisedError](err); done || n.task.Advise == nil || len(all) == 0 {
+	if _, done := errors.AsType[*advisedError](err); done || n.task.Advise == nil || err == nil {
 		return err
 	}
 	text := err.Error()
@@ -34,6 +38,11 @@ func (n *node) advise(err error) error {
 		r.Override = n.task.Advise(r.Override)
 		if after := r.Error(); after != before {
 			pairs = append(pairs, before, after)
+		}
+	}
+	for _, line := range nextStep.FindAllString(text, -1) {
+		if after := n.task.Advise(line); after != line {
+			pairs = append(pairs, line, after)
 		}
 	}
 	if pairs == nil {

@@ -2,7 +2,9 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -29,4 +31,15 @@ func TestOverridesAreRewrittenOnce(t *testing.T) {
 		require.Regexp(t, `override: \[advised\]$`, s.Steps[0].Hosts[0].Error)
 		require.Contains(t, bodies[event.RunDone](g.rec)[0].Reason, "site/one")
 	}
+}
+
+func TestTheNextStepOfAnErrorIsRewritten(t *testing.T) {
+	m := module.Define(module.Spec{Name: "kv", Summary: "fails"}, module.Funcs[kv, kvOut]{Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
+		return []module.Change{{ID: "x", Apply: func(context.Context, module.Target) error { return errors.New("old\n  next: old") }}}, nil
+	}})
+	w := newWorld("a")
+	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
+		t.Module, t.Advise = m, strings.NewReplacer("old", "new").Replace
+	})))
+	require.Contains(t, s.Steps[0].Hosts[0].Error, "old\n  next: new")
 }

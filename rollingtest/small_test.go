@@ -96,7 +96,6 @@ func TestASingleNodeIsUpgraded(t *testing.T) {
 				boot := w.bootID("pve1")
 				code, out = c.upgrade("--arg", mayShutDown[0], "--arg", mayShutDown[1])
 				require.Zero(w.t, code, out)
-				w.t.Log(status, out)
 				require.NotEqual(w.t, boot, w.bootID("pve1"))
 				require.Equal(w.t, onceInOrder, w.powerTasks(), out)
 				require.NotContains(w.t, out, "went down with")
@@ -227,7 +226,6 @@ func TestScenarioTwoNodesWithoutAQDevice(t *testing.T) {
 
 		code, out = c.upgrade("--arg", "allow_quorum_loss=true")
 		require.Zero(w.t, code, out)
-		w.t.Log(out)
 		for _, node := range w.shape.names() {
 			require.Contains(w.t, w.must(node, "pveversion"), nineNext)
 		}
@@ -245,5 +243,26 @@ func TestTwoNodesWithHAAreRefused(t *testing.T) {
 		require.Equal(w.t, refused, code, out)
 		require.Contains(w.t, out, "HA manages vm:101, so the other node could fence itself")
 		require.Empty(w.t, w.powerTasks())
+	})
+}
+
+// The cluster's lease lasts two minutes, and cannot be renewed without quorum.
+func TestScenarioTwoNodesKeepTheLeaseWithoutQuorum(t *testing.T) {
+	inWorkshop(t, smallSite(2), func(t *testing.T, w workshop) {
+		ended := make(chan string, 1)
+		go func() {
+			code, out := w.c.run("maintenance", "pve2", w.site, "--auto-approve", "--notify-after", "10m", "--arg", "allow_quorum_loss=true")
+			ended <- fmt.Sprintf("exit %d\n%s", code, out)
+		}()
+		require.Contains(t, <-w.subjects, "the other node then has no quorum")
+		w.lab.Machine("pve2").PowerOff()
+		require.Contains(t, <-w.subjects, "has been out for maintenance for 10m")
+		require.Equal(t, "555\n", w.must("pve1", "stat -c %a /etc/pve/local"))
+		code, out := w.controller().run("approve", "-i", w.site)
+		require.Zero(t, code, out)
+		w.lab.Machine("pve2").PowerOn()
+		require.Contains(t, <-ended, "exit 0\n")
+		require.Empty(t, w.powerTasks())
+		w.must("pve1", "[ ! -e /etc/pve/priv/pxrun-lease.json ]")
 	})
 }

@@ -69,7 +69,11 @@ const (
 // adviceWord also matches strings and flags, so that no word in them is taken for an attribute.
 var adviceWord = regexp.MustCompile(adviceString + `|--arg \w+|((?:longer|lower|higher) )?([\w./-]*\w)(?: = (` + adviceValue + `))?`)
 
-var flagSeparator = regexp.MustCompile(`, ((?:or )?--arg )`)
+// No punctuation may stick to a flag that is pasted: several flags follow each other, and a remark becomes a comment.
+var (
+	flagSeparator = regexp.MustCompile(`[,;] ((?:or )?--arg )`)
+	flagRemark    = regexp.MustCompile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
+)
 
 // rewrite replaces attributes by arguments, and says which have none. A plain word such as "wait" is an attribute only in
 // "wait = 1" or "a longer wait".
@@ -92,7 +96,7 @@ func (a advice) rewrite(override string) string {
 		}
 		return lead + argument + " = " + value
 	})
-	text = flagSeparator.ReplaceAllString(text, " $1") // so that several flags are pasted as one
+	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text, " $1"), "$1  # ")
 	if len(missing) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)", strings.Join(missing, ", "), a.runbook)
 	}

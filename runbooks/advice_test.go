@@ -30,9 +30,12 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		}),
 	}
 	for _, tt := range [][2]string{
-		{`mode = "never", or a lower reserve`, `--arg reboot=never, or a lower --arg reserve=VALUE`},
+		{`mode = "never", or a lower reserve`, `--arg reboot=never  # or a lower --arg reserve=VALUE`},
 		{`reserve = "1 GiB"`, `--arg reserve='1 GiB'`},
-		{`hold = ["a]", "b*"]: for now`, `--arg hold='["a]", "b*"]': for now`},
+		{`hold = ["a]", "b*"]: for now`, `--arg hold='["a]", "b*"]'  # for now`},
+		{`mode = "never", reserve = "1G"`, `--arg reboot=never --arg reserve=1G`},
+		{`mode = "never"; or reserve = "1G", which is less`, `--arg reboot=never or --arg reserve=1G  # which is less`},
+		{`decided = { "console" = "a, b: c" }`, `--arg decided='{ "console" = "a, b: c" }'`},
 		{`ignore = ["pgs"]`, `--arg ignore_checks='["pgs", "ha"]'`},
 		{`ignore = ["ha", "pgs"]`, `--arg ignore_checks='["ha", "pgs"]'`},
 		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},

@@ -112,20 +112,31 @@ func (h *handing) reserve(ctx context.Context, t module.Target) error {
 	if len(refusals) > 0 && !h.resumed { // closed gates must not keep a node from returning
 		return refusals
 	}
-	h.state = handoverState(h.host, o.Stay, refusals)
+	nodes := 1
+	if c := t.Cluster(); c != nil {
+		nodes = len(c.Nodes)
+	}
+	h.state = handoverState(h.host, o.Stay, refusals, nodes == 1, nodes == 2 && o.QuorumLoss)
 	return writeHold(ctx, t, h.host)
 }
 
 // handoverState tells the person what they may do with the node.
-func handoverState(host string, running []string, closed module.Refusals) string {
+func handoverState(host string, running []string, closed module.Refusals, single, quorumLoss bool) string {
+	ready, empty, cost := "the cluster can do without "+host, host+" is empty and the cluster can do without it", ""
+	if single || quorumLoss {
+		ready, empty = host+" is ready for the work", host+" is empty"
+	}
+	if quorumLoss {
+		cost = "; the other node then has no quorum"
+	}
 	switch {
 	case len(closed) > 0:
 		return fmt.Sprintf("%s is still out of service, but do NOT power it off now: %s", host, closed[0].Saw)
 	case len(running) > 0:
-		return fmt.Sprintf("the cluster can do without %s, but it still runs %s: shut it down cleanly before you cut the power",
-			host, strings.Join(slices.Sorted(slices.Values(running)), ", "))
+		return fmt.Sprintf("%s, but it still runs %s: shut it down cleanly before you cut the power%s",
+			ready, strings.Join(slices.Sorted(slices.Values(running)), ", "), cost)
 	}
-	return host + " is empty and the cluster can do without it: you may reboot it or power it off"
+	return empty + ": you may reboot it or power it off" + cost
 }
 
 func (h *handing) await(ctx context.Context, t module.Target) error {

@@ -137,7 +137,7 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "repositories that answer", Look: "pvesubscription get",
 		Fix:      "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
-		Override: "if a proxy supplies the credentials, name them in allow_repositories",
+		Override: `allow_repositories = ["ADDRESS"]: if a proxy supplies the credentials`,
 	}}
 }
 

@@ -7,7 +7,8 @@ import (
 )
 
 // writesWithin is how old the status of an HA daemon can be that still runs: it writes every ten seconds.
-const writesWithin = 2 * time.Minute
+// ha-manager status has the same limit.
+const writesWithin = 30 * time.Second
 
 // Armed says why a node may reset itself when it loses quorum; "" if none would. The master and every agent that is
 // not idle hold a watchdog, and keep it for some minutes after the last resource is removed.

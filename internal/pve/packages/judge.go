@@ -113,7 +113,7 @@ func (s State) sources(l Limits) Objections {
 	if s.IsNode() && !ours {
 		out = append(out, Objection{
 			About: "sources", Saw: "no repository of Proxmox VE is enabled", Want: "one: without it an upgrade keeps Proxmox VE back, or removes parts of it",
-			Look: "apt-get update; apt-cache policy pve-manager", Fix: `enable one with the module repository: pve = "no-subscription"`, Override: "name your own in allow_repositories",
+			Look: "apt-get update; apt-cache policy pve-manager", Fix: `enable one with the module repository: pve = "no-subscription"`, Override: `allow_repositories = ["ADDRESS"]: for a mirror of your own`,
 		})
 	}
 	return out
@@ -265,13 +265,14 @@ func (s State) space(l Limits) Objections {
 	}
 	if root.Free < need {
 		out = append(out, Objection{
-			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)", Override: "a lower min_free_root",
+			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)",
+			Override: lowerLimit("min_free_root", root.Free-(need-l.FreeRoot)),
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
-			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: "a lower min_free_boot",
+			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: lowerBootLimit(boot.Free),
 		})
 	}
 	return out
@@ -344,3 +345,14 @@ func (s State) Unsubscribed(l Limits) []string {
 	}
 	return out
 }
+
+// lowerLimit is the override for a limit in MiB that the spare bytes meet, with a tenth as margin; "" if none does.
+func lowerLimit(argument string, spare int64) string {
+	if spare < 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s = %d", argument, spare*9/10>>20)
+}
+
+// lowerBootLimit stays below the default, so that it caps what a kernel is expected to need.
+func lowerBootLimit(free int64) string { return lowerLimit("min_free_boot", min(free, 200<<20)) }

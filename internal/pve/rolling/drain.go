@@ -295,7 +295,7 @@ const (
 
 // policyAdvice replaces the advice for a single migration where a guest policy offers more.
 var policyAdvice = map[guest.Code]struct{ fix, override string }{
-	guest.LocalDisk:      {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or "shutdown"`},
+	guest.LocalDisk:      {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or ` + shutIt},
 	guest.NeedsRestart:   {"", `containers = "restart_container", or ` + shutIt},
 	guest.LocalDevice:    {"remove the devices from its config", shutIt},
 	guest.HasSnapshot:    {"remove the snapshot", shutIt},

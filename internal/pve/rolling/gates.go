@@ -259,6 +259,11 @@ func (m *sim) own(at int, plans []Plan) *Block {
 	for _, g := range plans {
 		switch {
 		case g.ID != own.Guest || g.ID == 0:
+		case m.single() && (g.Fate != Stays || g.Policy == Leave):
+			return &Block{
+				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop with the only node",
+				Want: "pxrun outside the guests", Fix: "run pxrun on " + p.name + " itself, or on another machine",
+			}
 		case g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart && !own.Container:
 			return &Block{
 				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that migrates",

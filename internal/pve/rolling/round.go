@@ -224,6 +224,9 @@ func (m *sim) round(s set) (Round, []Block) {
 func (m *sim) step(at int, s set) Step {
 	p := &m.places[at]
 	step := Step{Node: p.name, Why: s.because, Work: p.node.Work.String(), Reboot: p.node.Work.Reboot}
+	if m.single() {
+		step.Why = "it is the only node"
+	}
 	if step.Reboot == "" {
 		step.Reboot = Perhaps
 	}

@@ -31,7 +31,7 @@ func TestTablesThatAPersonCanRead(t *testing.T) {
 		got = append(got, text(table))
 	}
 	require.Equal(t, `Blocking problems
-block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy it over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies them over the network, or "shutdown"
+block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy it over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies them over the network, or guests = { "102" = "shutdown" }
 
 The run
 1 | pve3 | 20 packages, a reboot (a new kernel) | 1 | 45 s | 0 | 24 GiB on pve1 | 2/2 | - | 7 min | the least memory to migrate twice (2 guests)
