@@ -54,7 +54,7 @@ var guestFaults = []single{
 	{
 		name: "the HA manager takes the request, and nothing happens", shape: three(),
 		what: strikes(lab.Fault{Kind: "ha-ignore", Value: "node-maintenance"}),
-		code: partly, says: []string{"put pve1 into maintenance", "the HA master accepted the command but has not acted", "journalctl -u pve-ha-crm", "pxrun resume"},
+		code: partly, says: []string{"enable maintenance mode on pve1", "the HA master accepted the command but has not acted", "journalctl -u pve-ha-crm", "pxrun resume"},
 		stands: asBefore,
 	},
 	{
