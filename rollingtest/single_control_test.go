@@ -82,7 +82,7 @@ var controlFaults = []single{
 	{
 		name: "a person takes another node into maintenance", shape: three(both),
 		what: maintains(isDown("pve1"), "pve3"),
-		code: partly, says: []string{"pve3 is out already", "end its maintenance", "pxrun resume"}, stands: "pve1 new, pve3 maintenance",
+		code: partly, says: []string{"pve3 is already offline or in maintenance", "end its maintenance", "pxrun resume"}, stands: "pve1 new, pve3 maintenance",
 	},
 	{
 		name: "a person takes the next node into maintenance", shape: three(both),
