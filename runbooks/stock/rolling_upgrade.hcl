@@ -383,9 +383,13 @@ runbook "rolling_upgrade" {
   }
 
   task "upgrade_check" "installed" {
-    final           = true
-    hold            = arg.hold
-    allow_different = arg.allow_different
+    final              = true
+    hold               = arg.hold
+    allow_removals     = arg.allow_removals
+    allow_repositories = arg.allow_repositories
+    allow_different    = arg.allow_different
+    min_free_root      = arg.min_free_root
+    min_free_boot      = arg.min_free_boot
   }
 
   task "health" "after" {
