@@ -85,8 +85,7 @@ type findingObject struct {
 
 func (a *app) checkHere(ctx context.Context, o *runOptions) error {
 	a.InTerminal = false
-	boot, _ := os.ReadFile(scheduler.BootIDFile) // without one this is no node
-	found, err := scheduler.Check(ctx, a.controller(o.network), o.request(a), strings.TrimSpace(string(boot)))
+	found, err := scheduler.Check(ctx, a.controller(o.network), o.request(a))
 	for _, f := range found {
 		if err := a.showFinding(f); err != nil {
 			return err

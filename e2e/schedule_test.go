@@ -166,9 +166,9 @@ func TestScheduleServiceFinishesItsChangeWhenStopped(t *testing.T) {
 	ctl.typed("runuser -u alice -- sudo pxrun schedule pause night -i /srv/site.hcl").exits(0).says("alice@ctl")
 	ctl.sh("grep -rq handed_over /root/.local/state/pxrun/runs")
 
-	// The hosts of a test share a kernel, as a node and its containers do.
+	// The hosts of a test share a kernel, so this schedule restarts its own machine.
 	ctl.write("/srv/own.hcl", strings.Replace(dueSite(app, "done"), "  task", "  task \"reboot\" \"restart\" {}\n  task", 1))
-	ctl.typed("pxrun schedule check -i /srv/own.hcl").exits(1).says("this machine is app", "outside the cluster")
+	ctl.typed("pxrun schedule check -i /srv/own.hcl").exits(0).says("can be planned")
 
 	ctl.sh(`for u in /etc/systemd/system/pxrun-*.service; do mkdir $u.d; printf '[Service]\nInaccessiblePaths=/srv\n' >$u.d/override.conf; done`)
 	ctl.typed("pxrun schedule check -i /srv/site.hcl").exits(3).says("failed files")

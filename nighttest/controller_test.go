@@ -102,7 +102,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 		Now:     time.Now, Dial: c.dial, Send: c.send, Spawn: c.spawn, Signals: c.listen,
 	}
 	if m := c.on; m != nil {
-		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), m, m.name
+		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name
 	}
 	return cli.Main(args, streams)
 }

@@ -31,19 +31,30 @@ type computer struct {
 	owner *night
 }
 
+// booter is the computer as one of its controllers sees it. A killed one still runs, but must change nothing.
+type booter struct {
+	*computer
+	by *controller
+}
+
+func (b booter) Remove(run string) error {
+	b.by.mu.Lock()
+	dead := b.by.dead
+	b.by.mu.Unlock()
+	b.owner.mu.Lock()
+	defer b.owner.mu.Unlock()
+	if !dead {
+		delete(b.units, run)
+	}
+	return nil
+}
+
 func (m *computer) Check(service.Resume) error { return nil }
 
 func (m *computer) Install(r service.Resume) error {
 	m.owner.mu.Lock()
 	defer m.owner.mu.Unlock()
 	m.units[r.Run] = r
-	return nil
-}
-
-func (m *computer) Remove(run string) error {
-	m.owner.mu.Lock()
-	defer m.owner.mu.Unlock()
-	delete(m.units, run)
 	return nil
 }
 
@@ -216,7 +227,8 @@ func TestScenarioAMajorUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) 
 		n.release = "8.4.21"
 		n.threeNodes()
 		m := n.onNode("pve2", false)
-		wait := m.typed("apply", "major_upgrade", "--auto-approve", "--arg", "soak=0s", "--arg", `decided={ console = "yes", backups = "yes" }`)
+		wait := m.typed("apply", "major_upgrade", "--auto-approve", "--arg", "soak=0s", "--arg", "bring_home=moved",
+			"--arg", `decided={ console = "yes", backups = "yes" }`)
 		n.until(func() bool { return strings.Contains(n.log.String(), "an approval is needed") })
 		n.pass(time.Second)
 		m.must("approve")

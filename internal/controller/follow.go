@@ -16,6 +16,9 @@ import (
 // How often a follower reads the local journal, and the records on the nodes.
 const followLocal, followRemote = 150 * time.Millisecond, 3 * time.Second
 
+// containerWithin is how long a follower waits for a run whose container moves.
+const containerWithin = 5 * time.Minute
+
 // Followed is how a run ended.
 type Followed struct {
 	// ID is set as soon as the run is known, even if following fails.
@@ -167,8 +170,12 @@ func (f *follower) advance(ctx context.Context) (journal.Info, error) {
 // awaitsRestart reports whether the run has restarted its own machine, and its next process will be seen from here.
 func (f *follower) awaitsRestart(run journal.Info) bool {
 	last, ok := f.last.Body.(event.HandedOver)
+	away := f.c.Now().Sub(f.last.Time)
+	if !ok { // a container is stopped without notice, and is back soon
+		return run.Ended == nil && run.HandedOver != nil && run.HandedOver.Unit && away < containerWithin
+	}
 	visible := run.HandedOver != nil && run.Remote == nil || f.pull != nil && (run.Schedule != "" || run.Remote != nil)
-	return ok && last.Restart != "" && visible && f.c.Now().Sub(f.last.Time) < restartWithin
+	return last.Restart != "" && visible && away < restartWithin
 }
 
 func (f *follower) result(run journal.Info) error {

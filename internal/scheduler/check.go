@@ -47,9 +47,9 @@ func Failed(all []Finding) bool {
 	return slices.ContainsFunc(all, func(f Finding) bool { return f.Status == CheckFailed })
 }
 
-// Check proves that this process has what the enabled schedules need. It applies nothing and sends no message. bootID is that of
-// this machine. The findings are not redacted.
-func Check(ctx context.Context, c *controller.Controller, site controller.Request, bootID string) (all []Finding, err error) {
+// Check proves that this process has what the enabled schedules need. It applies nothing and sends no message. The
+// findings are not redacted.
+func Check(ctx context.Context, c *controller.Controller, site controller.Request) (all []Finding, err error) {
 	s, err := Load(ctx, c, site)
 	if err != nil {
 		return []Finding{{CheckFailed, "files", "the site does not load",
@@ -75,9 +75,9 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		return all, err
 	}
 	all = append(append(all, passed("secrets", "all that the schedules need can be read")), s.checkNotifies()...)
-	k := checker{Scheduler: s, bootID: bootID, logins: map[string]func() login{}}
+	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
 	for _, h := range s.doc.Site.Hosts {
-		k.logins[h.Name] = sync.OnceValue(func() login { return s.checkLogin(ctx, h) })
+		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
 	}
 	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding { return k.checkSchedule(ctx, *sch) })
 	for _, f := range slices.Concat(found...) {
@@ -131,8 +131,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 // checker logs in to each host once: sshd locks an address out after a few refusals.
 type checker struct {
 	*Scheduler
-	bootID string
-	logins map[string]func() login
+	logins map[string]func() Finding
 }
 
 func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
@@ -157,11 +156,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 		all = append(all, k.checkHosts(task.On)...)
 	}
 	next := sch.Next(k.c.Now())
-	own := slices.DeleteFunc(mayRestart(sch, plan), func(host string) bool { return k.bootID == "" || k.logins[host]().bootID != k.bootID })
 	switch blocked := plan.Blocked(); {
-	case len(own) > 0:
-		return append(all, Finding{CheckFailed, subject, "this machine is " + own[0] + ", or a container on it, and pxrun refuses to restart the node that it runs on",
-			"install the schedule outside the cluster, or in a VM that can migrate"})
 	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
 		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + blocked.Error(), see})
 	case blocked != nil:
@@ -170,16 +165,6 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 		return append(all, Finding{CheckWarning, subject, "it never fires", "correct its cron"})
 	}
 	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next firing %s", sch.Runbook, sch.Stamp(next))))
-}
-
-// mayRestart lists the hosts of reboot tasks, whether or not they need one today.
-func mayRestart(sch schedule.Schedule, plan *engine.Plan) (hosts []string) {
-	for _, task := range plan.Tasks {
-		if task.Module == "reboot" && !slices.Contains(sch.Arguments, "reboot=never") {
-			hosts = append(hosts, task.On...)
-		}
-	}
-	return hosts
 }
 
 // quietView shows nothing of a plan.

@@ -14,32 +14,24 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// BootIDFile identifies the running kernel, which a node shares with its containers.
-const BootIDFile = "/proc/sys/kernel/random/boot_id"
-
 const loginWithin = 15 * time.Second
 
-type login struct {
-	Finding
-	bootID string
-}
-
-func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) login {
+func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
 	subject := "host " + h.Name
 	var r transport.Result
 	conn, err := s.net.Open(ctx, h)
 	if err == nil {
-		r, err = conn.Run(ctx, transport.Command{Script: "id -u; cat " + BootIDFile, Timeout: loginWithin})
+		r, err = conn.Run(ctx, transport.Command{Script: "id -u", Timeout: loginWithin})
 		_ = conn.Close() // it has only read
 	}
-	uid, boot, _ := strings.Cut(strings.TrimSpace(string(r.Stdout)), "\n")
+	uid := strings.TrimSpace(string(r.Stdout))
 	switch {
 	case err != nil:
-		return login{Finding: Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}}
+		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
 	case uid != "0" && h.Cluster != "":
-		return login{Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to ssh"}, boot}
+		return Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to ssh"}
 	}
-	return login{passed(subject, "host key and login work; commands run with user ID "+uid), boot}
+	return passed(subject, "host key and login work; commands run with user ID "+uid)
 }
 
 func loginFix(err error) string {
@@ -57,7 +49,7 @@ func loginFix(err error) string {
 }
 
 func (k checker) checkHosts(names []string) []Finding {
-	return iter.Mapper[string, Finding]{MaxGoroutines: checkAtOnce}.Map(names, func(name *string) Finding { return k.logins[*name]().Finding })
+	return iter.Mapper[string, Finding]{MaxGoroutines: checkAtOnce}.Map(names, func(name *string) Finding { return k.logins[*name]() })
 }
 
 // checkCluster checks the hosts that keep a board, and the board.
