@@ -266,13 +266,13 @@ func (s State) space(l Limits) Objections {
 	if root.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)",
-			Override: lowerLimit("min_free_root", root.Free-(need-l.FreeRoot)),
+			Override: fmt.Sprintf("min_free_root = %d", limitFor(root.Free-(need-l.FreeRoot))),
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
-			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: lowerBootLimit(boot.Free),
+			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: fmt.Sprintf("min_free_boot = %d", bootLimitFor(boot.Free)),
 		})
 	}
 	return out
@@ -346,13 +346,8 @@ func (s State) Unsubscribed(l Limits) []string {
 	return out
 }
 
-// lowerLimit is the override for a limit in MiB that the spare bytes meet, with a tenth as margin; "" if none does.
-func lowerLimit(argument string, spare int64) string {
-	if spare < 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s = %d", argument, spare*9/10>>20)
-}
+// limitFor is a limit in MiB that the spare bytes meet, with a tenth as margin.
+func limitFor(spare int64) int64 { return max(spare, 0) * 9 / 10 >> 20 }
 
-// lowerBootLimit stays below the default, so that it caps what a kernel is expected to need.
-func lowerBootLimit(free int64) string { return lowerLimit("min_free_boot", min(free, 200<<20)) }
+// bootLimitFor stays below the default, so that it caps what a kernel is expected to need.
+func bootLimitFor(free int64) int64 { return limitFor(min(free, defaultFreeBoot)) }

@@ -156,7 +156,10 @@ func (r *replay) round(t *rapid.T, round Round, away []string, number int, block
 	blocked := func(gate Gate) bool {
 		return slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == gate && b.Node == round.Nodes[0] })
 	}
-	if votes := r.w.s.Ballot.Without(slices.Concat(out, r.w.s.Failed, r.w.outAnyway())...); votes.Total() < votes.Quorum() {
+	votes := r.w.s.Ballot.Without(slices.Concat(out, r.w.s.Failed, r.w.outAnyway())...)
+	if len(votes.Nodes) == 1 {
+		require.False(t, blocked(VotesGate), "a single node needs no votes")
+	} else if votes.Total() < votes.Quorum() {
 		require.True(t, blocked(VotesGate), "%v goes without votes", round.Nodes)
 		require.Len(t, round.Nodes, 1)
 	}
@@ -190,6 +193,10 @@ func (r *replay) round(t *rapid.T, round Round, away []string, number int, block
 				require.True(t, r.w.s.Site.Nodes[s.Node].Err != nil || g.Blocks[0].Gate != UnknownGate)
 				require.NotEmpty(t, g.Blocks)
 				for _, b := range g.Blocks {
+					if i := slices.IndexFunc(blocks, func(o Block) bool { return o.Gate == SingleGate }); b.Gate == SingleGate && i >= 0 {
+						require.Contains(t, blocks[i].Guest, b.Guest, "one block names all guests")
+						b.Guest = blocks[i].Guest
+					}
 					require.Contains(t, blocks, b)
 				}
 			case StopsIt, Stays:
