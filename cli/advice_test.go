@@ -49,17 +49,19 @@ var neverShown = map[string]string{
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
 	"major_download":        "hold",
-	"major_install":         "hold ceph_accept",
-	"upgrade":               "ceph_accept",
+	"major_install":         "hold ceph_accept allow_quorum_loss",
+	"upgrade":               "ceph_accept allow_quorum_loss",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state",
 	// Not in a rolling block, not in this mode, not without a window.
-	"handover":               "guests",
+	"handover":               "guests allow_quorum_loss",
 	"maintenance/handover":   "guests=[%q]",
 	"rolling_upgrade/reboot": "guests",
 	"major_upgrade/reboot":   "guests mode",
 	"maintenance/drain":      "window",
+	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.
+	"reboot": "allow_quorum_loss",
 	// Not for a drained node.
 	"rolling_upgrade/upgrade": `ignore=["quorum"]`, "major_upgrade/major_install": `ignore=["quorum"]`,
 }
@@ -178,8 +180,8 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 	}
 }
 
-// commonAttributes are those of every task, of rolling blocks and of hosts.
-var commonAttributes = strings.Fields("hosts max_unavailable window become votes")
+// commonAttributes are those of every task, of rolling blocks, of hosts and of schedules.
+var commonAttributes = strings.Fields("hosts max_unavailable window become votes arguments")
 
 // foreignWords belong to other programs.
 var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr
@@ -215,6 +217,9 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 	}
 	for _, found := range argMention.FindAllStringSubmatch(shown, -1) {
 		runbook, typed := cmp.Or(found[1], runbook), strings.ReplaceAll(found[2], "[X]", `["X"]`)
+		if strings.HasPrefix(typed, "--arg min_free_") { // a number that only a run knows
+			typed = strings.Replace(typed, "="+unknownPart, "=100", 1)
+		}
 		if c.loaded[runbook+typed] {
 			continue
 		}
