@@ -19,6 +19,7 @@ var (
 // Install puts the programs on a node. onNode adds a path below /nodes/{node}.
 func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	node.Machine().Register("/usr/sbin/pveum", node.API().Tool(addAccessPaths(node)))
+	node.AddCollection(metricServers(node))
 	node.Machine().Register("tar", runTar)
 	node.Machine().Register("sqlite3", runSqlite)
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,17 @@ const (
 type Option struct {
 	Kind  Kind
 	Check func(string) string // "" or what is wrong
+	// Array says that the option may be repeated: see Options.List.
+	Array bool
+
+	// The other fields are read by Collection.
+
+	// Required options must be given at creation and cannot be deleted. Fixed ones cannot be set later.
+	Required, Fixed bool
+	// Secret options go to the collection's Secrets, and are in no answer.
+	Secret bool
+	// Default is stored at creation if the option is not given. Most defaults of Proxmox are not stored: leave those out.
+	Default string
 }
 
 // Kind is what an option takes.
@@ -48,6 +60,27 @@ type Options struct {
 // Is reports whether a boolean option is set.
 func (o Options) Is(name string) bool { return o.Values[name] == "1" }
 
+// arraySeparator joins the items of an array in Options.Values and Section.Values.
+const arraySeparator = "\x00"
+
+// List returns the items of an array option.
+func (o Options) List(name string) []string { return items(o.Values, name) }
+
+func items(values map[string]string, name string) []string {
+	if value, ok := values[name]; ok {
+		return strings.Split(value, arraySeparator)
+	}
+	return nil
+}
+
+// put stores a value, or appends it to an array.
+func put(values map[string]string, name, value string, array bool) {
+	if earlier, ok := values[name]; ok && array {
+		value = earlier + arraySeparator + value
+	}
+	values[name] = value
+}
+
 // Int is the value of an option as a number, 0 if it is none.
 func (o Options) Int(name string) int {
 	n, _ := strconv.Atoi(o.Values[name])
@@ -63,6 +96,14 @@ type ParamError struct {
 func (e *ParamError) Error() string {
 	return "400 " + e.Head + "\n" + strings.Join(append(e.Lines, ""), "\n")
 }
+
+// StatusError is a refusal with an HTTP status other than 500.
+type StatusError struct {
+	Status int
+	Text   string
+}
+
+func (e *StatusError) Error() string { return e.Text }
 
 // Parse reads arguments as Proxmox's command line handler does: options anywhere, with one or two dashes;
 // a boolean takes the next word as its value unless it begins with a dash.
@@ -83,7 +124,7 @@ func Parse(args []string, known map[string]Option) (Options, *ParamError) {
 		}
 		if !inline {
 			switch {
-			case i+1 < len(args) && !strings.HasPrefix(args[i+1], "-"):
+			case i+1 < len(args) && (def.Kind != Bool || !strings.HasPrefix(args[i+1], "-")):
 				i++
 				value = args[i]
 			case def.Kind == Bool:
@@ -97,7 +138,7 @@ func Parse(args []string, known map[string]Option) (Options, *ParamError) {
 		if problem != "" {
 			wrong = append(wrong, name+": "+problem)
 		}
-		o.Values[name] = normal
+		put(o.Values, name, normal, def.Array)
 	}
 	if len(unknown) > 0 {
 		return o, &ParamError{Head: "unable to parse option"}
@@ -139,6 +180,36 @@ func AtLeast(low int) func(string) string {
 		}
 		return ""
 	}
+}
+
+// Between checks that a number lies in a range.
+func Between(low, high int) func(string) string {
+	return func(value string) string {
+		if n, _ := strconv.Atoi(value); n > high {
+			return fmt.Sprintf("value must have a maximum value of %d", high)
+		}
+		return AtLeast(low)(value)
+	}
+}
+
+// OneOf checks that a value is one of the words.
+func OneOf(words ...string) func(string) string {
+	return func(value string) string {
+		if slices.Contains(words, value) {
+			return ""
+		}
+		return fmt.Sprintf("value '%s' does not have a value in the enumeration '%s'", value, strings.Join(words, ", "))
+	}
+}
+
+var configID = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]+$`)
+
+// ConfigID checks Proxmox's format pve-configid.
+func ConfigID(value string) string {
+	if configID.MatchString(value) {
+		return ""
+	}
+	return "invalid format - invalid configuration ID '" + value + "'"
 }
 
 // Usage prints a parameter error with the command's synopsis and returns the exit status.

@@ -12,8 +12,22 @@ type Section struct {
 	Values   map[string]string
 }
 
+// List returns the items of an array.
+func (s Section) List(name string) []string { return items(s.Values, name) }
+
+// SetList stores an array. An empty one is removed.
+func (s Section) SetList(name string, list []string) {
+	delete(s.Values, name)
+	for _, item := range list {
+		put(s.Values, name, item, true)
+	}
+}
+
 // ParseSections reads a section config. Lines that belong to no section are skipped, as Proxmox does with a warning.
-func ParseSections(text string) []Section {
+func ParseSections(text string) []Section { return parseSections(text, false) }
+
+// parseSections makes an array of a repeated key if arrays is set. Otherwise the last line wins.
+func parseSections(text string, arrays bool) []Section {
 	var out []Section
 	open := false
 	for line := range strings.SplitSeq(text, "\n") {
@@ -26,7 +40,7 @@ func ParseSections(text string) []Section {
 				continue
 			}
 			key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-			out[len(out)-1].Values[key] = strings.TrimSpace(value)
+			put(out[len(out)-1].Values, key, strings.TrimSpace(value), arrays)
 		default:
 			kind, id, ok := strings.Cut(line, ":")
 			if open = ok; ok {
@@ -54,7 +68,7 @@ func FormatSections(sections []Section, required map[string][]string) string {
 			b.WriteString("\tdisable\n")
 		}
 		for _, key := range append(first, rest...) {
-			if v, ok := s.Values[key]; ok {
+			for _, v := range s.List(key) {
 				b.WriteString(strings.TrimRight("\t"+key+" "+v, " ") + "\n")
 			}
 		}

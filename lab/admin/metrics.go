@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
+)
+
+// metricServers is /cluster/metrics/server (pve-manager 9.2.11).
+func metricServers(node *cluster.Node) pvetool.Collection {
+	within := func(low, high int) pvetool.Option {
+		return pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(low, high)}
+	}
+	oneOf := func(words ...string) pvetool.Option { return pvetool.Option{Check: pvetool.OneOf(words...)} }
+	server, port := pvetool.Option{Required: true}, pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(1, 65536), Required: true}
+	return pvetool.Collection{
+		Path: "/cluster/metrics/server", Key: "id", File: "/etc/pve/status.cfg",
+		CreateOnItem: true, Delete: true, Digest: true, SetRequires: []string{"port", "server"},
+		Types: map[string]options{
+			"graphite": {"server": server, "port": port, "disable": flag, "mtu": within(512, 65536), "timeout": number,
+				"path": {}, "proto": oneOf("udp", "tcp")},
+			"influxdb": {"server": server, "port": port, "disable": flag, "mtu": within(512, 65536), "timeout": number,
+				"organization": {}, "bucket": {}, "token": {Secret: true}, "influxdbproto": oneOf("udp", "http", "https"),
+				"api-path-prefix": {}, "max-body-size": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}, "verify-certificate": flag},
+			"opentelemetry": {"server": server, "port": port, "disable": flag, "otel-protocol": oneOf("http", "https"),
+				"otel-path": {}, "otel-timeout": within(1, 10), "otel-headers": {}, "otel-verify-ssl": flag,
+				"otel-max-body-size": {Kind: pvetool.Int, Check: pvetool.AtLeast(1024)}, "otel-resource-attributes": {},
+				"otel-compression": oneOf("none", "gzip")},
+		},
+		Secrets: pvetool.SecretStore{Files: map[string]string{"token": "/etc/pve/priv/metricserver/%s.pw"}},
+		Check: func(_ context.Context, _ pvetool.Request, e *pvetool.Edit) error {
+			return testMetricServer(node, e.New)
+		},
+		Show: func(_ pvetool.Request, o pvetool.Object, list bool) {
+			if !list {
+				delete(o, "id")
+				return
+			}
+			o["disable"] = cmp.Or(o["disable"], any(0))
+			maps.DeleteFunc(o, func(name string, _ any) bool {
+				return !slices.Contains(strings.Fields("id type server port disable"), name)
+			})
+		},
+		Refuse: func(verb, id string) error {
+			return fmt.Errorf(map[string]string{
+				"create": "Metric server '%s' already exists", "get": "status server entry '%s' does not exist",
+				"set": "no such server '%s'", "delete": "cannot lookup undefined type!%.0s",
+			}[verb], id)
+		},
+	}
+}
+
+// testMetricServer connects to a server that is reached by TCP. Every other host of the lab answers while it runs.
+func testMetricServer(node *cluster.Node, s pvetool.Section) error {
+	v := s.Values
+	if host := node.World().Find(v["server"]); v == nil || host != nil && host != node.Machine() && host.Up() {
+		return nil
+	}
+	disable, set := v["disable"]
+	switch enabled := !set || disable == "0"; {
+	case s.Type == "opentelemetry": // tested even if it is disabled
+		return fmt.Errorf("Connection test failed: 500 Can't connect to %s:%s (Connection refused)", v["server"], v["port"]) //nolint:staticcheck // Proxmox's words
+	case enabled && v["proto"] == "tcp":
+		return fmt.Errorf("couldn't create carbon socket [%s]:%s - Connection refused", v["server"], v["port"])
+	case enabled && strings.HasPrefix(v["influxdbproto"], "http"):
+		return fmt.Errorf("500 Can't connect to %s:%s (Connection refused)", v["server"], v["port"])
+	}
+	return nil
+}
