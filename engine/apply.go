@@ -198,8 +198,14 @@ func (e *Engine) tellUnknown(ctx context.Context) {
 	}
 }
 
-// forget drops the cached reads of the hosts that it concerns.
+// forget drops the cached reads of the hosts that it concerns, and all that tasks remember.
 func (l *links) forget(concerns func(host string) bool) {
+	l.memory.clear()
+	l.forgetReads(concerns)
+}
+
+// forgetReads is forget after the run's own changes, which have already cleared the memory as far as they must.
+func (l *links) forgetReads(concerns func(host string) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, k := range l.byHost {

@@ -117,6 +117,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	start := r.e.cfg.Clock.Now()
 	over := r.e.links.calm.change()
 	err := cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, act)) }))
+	if err != nil || !c.Setting {
+		r.e.links.memory.clear()
+	}
 	over()
 	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start)}
 	if err != nil {

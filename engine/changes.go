@@ -13,7 +13,7 @@ import (
 // run may be stopped.
 func (r *run) changes(ctx context.Context, n *node, c *call, act *target, changes []module.Change, o *outcome) error {
 	if n.spec.Scope == module.PerCluster && len(changes) > 0 {
-		defer r.e.links.forget(everyHost) // what one host reads may come from another, also when a change has failed
+		defer r.e.links.forgetReads(everyHost) // what one host reads may come from another, also when a change has failed
 	}
 	for from := 0; from < len(changes); {
 		to := from + together(changes[from:])

@@ -58,6 +58,7 @@ type links struct {
 	dials  chan struct{}
 	writes atomic.Uint64 // mutating commands on any host, so that reads before one can be told from reads after it
 	calm   calm
+	memory memory
 
 	mu     sync.Mutex
 	byHost map[string]*link
@@ -307,6 +308,7 @@ func (k *link) follow(probes []command, index int) {
 
 // anew drops all cached reads, and lets hosts be dialled again that could not be reached.
 func (l *links) anew() {
+	l.memory.clear()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.byHost {

@@ -146,7 +146,7 @@ func (r *run) doubtOthers(n *node, hosts []string, ended map[string]*outcome) {
 		}
 	}
 	if changed {
-		r.e.links.forget(func(host string) bool { return !worked[host] })
+		r.e.links.forgetReads(func(host string) bool { return !worked[host] })
 	}
 }
 
@@ -303,6 +303,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 		if slept != nil || r.stopped() != nil {
 			return err
 		}
+		r.e.links.memory.clear()
 		for _, h := range on {
 			if k, err := r.e.links.of(r.b.rb.Site, h.Name); err == nil {
 				k.forget()

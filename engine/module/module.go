@@ -97,6 +97,12 @@ type Module interface {
 	Read(ctx context.Context, t Target, args any) (any, error)
 }
 
+// Declarer is a Module whose tasks declare objects of a cluster.
+type Declarer interface {
+	// Declares returns the IDs that changes of the task's objects have, whether or not anything differs.
+	Declares(t Target, args any) []string
+}
+
 // Probe is one read of one host.
 type Probe struct {
 	Host    string
@@ -148,6 +154,8 @@ type Change struct {
 	Slots map[string]int `json:"-"`
 	// Undo, if set, is registered in the journal before Apply is called: the change is temporary.
 	Undo *Undo `json:"undo,omitempty"`
+	// Setting marks a change that only writes configuration: what is known of the nodes' state stays true.
+	Setting bool `json:"-"`
 	// CacheOnly marks a change that only fills a cache, such as package lists. A scheduled run with no other change is not worth a message.
 	CacheOnly bool `json:"-"`
 	// Prepares marks a change with an Undo that only prepares the next one. If a rolling block fails on the host before any other

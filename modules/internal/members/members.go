@@ -98,6 +98,16 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	return v, nil
 }
 
+// Recent is Look for the many small tasks of a site: they share one look while only settings change. The view must not
+// be modified.
+func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
+	if t.Cluster() == nil {
+		return nil, ErrNoCluster
+	}
+	key := fmt.Sprint("members ", t.Cluster().Name, plannedNodes(t.Planned()))
+	return module.Remember(t, key, module.AcrossSettings, func() (*View, error) { return Look(ctx, t, gate) })
+}
+
 // LeftOut refuses what any of some nodes could do while --limit leaves all of them out.
 func LeftOut(gate string, nodes []string) module.Refusals {
 	return module.Refusals{{

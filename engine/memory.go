@@ -1,0 +1,38 @@
+package engine
+
+import (
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// memory holds the values that tasks share: see module.Memory.
+type memory struct{ values sync.Map }
+
+type remembered struct {
+	value  any
+	at     time.Time
+	writes uint64
+}
+
+func (m *memory) clear() { m.values.Clear() }
+
+// Remember implements module.Memory.
+func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any, error)) (any, error) {
+	l := t.e.links
+	now, writes := t.e.cfg.Clock.Now(), l.writes.Load()
+	if found, ok := l.memory.values.Load(key); ok {
+		r, _ := found.(remembered)
+		if (t.run == nil || now.Sub(r.at) <= fresh) && (lifetime == module.AcrossSettings || r.writes == writes) {
+			return r.value, nil
+		}
+	}
+	epoch, still := l.calm.quiet()
+	value, err := read()
+	// What was read during a change may be from before or after it.
+	if later, _ := l.calm.quiet(); err == nil && still && later == epoch {
+		l.memory.values.Store(key, remembered{value, now, writes})
+	}
+	return value, err
+}

@@ -1,0 +1,95 @@
+package object
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Source is a module that can list what a cluster has of its kind, for import and drift. A PerHost module is asked on
+// each node, any other on one.
+type Source interface {
+	Existing(ctx context.Context, node string, conn transport.Conn) ([]Declared, error)
+}
+
+// Declared is the task that declares existing objects as they are.
+type Declared struct {
+	// Name suggests the task's name. It may be taken, or be no valid name.
+	Name string
+	// IDs are those of its objects, as in their changes: "user/ann@pve".
+	IDs []string
+	// Args is nil if no task can be written.
+	Args []Arg
+	// Notes say what is left out.
+	Notes []string
+}
+
+// Arg is an argument of a task.
+type Arg struct {
+	Name  string
+	Value cty.Value
+}
+
+// Declare writes an object's values as arguments. It leaves out secrets, and what is as if it were not set.
+func (fs Fields) Declare(key string, have Values) (args []Arg, secrets []string) {
+	options := map[string]cty.Value{}
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		switch f := fs.Named(name); {
+		case f.Secret || f.Arg == "" && secret.ByName(name, have[name]):
+			secrets = append(secrets, name)
+		case f.Arg == "" && !f.Same(have[name], ""):
+			options[name] = cty.StringVal(have[name])
+		}
+	}
+	for _, f := range fs {
+		switch {
+		case f.Key:
+			args = append(args, Arg{f.Arg, cty.StringVal(key)})
+		case f.Arg != "" && !f.Secret && !f.Same(have[f.Name], ""):
+			args = append(args, Arg{f.Arg, f.value(f.typ, have[f.Name])})
+		}
+	}
+	if len(options) > 0 {
+		args = append(args, Arg{"options", cty.ObjectVal(options)})
+	}
+	return args, secrets
+}
+
+// value is the inverse of text.
+func (f Field) value(t reflect.Type, text string) cty.Value {
+	switch t.Kind() {
+	case reflect.Bool:
+		return cty.BoolVal(config.Bool(text))
+	case reflect.Int:
+		if n, err := cty.ParseNumberVal(text); err == nil {
+			return n
+		}
+	case reflect.Slice:
+		elements := f.Elements(text)
+		if f.Set {
+			elements = f.sorted(text) // Proxmox VE lists some in the order of a Perl hash
+		}
+		var values []cty.Value
+		for _, element := range elements {
+			values = append(values, f.value(t.Elem(), element))
+		}
+		return cty.TupleVal(values)
+	case reflect.Map:
+		values := map[string]cty.Value{}
+		for key, value := range config.ParseProperties(text, f.Bare) {
+			values[key] = f.value(t.Elem(), value)
+		}
+		return cty.ObjectVal(values)
+	case reflect.String:
+	default:
+		panic(fmt.Sprintf("object: field %s has the unsupported type %s", f.Name, t))
+	}
+	return cty.StringVal(text)
+}

@@ -1,0 +1,94 @@
+// Package reconcile makes a module of the declaration of a kind of object. The module plans, writes, proves and imports;
+// the kind says where its objects are, and in hooks where Proxmox VE departs from the usual.
+package reconcile
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// Collection is where the objects of a kind are. Other kinds refer to it: see Session.Needs.
+type Collection struct {
+	// Name starts the ID of a change, "user/ann@pve", and is the name of the module unless that has several kinds.
+	Name string
+	// Noun is what messages call an object.
+	Noun string
+	// Path lists the objects, with Params; Path/KEY is one of them. With {node} in it, each node has its own.
+	Path   string
+	Params url.Values
+	// Key is the field that identifies an object in the list and at its creation.
+	Key string
+	// Items says that the list lacks fields, so each object is also read by itself.
+	Items bool
+	// List, if set, replaces reading Path.
+	List func(ctx context.Context, s *Session) (object.Objects, error)
+}
+
+func (c *Collection) perNode() bool { return strings.Contains(c.Path, "{node}") }
+
+func (c *Collection) path(node string) string {
+	return strings.ReplaceAll(c.Path, "{node}", url.PathEscape(node))
+}
+
+// ID is that of the changes of an object.
+func (c *Collection) ID(node, key string) string {
+	if c.perNode() {
+		return c.Name + "/" + node + "/" + key
+	}
+	return c.Name + "/" + key
+}
+
+// Kind declares a kind whose arguments are A, a struct with the tags of object.Field. Only Collection is required.
+type Kind[A any] struct {
+	*Collection
+	// Known are the tags of parameters that have no argument and are not plain text. "delete,array" is for a path
+	// that takes the names to clear as an array.
+	Known []string
+	// ReadOnly are fields of an answer that are no parameters.
+	ReadOnly []string
+	// CreateAtItem creates at Path/KEY instead of Path.
+	CreateAtItem bool
+	// EmptyClears is for a path without the parameter delete: a field is cleared by sending its unset value.
+	EmptyClears bool
+	// Lost is what is lost for good with an object, such as "its tokens". It makes the deletion destructive.
+	Lost string
+	// Protected objects belong to Proxmox VE. They are not deleted, not imported, and never undeclared.
+	Protected func(key string, have object.Values) bool
+
+	// Wants corrects the object that the tags make of the arguments, or makes several of it. Without a key argument, the
+	// key is the name of the task.
+	Wants func(a A, o object.Object) []object.Object
+	// Diff replaces the comparison by tags.
+	Diff func(have, want object.Values) []object.Difference
+	// Holds reports whether an existing object has a secret. Without it, secrets are only sent at creation.
+	Holds func(ctx context.Context, s *Session, step Step, name string, value []secret.String) (bool, error)
+	// Check refuses what Proxmox VE would reject or must not get. It also sees a step without an Action.
+	Check func(ctx context.Context, s *Session, a A, step Step) error
+	// Describe amends the change of a step.
+	Describe func(a A, step Step, c *module.Change)
+	// Calls replaces the usual call of a step. It may modify and return it.
+	Calls func(step Step, usual api.Call) []api.Call
+	// After runs when the calls have succeeded, with the answer to the last.
+	After func(ctx context.Context, s *Session, a A, step Step, answer json.RawMessage) error
+	// Import replaces the usual tasks, which are one for each object that is not protected, named by its key.
+	Import func(s *Session, all object.Objects, usual []object.Declared) []object.Declared
+}
+
+// Step is what has to be done with one object.
+type Step struct {
+	// Action is module.Create, Update or Delete; "" if the object is as wanted.
+	Action module.Action
+	Want   object.Object
+	// Have is nil if the object does not exist.
+	Have object.Values
+	// Diffs and Secrets are the fields of an update.
+	Diffs   []object.Difference
+	Secrets []string
+}

@@ -1,0 +1,204 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// Planner plans the objects of one kind. A module with several kinds has one for each; others use Define.
+type Planner[A any] struct {
+	Kind[A]
+	fields func() object.Fields
+}
+
+// NewPlanner prepares a kind.
+func NewPlanner[A any](k Kind[A]) *Planner[A] {
+	return &Planner[A]{Kind: k, fields: sync.OnceValue(func() object.Fields {
+		fields := object.FieldsOf[A]()
+		for _, tag := range k.Known {
+			fields = append(fields, object.Tagged(tag))
+		}
+		return fields
+	})}
+}
+
+// Objects are those that a task declares.
+func (p *Planner[A]) Objects(task string, a A) ([]object.Object, error) {
+	o, err := p.fields().Want(a)
+	o.Key = cmp.Or(o.Key, task)
+	if err != nil || p.Wants == nil {
+		return []object.Object{o}, err
+	}
+	return p.Wants(a, o), nil
+}
+
+// Plan returns a change for each declared object that is not as wanted.
+func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []module.Change, err error) {
+	wanted, err := p.Objects(s.Target.Task(), a)
+	if err != nil {
+		return nil, err
+	}
+	for _, want := range wanted {
+		s.gate = p.Noun + " " + want.Key
+		step, err := p.step(ctx, s, want)
+		if err != nil {
+			return nil, err
+		}
+		step = p.afterEarlierTasks(s, step)
+		if err := p.check(ctx, s, a, step); err != nil {
+			return nil, err
+		}
+		if step.Action != "" {
+			changes = append(changes, p.change(s, a, step))
+		}
+	}
+	return changes, nil
+}
+
+// step compares an object with the cluster.
+func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (Step, error) {
+	have, err := s.Find(ctx, p.Collection, want.Key)
+	step := Step{Want: want, Have: have}
+	switch {
+	case err != nil || have == nil && want.Absent:
+		return step, err
+	case have == nil:
+		step.Action = module.Create
+		return step, nil
+	case want.Absent:
+		step.Action = module.Delete
+		return step, nil
+	case p.Diff != nil:
+		step.Diffs = p.Diff(have, want.Values)
+	default:
+		step.Diffs = p.fields().Diff(have, want.Values)
+	}
+	for _, name := range slices.Sorted(maps.Keys(want.Secrets)) {
+		same := true
+		if p.Holds != nil {
+			if same, err = p.Holds(ctx, s, step, name, want.Secrets[name]); err != nil {
+				return step, fmt.Errorf("compare %s of %s %s: %w", name, p.Noun, want.Key, err)
+			}
+		}
+		if !same {
+			step.Secrets = append(step.Secrets, name)
+		}
+	}
+	if len(step.Diffs)+len(step.Secrets) > 0 {
+		step.Action = module.Update
+	}
+	return step, nil
+}
+
+// afterEarlierTasks takes into account that an earlier task of the plan changes the same object.
+func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
+	earlier := s.Planned(p.Collection, step.Want.Key)
+	if earlier == nil {
+		return step
+	}
+	s.Forecast = "an earlier task changes " + s.gate + " too"
+	switch removed := earlier.Action == module.Delete; {
+	case removed && step.Want.Absent:
+		return Step{Want: step.Want}
+	case removed:
+		return Step{Want: step.Want, Action: module.Create}
+	case step.Want.Absent:
+		step.Action = module.Delete
+	}
+	return step
+}
+
+func (p *Planner[A]) check(ctx context.Context, s *Session, a A, step Step) error {
+	if step.Action == module.Delete && p.protected(step.Want.Key, step.Have) {
+		return s.Refuse("it belongs to Proxmox VE", "an object that may be removed", `remove ensure = "absent" from the task`)
+	}
+	for _, d := range step.Diffs {
+		if p.fields().Named(d.Name).Fixed {
+			return s.Refuse(
+				fmt.Sprintf("%s is %s, and cannot be changed after creation", d.Name, orUnset(d.Have)), d.Name+" "+orUnset(d.Want),
+				`declare the present value, or remove the object with ensure = "absent" and add it again`)
+		}
+	}
+	if p.Check == nil {
+		return nil
+	}
+	return p.Check(ctx, s, a, step)
+}
+
+func (p *Planner[A]) protected(key string, have object.Values) bool {
+	return p.Protected != nil && p.Protected(key, have)
+}
+
+func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
+	node, name := s.Node, p.Noun+" "+step.Want.Key
+	c := module.Change{
+		ID: p.ID(node, step.Want.Key), Host: node, Action: step.Action, Predicted: s.Forecast, Setting: true,
+		Apply: func(ctx context.Context, t module.Target) error { return p.write(ctx, t, node, a, step) },
+	}
+	switch step.Action {
+	case module.Create:
+		after := p.shown(step.Want.Values)
+		for field := range step.Want.Secrets {
+			after[field] = secret.Masked
+		}
+		c.Summary, c.After = "add "+name, after
+	case module.Delete:
+		c.Summary, c.Before = "remove "+name, p.shown(p.parameters(step.Have))
+		if p.Lost != "" {
+			c.Risk, c.Final = module.RiskDestructive, "the removal of "+name+" with "+p.Lost
+		}
+	default:
+		before, after := object.Values{}, object.Values{}
+		var fields []string
+		for _, d := range step.Diffs {
+			before[d.Name], after[d.Name], fields = d.Have, d.Want, append(fields, d.Name)
+		}
+		shown := p.shown(after)
+		for _, field := range step.Secrets {
+			shown[field] = secret.Masked
+		}
+		c.Summary = fmt.Sprintf("change %s of %s", strings.Join(append(fields, step.Secrets...), ", "), name)
+		c.Before, c.After = p.shown(before), shown
+	}
+	if p.Describe != nil {
+		p.Describe(a, step, &c)
+	}
+	return c
+}
+
+// shown are values as a plan has them: without the empty ones, secrets masked, and sets in a stable order.
+func (p *Planner[A]) shown(values object.Values) map[string]any {
+	shown := make(map[string]any, len(values))
+	for name, value := range values {
+		switch f := p.fields().Named(name); {
+		case value == "":
+		case f.Secret:
+			shown[name] = secret.Masked
+		case f.Set:
+			shown[name] = strings.Join(slices.Sorted(slices.Values(f.Elements(value))), ",")
+		default:
+			shown[name] = value
+		}
+	}
+	return shown
+}
+
+// parameters are the values of an answer that a task could set.
+func (p *Planner[A]) parameters(have object.Values) object.Values {
+	values := maps.Clone(have)
+	for _, name := range append([]string{p.Key, "digest"}, p.ReadOnly...) {
+		delete(values, name)
+	}
+	return values
+}
+
+func orUnset(value string) string { return cmp.Or(value, "not set") }

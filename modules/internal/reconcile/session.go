@@ -1,0 +1,178 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// Session reads and writes objects through one node.
+type Session struct {
+	Node string
+	Conn transport.Conn
+	// Target is nil in an import.
+	Target module.Target
+	// Forecast is why the plan rests on changes of earlier tasks; "" if it does not.
+	Forecast string
+
+	gate string // what is being planned, for refusals
+}
+
+// Open starts a session on a quorate node of the task's cluster.
+func Open(ctx context.Context, t module.Target, gate string) (*Session, error) {
+	view, err := members.Recent(ctx, t, gate)
+	if err != nil {
+		return nil, err
+	}
+	s, err := OpenOn(ctx, t, view.Actors[0], gate)
+	if err == nil {
+		s.Forecast = view.Coming
+	}
+	return s, err
+}
+
+// OpenOn starts a session on a certain node.
+func OpenOn(ctx context.Context, t module.Target, node, gate string) (*Session, error) {
+	conn, err := t.Conn(ctx, node)
+	return &Session{Node: node, Conn: conn, Target: t, gate: gate}, err
+}
+
+// Get reads a path. The answer is shared with other tasks until something is written, so a wait must use api.Do.
+func (s *Session) Get(ctx context.Context, path string, params url.Values, answer any) error {
+	call := api.Get(path, params)
+	call.SecretAnswer = true // some objects are returned with their keys
+	data, err := module.Remember(s.Target, s.Node+" "+path+"?"+params.Encode(), module.UntilWrite,
+		func() (data json.RawMessage, err error) {
+			err = api.Do(ctx, s.Conn, call, &data)
+			return data, err
+		})
+	if err == nil && len(data) > 0 {
+		if err = json.Unmarshal(data, answer); err != nil {
+			err = fmt.Errorf("%s: unexpected answer: %w", call, err)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.Node, err)
+	}
+	return nil
+}
+
+// Do makes a call that writes. answer may be nil.
+func (s *Session) Do(ctx context.Context, call api.Call, answer any) error {
+	return members.Call(ctx, s.Target, s.Node, call, answer)
+}
+
+// List reads a collection once for all tasks. The result must not be modified.
+func (s *Session) List(ctx context.Context, c *Collection) (object.Objects, error) {
+	return module.Remember(s.Target, s.Node+" "+c.Name+" "+c.Path, module.UntilWrite, func() (object.Objects, error) {
+		if c.List != nil {
+			return c.List(ctx, s)
+		}
+		var list []object.Values
+		if err := s.Get(ctx, c.path(s.Node), c.Params, &list); err != nil {
+			return nil, err
+		}
+		all := make(object.Objects, len(list))
+		for _, values := range list {
+			all[values[c.Key]] = values
+		}
+		return all, nil
+	})
+}
+
+// Find reads one object; nil if it does not exist. The result must not be modified.
+func (s *Session) Find(ctx context.Context, c *Collection, key string) (object.Values, error) {
+	all, err := s.List(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.complete(ctx, c, key, all[key])
+}
+
+// complete adds the fields that the list lacks.
+func (s *Session) complete(ctx context.Context, c *Collection, key string, listed object.Values) (object.Values, error) {
+	if listed == nil || !c.Items {
+		return listed, nil
+	}
+	var item object.Values
+	if err := s.Get(ctx, api.Join(c.path(s.Node), key), nil, &item); err != nil {
+		return nil, err
+	}
+	whole := maps.Clone(listed)
+	maps.Copy(whole, item)
+	return whole, nil
+}
+
+// Planned is the last change that an earlier task of the plan makes to an object; nil if there is none.
+func (s *Session) Planned(c *Collection, key string) *module.Change {
+	id, earlier := c.ID(s.Node, key), s.Target.Planned()
+	for i := len(earlier) - 1; i >= 0; i-- {
+		if earlier[i].ID == id {
+			return &earlier[i].Change
+		}
+	}
+	return nil
+}
+
+// Needs refuses unless objects exist when the earlier tasks of the plan are done.
+func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) error {
+	for _, key := range keys {
+		all, err := s.List(ctx, c)
+		if err != nil {
+			return err
+		}
+		var action module.Action
+		if planned := s.Planned(c, key); planned != nil {
+			action = planned.Action
+		}
+		want := fmt.Sprintf("an existing %s", c.Noun)
+		switch {
+		case action == module.Delete:
+			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep it, or name another")
+		case action == module.Create:
+			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
+		case all[key] == nil:
+			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))
+			return s.Refuse(fmt.Sprintf("there is no %s %s.%s", c.Noun, key, hint), want,
+				fmt.Sprintf("put a %s task before this one, or correct the name", c.Name))
+		}
+	}
+	return nil
+}
+
+// Refuse makes a refusal of the object at hand. Its fields can still be set.
+func (s *Session) Refuse(saw, want, fix string) *module.Refusal {
+	return &module.Refusal{Gate: s.gate, Saw: strings.TrimSuffix(saw, "."), Want: want, Fix: fix}
+}
+
+// FileHolds compares a secret with a file on the node, with or without a final newline. The file is not sent back.
+func (s *Session) FileHolds(ctx context.Context, path string, value secret.String) (bool, error) {
+	for _, end := range []string{"", "\n"} {
+		c := transport.Command{
+			Argv: []string{"timeout", "10", "cmp", "-s", "-", path}, Stdin: []byte(value.Reveal() + end), Timeout: 30 * time.Second,
+		}
+		switch r, err := s.Conn.Run(ctx, c); {
+		case err != nil:
+			return false, err
+		case r.Exit == 0:
+			return true, nil
+		case r.Exit > 2: // 2 is a file that is missing
+			return false, fmt.Errorf("%s: %w", s.Node, r.Err(c))
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,136 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// digestTries bounds how often a write gives way to changes of other objects in the same file.
+const digestTries = 5
+
+// write carries a step out, unless the object has changed since. The engine proves it by planning again.
+func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a A, planned Step) error {
+	s, err := OpenOn(ctx, t, node, p.Noun+" "+planned.Want.Key)
+	if err != nil {
+		return err
+	}
+	for try := 1; ; try++ {
+		step, err := p.step(ctx, s, planned.Want)
+		if err != nil || step.Action == "" {
+			return err
+		}
+		if saw := changedSince(planned, step); saw != "" {
+			return s.Refuse(saw+": somebody else has changed it meanwhile", "what the plan was made for", "plan and apply again")
+		}
+		calls := []api.Call{p.call(node, step)}
+		if p.Calls != nil {
+			calls = p.Calls(step, calls[0])
+		}
+		var answer json.RawMessage
+		for i := 0; i < len(calls) && err == nil; i++ {
+			err = s.Do(ctx, calls[i], &answer)
+		}
+		switch {
+		case api.Modified(err) && try < digestTries:
+		case err != nil || p.After == nil:
+			return err
+		default:
+			return p.After(ctx, s, a, step, answer)
+		}
+	}
+}
+
+// changedSince tells what an object needs now that the plan did not show; "" for nothing.
+func changedSince(planned, now Step) string {
+	switch {
+	case planned.Action == module.Create && now.Action == module.Update:
+		return "it exists now, with other values"
+	case planned.Action != now.Action:
+		return "it no longer exists"
+	}
+	for _, d := range now.Diffs {
+		if !slices.ContainsFunc(planned.Diffs, func(was object.Difference) bool { return was.Name == d.Name }) {
+			return fmt.Sprintf("%s has become %s since the plan", d.Name, orUnset(d.Have))
+		}
+	}
+	for _, name := range now.Secrets {
+		if !slices.Contains(planned.Secrets, name) {
+			return name + " has changed since the plan"
+		}
+	}
+	return ""
+}
+
+// call is the usual call for a step.
+func (p *Planner[A]) call(node string, step Step) api.Call {
+	c := api.Call{
+		Method: http.MethodDelete, Path: api.Join(p.path(node), step.Want.Key),
+		Params: url.Values{}, Secrets: map[string][]secret.String{},
+	}
+	set := func(name, value string) {
+		c.Params.Set(name, value)
+		if p.fields().Named(name).Array || slices.Contains(step.Want.Arrays, name) {
+			c.Params[name] = strings.Split(value, "\n")
+		}
+	}
+	switch step.Action {
+	case module.Create:
+		c.Method = http.MethodPost
+		if !p.CreateAtItem {
+			c.Path = p.path(node)
+			set(p.Key, step.Want.Key)
+		}
+		for name, value := range step.Want.Values {
+			if value != "" {
+				set(name, value)
+			}
+		}
+		for name, value := range step.Want.Secrets {
+			c.Secrets[name] = value
+		}
+	case module.Update:
+		c.Method = http.MethodPut
+		for _, f := range p.fields() {
+			value, declared := step.Want.Values[f.Name]
+			if !declared {
+				value = step.Have[f.Name]
+			}
+			if f.Always && value != "" {
+				set(f.Name, value)
+			}
+		}
+		var cleared []string
+		for _, d := range step.Diffs {
+			if d.Want == "" && !p.EmptyClears {
+				cleared = append(cleared, d.Name)
+			} else {
+				set(d.Name, cmp.Or(d.Want, p.fields().Named(d.Name).Unset))
+			}
+		}
+		if cleared != nil {
+			set("delete", strings.Join(cleared, ","))
+			if p.fields().Named("delete").Array {
+				c.Params["delete"] = cleared
+			}
+		}
+		for _, name := range step.Secrets {
+			c.Secrets[name] = step.Want.Secrets[name]
+		}
+		if digest := step.Have["digest"]; digest != "" {
+			set("digest", digest)
+		}
+	default:
+	}
+	return c
+}
