@@ -108,7 +108,7 @@ func TestRestartFollowsItsGatesAtOnce(t *testing.T) {
 		tgt := upgradeLab(t, "9.1.8", nil)
 		s, err := readStart(t.Context(), tgt, "pve1")
 		require.NoError(t, err)
-		require.NoError(t, send(t.Context(), tgt, "pve1", s, s.Next(), nil))
+		require.NoError(t, send(t.Context(), tgt, "pve1", s, s.Next(), nil, replyDelay))
 		require.NoError(t, tgt.Sleep(t.Context(), 20*time.Second))
 		require.False(t, tgt.Lab.Machine("pve1").Accepting())
 	})
