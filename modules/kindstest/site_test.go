@@ -1,0 +1,190 @@
+package kindstest_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/sourcegraph/conc"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	builtIn = module.NewRegistry(modules.All()...)
+	common  lab.Common
+)
+
+const corosync = `nodelist {
+  node {
+    name: pve1
+    nodeid: 1
+    quorum_votes: 1
+    ring0_addr: 192.0.2.11
+  }
+  node {
+    name: pve2
+    nodeid: 2
+    quorum_votes: 1
+    ring0_addr: 192.0.2.12
+  }
+}
+
+quorum {
+  provider: corosync_votequorum
+}
+
+totem {
+  cluster_name: lab
+  config_version: 2
+  interface {
+    linknumber: 0
+  }
+  secauth: on
+  version: 2
+}
+`
+
+// site is a folder and the lab that it describes. The addresses exist only in memory.
+type site struct {
+	t         testing.TB
+	lab       *lab.Lab
+	dir, home string
+	inventory string
+	env       []string // NAME=SECRET
+	pipes     conc.WaitGroup
+}
+
+// newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
+func newSite(t testing.TB, speed float64) *site {
+	t.Helper()
+	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
+	spec := lab.Spec{Seed: 1, Common: &common, Speed: speed}
+	for i := 1; i <= 2; i++ {
+		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: fmt.Sprint("pve", i), Address: fmt.Sprint("192.0.2.1", i), PVE: "9.1.8"})
+	}
+	var err error
+	s.lab, err = lab.New(spec)
+	require.NoError(t, err)
+	guests := map[string][]guest.Spec{"pve1": {{ID: 100, MemoryMiB: 512}, {ID: 101, MemoryMiB: 512}}}
+	require.NoError(t, s.lab.Form(t.Context(), lab.Formed{Corosync: corosync, Guests: guests}))
+	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
+	s.inventory = fmt.Sprintf("cluster \"lab\" {\n  ssh {\n    user = \"root\"\n    identity_file = %q\n  }\n", s.key())
+	var known []byte
+	for _, h := range spec.Hosts {
+		s.inventory += fmt.Sprintf("  node %q { address = %q }\n", h.Name, h.Address)
+		key, err := s.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
+		require.NoError(t, err)
+		known = fmt.Appendf(known, "%s %s\n", h.Address, key)
+	}
+	require.NoError(t, os.Mkdir(filepath.Join(s.home, ".ssh"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(s.home, ".ssh", "known_hosts"), known, 0o600))
+	s.inventory += "}\n"
+	return s
+}
+
+func (s *site) close() {
+	s.lab.Close()
+	s.pipes.Wait()
+}
+
+func (s *site) key() string   { return filepath.Join(s.home, "key") }
+func (s *site) state() string { return filepath.Join(s.home, "state") }
+
+func (s *site) write(name, text string) {
+	path := filepath.Join(s.dir, name)
+	require.NoError(s.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(s.t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// declare writes the site with a runbook of some tasks.
+func (s *site) declare(tasks string) {
+	s.write("site.hcl", s.inventory+"runbook \"site\" {\ncluster = cluster.lab\n"+tasks+"\n}\n")
+}
+
+// run runs a command line. No secret may be in its output.
+func (s *site) run(args ...string) (int, string) {
+	s.t.Helper()
+	var out output
+	code := cli.Main(args, cli.Streams{
+		Modules: builtIn, In: strings.NewReader(""), Out: &out, Err: &out, Home: s.home, Now: time.Now, Dial: s.dial,
+		Signals: func(chan<- os.Signal) func() { return func() {} },
+		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
+	})
+	s.noSecretIn("the output of "+args[0], out.text.String())
+	return code, out.text.String()
+}
+
+// expect runs a command line that must end with a code.
+func (s *site) expect(want int, args ...string) string {
+	s.t.Helper()
+	code, out := s.run(args...)
+	require.Equal(s.t, want, code, "pxrun %s\n%s", strings.Join(args, " "), out)
+	return out
+}
+
+func (s *site) dial(_ context.Context, _, address string) (net.Conn, error) {
+	near, far, ended := distance.Pipe(time.Millisecond)
+	s.pipes.Go(ended)
+	if err := s.lab.Accept(address, far); err != nil {
+		return nil, errors.Join(err, near.Close(), far.Close())
+	}
+	return near, nil
+}
+
+// shell runs a script on pve1.
+func (s *site) shell(script string) {
+	s.t.Helper()
+	var out output
+	code := s.lab.Machine("pve1").Exec(s.t.Context(), machine.Proc{
+		Argv: []string{"/bin/sh", "-ec", script}, Env: map[string]string{"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
+		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
+	})
+	require.Zero(s.t, code, "%s%s", script, &out.text)
+}
+
+func (s *site) noSecretIn(where, text string) {
+	s.t.Helper()
+	for _, entry := range s.env {
+		_, value, _ := strings.Cut(entry, "=")
+		require.NotContains(s.t, text, value, where)
+	}
+}
+
+func (s *site) noSecretIsStored() {
+	require.NoError(s.t, filepath.WalkDir(s.home, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		s.noSecretIn(path, string(text))
+		return err
+	}))
+}
+
+// output collects what several goroutines write.
+type output struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(p)
+}
