@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,16 +133,17 @@ func (f ages) tell() string {
 
 func readBackupJob(ctx context.Context, t module.Target, a backupJobArgs) (backupJobOut, error) {
 	out := backupJobOut{Covered: []int{}, Newest: map[string]int64{}, Stale: []int{}}
-	if err := a.named(t); err != nil {
-		return out, err
-	}
-	w, err := look(ctx, t, "backup job "+a.ID)
+	s, err := backupJobs.Open(ctx, t)
 	if err != nil {
 		return out, err
 	}
-	out.ID = a.ID
-	job, there := w.backupJob(a.ID)
-	if !there {
+	w, err := recentWorld(ctx, s)
+	if err != nil {
+		return out, err
+	}
+	out.ID = cmp.Or(a.ID, t.Task())
+	job, there := config.FindSection(w.Backups, out.ID)
+	if !there || job.Type != "vzdump" {
 		return out, nil
 	}
 	out.Covered = append(out.Covered, storage.Covered(job, w.Guests, w.Pools)...)

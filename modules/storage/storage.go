@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed storage.md
@@ -36,64 +35,6 @@ func storageModule() module.Module {
 		Plan:   planStorage,
 		Read:   readStorage,
 	})
-}
-
-// probes lists the reads of this family: the nodes, and the site from the first of them.
-func probes(t module.Target) []module.Probe {
-	list := members.Probes(t)
-	if len(list) > 0 {
-		list = append(list, module.Probe{Host: list[0].Host, Command: storage.Probe()})
-	}
-	return list
-}
-
-// world is what the modules of this family decide on.
-type world struct {
-	*members.View
-	*storage.Site
-	// coming are names of storages that earlier tasks of the plan are going to make.
-	coming []string
-}
-
-// look reads the world from the first node that may be acted on and whose /etc/pve answers.
-func look(ctx context.Context, t module.Target, gate string) (*world, error) {
-	view, err := members.Look(ctx, t, gate)
-	if err != nil {
-		return nil, err
-	}
-	w := &world{View: view}
-	for _, p := range t.Planned() {
-		if id, ok := strings.CutPrefix(p.ID, "storage/"); ok && p.Module == "storage" && p.Action == module.Create {
-			w.coming = append(w.coming, id)
-		}
-	}
-	var failed []string
-	for _, host := range view.Actors {
-		site, err := readSite(ctx, t, host)
-		if err == nil {
-			w.Site = site
-			return w, nil
-		}
-		failed = append(failed, err.Error())
-	}
-	return nil, module.Refusals{{
-		Gate: gate, Saw: strings.Join(failed, "; "), Want: "a quorate node whose /etc/pve answers", Look: "timeout 5 cat /etc/pve/storage.cfg",
-	}}
-}
-
-func readSite(ctx context.Context, t module.Target, host string) (*storage.Site, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	site, err := storage.Read(ctx, host, conn)
-	if err != nil {
-		return nil, err
-	}
-	if why := site.Missing("storages", "replication", "jobs", "guests", "drives", "users"); why != "" {
-		return nil, fmt.Errorf("%s: %s", host, why)
-	}
-	return site, nil
 }
 
 // ValidateTask checks the task's name where it is that of the storage.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/object"
 )
 
 // Backup is a backup of a guest on a storage.
@@ -76,6 +77,22 @@ func CompareBackup(have config.Section, want map[string]string, remove []string)
 		remove = slices.DeleteFunc(slices.Clone(remove), func(option string) bool { return option == "all" })
 	}
 	return differences(have, want, remove, sameBackupOption)
+}
+
+// DiffBackup is CompareBackup for the values of an object, of which the empty ones must not be set.
+func DiffBackup(have, want object.Values) (diffs []object.Difference) {
+	set, remove := map[string]string{}, []string(nil)
+	for option, value := range want {
+		if value == "" {
+			remove = append(remove, option)
+		} else {
+			set[option] = value
+		}
+	}
+	for _, d := range CompareBackup(config.Section{Values: have}, set, remove) {
+		diffs = append(diffs, object.Difference{Name: d.Option, Have: d.Have, Want: d.Want})
+	}
+	return diffs
 }
 
 func sameBackupOption(have config.Section, option, want string) bool {

@@ -77,6 +77,8 @@ type Kind[A any] struct {
 	Calls func(step Step, usual api.Call) []api.Call
 	// After runs when the calls have succeeded, with the answer to the last.
 	After func(ctx context.Context, s *Session, a A, step Step, answer json.RawMessage) error
+	// Omit deletes from a copy of an object's values what a task cannot declare, and says why.
+	Omit func(key string, have object.Values) (notes []string)
 	// Import replaces the usual tasks, which are one for each object that is not protected, named by its key.
 	Import func(s *Session, all object.Objects, usual []object.Declared) []object.Declared
 }

@@ -99,8 +99,13 @@ func (p *Planner[A]) Existing(ctx context.Context, node string, conn transport.C
 
 // Declare is the usual task for an existing object.
 func (p *Planner[A]) Declare(node, key string, have object.Values) object.Declared {
-	args, secrets := p.fields().Declare(key, p.parameters(have))
-	task := object.Declared{Name: key, IDs: []string{p.ID(node, key)}, Args: args}
+	task := object.Declared{Name: key, IDs: []string{p.ID(node, key)}}
+	if p.Omit != nil {
+		have = maps.Clone(have)
+		task.Notes = p.Omit(key, have)
+	}
+	var secrets []string
+	task.Args, secrets = p.fields().Declare(key, p.parameters(have))
 	for _, name := range secrets {
 		task.Notes = append(task.Notes, fmt.Sprintf("%s of %s %s is a secret and is not imported", name, p.Noun, key))
 	}

@@ -1,0 +1,90 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// probes lists the reads of this family: the nodes, and the site from the first of them.
+func probes(t module.Target) []module.Probe {
+	list := members.Probes(t)
+	if len(list) > 0 {
+		list = append(list, module.Probe{Host: list[0].Host, Command: storage.Probe()})
+	}
+	return list
+}
+
+// world is what the modules of this family decide on.
+type world struct {
+	*members.View
+	*storage.Site
+	// coming are names of storages that earlier tasks of the plan are going to make.
+	coming []string
+}
+
+func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
+	w := &world{View: view, Site: site}
+	for _, p := range t.Planned() {
+		if id, ok := strings.CutPrefix(p.ID, "storage/"); ok && p.Module == "storage" && p.Action == module.Create {
+			w.coming = append(w.coming, id)
+		}
+	}
+	return w
+}
+
+// look reads the world from the first node that may be acted on and whose /etc/pve answers.
+func look(ctx context.Context, t module.Target, gate string) (*world, error) {
+	view, err := members.Look(ctx, t, gate)
+	if err != nil {
+		return nil, err
+	}
+	var failed []string
+	for _, host := range view.Actors {
+		conn, err := t.Conn(ctx, host)
+		var site *storage.Site
+		if err == nil {
+			site, err = readSite(ctx, host, conn)
+		}
+		if err == nil {
+			return newWorld(t, view, site), nil
+		}
+		failed = append(failed, err.Error())
+	}
+	return nil, module.Refusals{{
+		Gate: gate, Saw: strings.Join(failed, "; "), Want: "a quorate node whose /etc/pve answers", Look: "timeout 5 cat /etc/pve/storage.cfg",
+	}}
+}
+
+// recentWorld is look for kinds of objects, whose tasks share what they read.
+func recentWorld(ctx context.Context, s *reconcile.Session) (*world, error) {
+	view, err := members.Recent(ctx, s.Target, "task "+s.Target.Task())
+	if err != nil {
+		return nil, err
+	}
+	site, err := recentSite(ctx, s)
+	return newWorld(s.Target, view, site), err
+}
+
+func recentSite(ctx context.Context, s *reconcile.Session) (*storage.Site, error) {
+	return module.Remember(s.Target, s.Node+" storages", module.UntilWrite, func() (*storage.Site, error) {
+		return readSite(ctx, s.Node, s.Conn)
+	})
+}
+
+func readSite(ctx context.Context, host string, conn transport.Conn) (*storage.Site, error) {
+	site, err := storage.Read(ctx, host, conn)
+	if err != nil {
+		return nil, err
+	}
+	if why := site.Missing("storages", "replication", "jobs", "guests", "drives", "users"); why != "" {
+		return nil, fmt.Errorf("%s: %s", host, why)
+	}
+	return site, nil
+}
