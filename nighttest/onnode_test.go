@@ -170,6 +170,8 @@ func TestScenarioAClusterUpgradesItselfUnderItsOwnTimers(t *testing.T) {
 				}
 				n.until(func() bool { return n.entry("nightly").Claim != nil })
 				first := n.entry("nightly").Claim.Controller
+				n.until(func() bool { return slices.ContainsFunc(n.hosts, n.drained) })
+				n.laptop("ann").must("schedule", "pause", "nightly") // that is for later firings
 				o := n.ends("nightly", "changed")
 				n.upgraded(n.hosts...)
 				require.Equal(t, 1, o.Takeovers)

@@ -120,6 +120,8 @@ type Claim struct {
 	// HandedOver says that the holder has given the claim up for a shutdown. Handovers counts such among the Takeovers.
 	HandedOver bool `json:"handed_over,omitempty"`
 	Handovers  int  `json:"handovers,omitempty"`
+	// Restart says that the run itself restarts the holder's machine. It is then still under way, so a pause does not hold it.
+	Restart bool `json:"restart,omitempty"`
 	// AfterFailure says that the firing before did not end well.
 	AfterFailure bool `json:"after_failure,omitempty"`
 }
@@ -136,7 +138,7 @@ func (c *Claim) Successor() Claim {
 	if next.Takeovers++; c.HandedOver {
 		next.Handovers++
 	}
-	next.Failure, next.HandedOver = "", false
+	next.Failure, next.HandedOver, next.Restart = "", false, false
 	return next
 }
 

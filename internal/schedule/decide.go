@@ -217,9 +217,9 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 		return "the run could not be resumed: " + c.Failure
 	case c.Takeovers-c.Handovers >= maxTakeovers && !c.HandedOver:
 		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
-	case e.Pause.Covers(now):
+	case e.Pause.Covers(now) && !c.Restart:
 		return e.Pause.Describe(s)
-	case !s.Enabled:
+	case !s.Enabled && !c.Restart:
 		return "the schedule is disabled"
 	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
 		return "no controller took it over in time"

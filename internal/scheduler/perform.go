@@ -45,7 +45,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	}
 	if handedOver {
 		w.restarting = controller.ExitCode(failure) == engine.ExitRestarting
-		err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Expires, e.Claim.HandedOver = now, true })
+		err := w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+			e.Claim.Expires, e.Claim.HandedOver, e.Claim.Restart = now, true, w.restarting
+		})
 		if w.restarting && claim.StartedBy != "" {
 			return failure
 		}
