@@ -31,7 +31,7 @@ func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a 
 			return err
 		}
 		if saw := changedSince(planned, step); saw != "" {
-			return s.Refuse(saw+": somebody else has changed it meanwhile", "what the plan was made for", "plan and apply again")
+			return s.Refuse(saw+": it was changed outside this run", "what the plan was made for", "plan and apply again")
 		}
 		calls := []api.Call{p.call(node, step)}
 		if p.Calls != nil {
