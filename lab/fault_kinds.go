@@ -79,6 +79,8 @@ func allFaults() map[string]faultKind {
 	add("cut-ssh", "all SSH connections to the node drop", "", true, cutSSH)
 	add("sshd-hang", "sshd accepts connections but hangs", "", true, hangSSH)
 	add("sshd-refuse", "sshd is not running", "", true, refuseSSH)
+	add("no-forwarding", "sshd forbids TCP forwarding", "", true, forbidForwarding)
+	add("pveproxy-down", "pveproxy is stopped", "", true, stopProxy)
 	add("ssh-penalties", "sshd drops connections from addresses with failed logins", "", true, penalties)
 	add("key-changed", "the node's host keys change", "", true, changeKeys)
 	add("banner", "the shell prints something before every command", "text", true, shellBanner)

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pveproxy"
 	"github.com/pxrun/pxrun/lab/sshd"
 	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/pxrun/pxrun/lab/updates"
@@ -35,6 +36,7 @@ type host struct {
 	updates *updates.Node
 	loader  *hardware.Loader  // of a Proxmox node
 	startup *hardware.Startup // of a Proxmox node
+	proxy   *pveproxy.Server  // of a Proxmox node
 	server  *sshd.Server
 	// codename is Debian's, "" being the newest.
 	codename string
@@ -81,6 +83,9 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	h.machine.OnPower(func(bool) { l.world.NetworkChanged() })
 	h.machine.OnBoot(h.boot)
 	h.machine.BeforeExec(func(ctx context.Context, p *machine.Proc) (int, bool) {
+		if machine.IsPerl(p.Name()) {
+			l.costs.add(p.Name())
+		}
 		failure, handled := l.beforeProgram(ctx, spec.Name, p.Argv)
 		if handled && failure.text != "" {
 			fmt.Fprintln(p.Stderr, failure.text)
@@ -224,6 +229,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		admin.Install(node, guests.HandleOnNode)
+		h.installProxy(node)
 		h.disks.ShowGuestVolumes(h.guestVolumes)
 		checklist.Install(checklist.Node{Cluster: node, Guests: l.guests, Storage: l.storage})
 		if _, err := l.ha.Install(node); err != nil {

@@ -50,6 +50,7 @@ type Lab struct {
 	common       *Common
 	faults       faults
 	writes       audit
+	costs        costs
 	advanced     atomic.Int64 // nanoseconds that AdvanceTo has added to the time of day
 	skipped      atomic.Int64 // nanoseconds that the time of day is ahead
 

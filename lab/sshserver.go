@@ -72,9 +72,12 @@ func (h *host) setShellBanner(text string) {
 	h.server.SetNoise(text)
 }
 
-// forward opens what an SSH client asks this machine to connect it to: the sshd of another one, if the network lets it
-// through.
+// forward opens what an SSH client asks this machine to connect it to: its own pveproxy, or the sshd or pveproxy of
+// another one, if the network lets it through.
 func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, error) {
+	if addr, err := netip.ParseAddr(name); name == "localhost" || err == nil && addr.IsLoopback() {
+		return h.dialProxy(netip.MustParseAddr("127.0.0.1"), port)
+	}
 	target := h.lab.net.host(name)
 	from, err := netip.ParseAddr(h.spec.Address)
 	if err != nil {
@@ -89,6 +92,9 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	}
 	if !h.lab.net.Path(from, to).Reachable {
 		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
+	}
+	if port != sshPort && (target == h || !target.machine.Drops(from, port)) {
+		return target.dialProxy(to, port)
 	}
 	if port != sshPort || !target.machine.Accepting() || target.refusing() {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -52,8 +51,7 @@ func (n *Node) pveceph(ctx context.Context, p *machine.Proc) int {
 	if p.UID != 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 	}
-	const start = 800 * time.Millisecond // it loads the whole API
-	if n.m.Sleep(ctx, start) != nil {
+	if n.m.Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitKilled
 	}
 	args := p.Args()

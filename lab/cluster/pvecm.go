@@ -10,9 +10,6 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// perlStart is what any of Proxmox's command line tools needs before it does something.
-const perlStart = 400 * time.Millisecond
-
 const noCluster = "Error: Corosync config '/etc/pve/corosync.conf' does not exist - is this node part of a cluster?"
 
 // pvecmUsage is the synopsis of each subcommand.
@@ -46,7 +43,7 @@ func (n *Node) pvecm(ctx context.Context, p *machine.Proc) int {
 	if p.UID != 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 	}
-	if n.w.clock.Sleep(ctx, perlStart) != nil {
+	if n.w.clock.Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitDie
 	}
 	args := p.Args()

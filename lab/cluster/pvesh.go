@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -17,8 +16,7 @@ func (n *Node) pvesh(ctx context.Context, p *machine.Proc) int {
 	if p.UID != 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 	}
-	const start = 800 * time.Millisecond // it loads the whole API
-	if n.w.clock.Sleep(ctx, start) != nil {
+	if n.w.clock.Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitDie
 	}
 	return n.api.Shell(ctx, p)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/clock"
@@ -131,6 +132,20 @@ func (n *Node) Stamp(path string) Stamp {
 		return Stamp{}
 	}
 	return Stamp{file: file, version: file.version}
+}
+
+// Peek returns a file by its path below /etc/pve without asking the file system, which may hang. It is nil if the file
+// is missing or pmxcfs is not mounted.
+func (n *Node) Peek(path string) []byte {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	if !n.pmx.running {
+		return nil
+	}
+	if file := n.pmx.db.lookup(path); file != nil {
+		return slices.Clone(file.data)
+	}
+	return nil
 }
 
 // GuestStamp is the stamp of .vmlist.

@@ -10,7 +10,7 @@ import (
 
 // pveversion is the program of that name.
 func (n *Node) pveversion(ctx context.Context, p *machine.Proc) int {
-	if n.w.clock.Sleep(ctx, perlStart) != nil {
+	if n.w.clock.Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitDie
 	}
 	kernel := n.m.Kernel()

@@ -10,14 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
-
-// perlStart is what qm and pct need before they do something.
-const perlStart = 400 * time.Millisecond
 
 // call is one call of a subcommand.
 type call struct {
@@ -91,7 +87,7 @@ func (h *Host) program(k *kind) machine.Program {
 		if p.UID != 0 {
 			return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 		}
-		if h.m.Sleep(ctx, perlStart) != nil {
+		if h.m.Sleep(ctx, pvetool.PerlStart) != nil {
 			return pvetool.ExitKilled
 		}
 		if _, err := p.View().Lstat("/etc/pve/local"); err != nil {

@@ -116,7 +116,7 @@ func ruleCommands() []command {
 
 // program is ha-manager.
 func (s *Stack) program(ctx context.Context, p *machine.Proc) int {
-	if s.clock.Sleep(ctx, perlStart) != nil {
+	if s.clock.Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitDie
 	}
 	if p.UID != 0 {

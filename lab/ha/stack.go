@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/clock"
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -28,9 +27,6 @@ const (
 
 // Phases lists the points at which a fault can cut in.
 func Phases() []string { return []string{phaseCommands, phaseStart, phaseStop, phaseMigrate} }
-
-// perlStart is what any of Proxmox's command line tools needs before it does something.
-const perlStart = time.Second
 
 // Stack is the HA stack of one node: its daemons, its watchdog and its programs.
 type Stack struct {

@@ -38,6 +38,27 @@ func (m *Machine) Work(argv []string, work func(ctx context.Context)) bool {
 	return ok
 }
 
+// WorkAs is Work for code that needs a process of root with its view of the files. Its output is discarded.
+func (m *Machine) WorkAs(argv []string, tag any, work func(ctx context.Context, p *Proc)) bool {
+	return m.Work(argv, func(ctx context.Context) {
+		p := &Proc{Machine: m, Argv: argv, Env: map[string]string{"PATH": defaultPath}, Dir: "/", Tag: tag, pid: PID(ctx), ctx: ctx}
+		files, done := m.filesOf(p)
+		defer done()
+		m.procs.mu.Lock()
+		entry := m.procs.all[p.pid]
+		m.procs.mu.Unlock()
+		p.files = files
+		m.bind(p, entry)
+		work(ctx, p)
+	})
+}
+
+// PID is the process to which a context belongs, or 0.
+func PID(ctx context.Context) int {
+	pid, _ := ctx.Value(pidKey{}).(int)
+	return pid
+}
+
 func (m *Machine) spawn(argv []string, work func(ctx context.Context)) (*Daemon, bool) {
 	m.mu.Lock()
 	if m.closed || m.power != running && m.power != stopping {

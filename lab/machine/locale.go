@@ -11,6 +11,11 @@ import (
 // proxmoxTools are the Perl programs that read their arguments with PVE::CLIHandler.
 var proxmoxTools = []string{"ha-manager", "pct", "pveceph", "pvecm", "pvenode", "pvesh", "pvesm", "pvesr", "pveum", "qm", "vzdump"}
 
+// IsPerl reports whether a program of that name starts Perl.
+func IsPerl(name string) bool {
+	return slices.Contains(proxmoxTools, name) || slices.Contains([]string{"perl", "pve8to9", "pvesubscription", "pveversion"}, name)
+}
+
 // decodingArguments makes a Proxmox tool see its arguments through the locale (pve-common 9.2.1, JSONSchema.pm, get_options).
 // Other programs are returned unchanged.
 func decodingArguments(name string, program Program) Program {

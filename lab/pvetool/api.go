@@ -125,6 +125,8 @@ func (a *API) Shell(ctx context.Context, p *machine.Proc) int {
 		fmt.Fprint(p.Stderr, perr.Error(), "pvesh "+verb+" <api_path>  [OPTIONS] [FORMAT_OPTIONS]\n")
 		return ExitNoEntry
 	}
+	quiet := o.Is("quiet")
+	delete(o.Values, "quiet") // pvesh takes it for itself, even if the path has such a parameter
 	body, err := route.Do(ctx, Request{Proc: p, Path: names, Options: o})
 	if errors.Is(err, ErrKilled) {
 		return ExitKilled
@@ -139,7 +141,7 @@ func (a *API) Shell(ctx context.Context, p *machine.Proc) int {
 		}
 		return Die(p, code, "%s", strings.TrimRight(err.Error(), "\n"))
 	}
-	if body == nil || o.Is("quiet") {
+	if body == nil || quiet {
 		return 0
 	}
 	_, _ = p.Stdout.Write(encode(body, o.Values["output-format"])) // who does not read it is gone

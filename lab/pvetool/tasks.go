@@ -42,7 +42,7 @@ type Task struct {
 // Run runs a worker in the foreground as the command line does: its output and errors all go to stdout, only what it died
 // of goes to stderr in one line (reference §1.3). It returns the task's id and the exit status of the command.
 func (t *Tasks) Run(ctx context.Context, p *machine.Proc, task *Task, worker func(context.Context, io.Writer) error) (upid string, code int) {
-	upid, over := t.begin(task)
+	upid, over := t.begin(ctx, task)
 	defer over()
 	logged := &taskLog{t: t, name: LogPath(upid)}
 	err := worker(ctx, io.MultiWriter(p.Stdout, logged))
@@ -63,7 +63,7 @@ func (t *Tasks) Run(ctx context.Context, p *machine.Proc, task *Task, worker fun
 
 // Background runs a worker that no command waits for, such as one of the HA manager. Its log is kept all the same.
 func (t *Tasks) Background(ctx context.Context, task *Task, worker func(context.Context, io.Writer) error) (upid string, err error) {
-	upid, over := t.begin(task)
+	upid, over := t.begin(ctx, task)
 	defer over()
 	logged := &taskLog{t: t, name: LogPath(upid)}
 	err = worker(ctx, logged)
@@ -71,6 +71,19 @@ func (t *Tasks) Background(ctx context.Context, task *Task, worker func(context.
 		t.end(upid, task, logged.String(), err)
 	}
 	return upid, err
+}
+
+type watcherKey struct{}
+
+type watcher struct {
+	m       *machine.Machine
+	pid     int
+	started func(upid string)
+}
+
+// OnTask returns a context in which started hears of each task that p itself begins. started must not block.
+func OnTask(ctx context.Context, p *machine.Proc, started func(upid string)) context.Context {
+	return context.WithValue(ctx, watcherKey{}, watcher{m: p.Machine, pid: p.PID(), started: started})
 }
 
 // taskLog is the log of a task that runs: whoever reads it finds all that was said so far.
@@ -104,7 +117,7 @@ const (
 
 // begin makes a task id, with the number and the start of the process that works on it (reference §1.5), and notes the task
 // as running. The process is there until over is called, or the power goes: the list of active tasks keeps what was cut off.
-func (t *Tasks) begin(task *Task) (upid string, over func()) {
+func (t *Tasks) begin(ctx context.Context, task *Task) (upid string, over func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.started++
@@ -116,6 +129,10 @@ func (t *Tasks) begin(task *Task) (upid string, over func()) {
 	upid = fmt.Sprintf("UPID:%s:%08X:%08X:%08X:%s:%s:root@pam:", t.m.Name(), pid, start.Milliseconds()/10, t.m.Now().Unix(), task.Kind, task.ID)
 	active, _ := t.m.FS.ReadFile(taskActive)
 	t.write(taskActive, append(active, upid+" 1\n"...), 0o644)
+	t.write(LogPath(upid), nil, 0o640)
+	if w, ok := ctx.Value(watcherKey{}).(watcher); ok && w.m == t.m && w.pid == machine.PID(ctx) {
+		w.started(upid)
+	}
 	return upid, over
 }
 

@@ -30,8 +30,8 @@ type Subcommand struct {
 	Columns []string
 }
 
-// toolStart is what such a tool needs to load its modules.
-const toolStart = 400 * time.Millisecond
+// PerlStart is what each of Proxmox's tools needs to load its modules (measured on pve-manager 9.2.11).
+const PerlStart = time.Second
 
 // Tool makes a program like pveum, whose subcommands have two words.
 func (a *API) Tool(commands map[string]Subcommand) machine.Program {
@@ -39,7 +39,7 @@ func (a *API) Tool(commands map[string]Subcommand) machine.Program {
 		if p.UID != 0 {
 			return Die(p, ExitDie, "please run as root")
 		}
-		if p.Machine.Sleep(ctx, toolStart) != nil {
+		if p.Machine.Sleep(ctx, PerlStart) != nil {
 			return ExitKilled
 		}
 		args := p.Args()

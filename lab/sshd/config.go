@@ -28,3 +28,9 @@ func (c config) yes(key string, fallback bool) bool {
 	}
 	return fallback
 }
+
+// forwards reports whether clients may open connections from this machine.
+func (c config) forwards() bool {
+	allowed := strings.ToLower(c["allowtcpforwarding"])
+	return allowed != "no" && allowed != "remote" && !c.yes("disableforwarding", false)
+}

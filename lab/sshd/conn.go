@@ -100,7 +100,7 @@ func (k *connection) forward(ctx context.Context, c ssh.NewChannel) {
 		_ = c.Reject(ssh.ConnectionFailed, "bad request")
 		return
 	}
-	if k.server.opt.Dial == nil || !readConfig(k.server.m).yes("allowtcpforwarding", true) {
+	if k.server.opt.Dial == nil || !readConfig(k.server.m).forwards() {
 		_ = c.Reject(ssh.Prohibited, "administratively prohibited: open failed")
 		return
 	}

@@ -65,9 +65,6 @@ func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func(
 		if err != nil {
 			return err
 		}
-		for _, s := range sections {
-			delete(s.Values, "quiet") // pvesh takes --quiet for its own flag
-		}
 		return cluster.ReplaceFile(p.View(), jobsFile, formatJobs(sections, map[string][]string{"vzdump": {"schedule"}}))
 	})
 }

@@ -12,21 +12,17 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
-
-// perlStart is what any of Proxmox's command line tools needs before it does something; the storage library is large.
-const perlStart = 600 * time.Millisecond
 
 // start is what all programs of this package begin with: its status is -1 when they may go on.
 func (n *Node) start(ctx context.Context, p *machine.Proc) int {
 	if p.UID != 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 	}
-	if n.w.cluster.Clock().Sleep(ctx, perlStart) != nil {
+	if n.w.cluster.Clock().Sleep(ctx, pvetool.PerlStart) != nil {
 		return pvetool.ExitKilled
 	}
 	return -1

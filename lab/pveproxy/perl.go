@@ -1,0 +1,69 @@
+package pveproxy
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
+)
+
+const ticketCost = 220 * time.Millisecond
+
+// perl interprets no Perl. It recognizes the two one-liners that a client of the API needs.
+func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
+	args := p.Args()
+	script := ""
+	if i := slices.Index(args, "-e"); i >= 0 && i+1 < len(args) {
+		script = args[i+1]
+	}
+	switch {
+	case slices.Contains(args, "-MPVE::AccessControl") && strings.Contains(script, "assemble_ticket"):
+		return s.printTicket(ctx, p)
+	case slices.Contains(args, "-MPVE::CLI::pvesh") && script != "":
+		return s.pveshFromInput(ctx, p)
+	}
+	return p.Fail(pvetool.ExitNoEntry, "this call is not simulated")
+}
+
+// printTicket prints a ticket and a CSRF token for root@pam.
+func (s *Server) printTicket(ctx context.Context, p *machine.Proc) int {
+	if s.m.Sleep(ctx, ticketCost) != nil {
+		return pvetool.ExitKilled
+	}
+	var lines []string
+	for _, c := range []credential{ticket, csrfToken} {
+		line, err := c.issue(p, s.m.Now())
+		if err != nil {
+			return pvetool.Die(p, pvetool.ExitDie, "unable to read '%s' - %s", c.keyFile, machine.Reason(err))
+		}
+		lines = append(lines, line)
+	}
+	p.Println(strings.Join(lines, "\n"))
+	return 0
+}
+
+// pveshFromInput is pvesh with its arguments on standard input, separated by NUL, so that no process list shows them.
+func (s *Server) pveshFromInput(ctx context.Context, p *machine.Proc) int {
+	input, err := io.ReadAll(p.Stdin)
+	if err != nil || s.m.Sleep(ctx, pvetool.PerlStart) != nil {
+		return pvetool.ExitKilled
+	}
+	if p.UID != 0 {
+		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
+	}
+	pvesh := *p
+	pvesh.Argv = append([]string{"pvesh"}, strings.Split(p.DecodeLocale(strings.TrimSuffix(string(input), "\x00")), "\x00")...)
+	if failure := s.opt.Intercept(ctx, pvesh.Argv); failure != nil {
+		fmt.Fprintln(p.Stderr, failure.Text)
+		return failure.Exit
+	}
+	if ctx.Err() != nil {
+		return pvetool.ExitKilled
+	}
+	return s.node.API().Shell(ctx, &pvesh)
+}
