@@ -130,7 +130,7 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 			others.add(conn)
 		}
 		return conn, err
-	})
+	}, a.Modules.All())
 	if err != nil {
 		return result, err
 	}

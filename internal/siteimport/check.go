@@ -83,7 +83,7 @@ func partsOf(text []byte) (parts []part) {
 			visit(inner, owner)
 		}
 		for _, name := range slices.Sorted(maps.Keys(b.Body.Attributes)) {
-			if owner != "" && !slices.Contains([]string{"address", "id", "name", "type", "resources"}, name) {
+			if owner != "" && !slices.Contains([]string{"address", "hosts", "id", "name", "type", "resources"}, name) {
 				parts = append(parts, part{name: name + " of " + owner, lines: b.Body.Attributes[name].Range()})
 			}
 		}
@@ -139,7 +139,8 @@ func invalidIn(parts []part, problems diag.List) (out []omission) {
 // at the first task with changes, because the plans of later tasks build on these.
 func unsettledIn(parts []part, plan *engine.Plan) (out []omission, away []string) {
 	for _, t := range plan.Tasks {
-		i := slices.IndexFunc(parts, func(p part) bool { return p.task == path.Base(t.Step) })
+		label := path.Base(t.Step)
+		i := slices.IndexFunc(parts, func(p part) bool { return p.task == label })
 		if i < 0 {
 			continue
 		}

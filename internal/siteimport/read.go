@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -34,14 +36,20 @@ type Found struct {
 	CephNodes map[string]*ceph.Node
 	// Rest is what readRest has read.
 	Rest map[string]frame.Answer
+	// Objects are what the modules have listed.
+	Objects []existing.Listing
+
+	reached []existing.Node
 }
 
 // Connect dials a node by its name and the address that the cluster knows it by.
 type Connect func(ctx context.Context, name, address string) (transport.Conn, error)
 
 // Read reads a cluster: the given node, then the others that it names. A node that cannot be reached is left out of what is
-// read per node, and told in notes.
-func Read(ctx context.Context, host string, conn transport.Conn, connect Connect) (f *Found, notes []string, err error) {
+// read per node, and told in notes. The objects of modules are written in the order of these.
+func Read(
+	ctx context.Context, host string, conn transport.Conn, connect Connect, modules []module.Module,
+) (f *Found, notes []string, err error) {
 	s := pve.ReadNode(ctx, host, conn, pve.Options{})
 	switch {
 	case s.Err != nil:
@@ -54,6 +62,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		return nil, nil, fmt.Errorf("%s: /etc/pve/corosync.conf is missing, empty or incomplete; compare it with /etc/corosync/corosync.conf and repair it before importing", host)
 	}
 	f = &Found{First: s.Hostname, Conf: s.Conf.Resolved(s), Members: s.Members, Nodes: []pve.NodeState{s}}
+	f.reached = []existing.Node{{Name: f.First, Conn: conn}}
 	if err := f.shared(ctx, s.Hostname, conn); err != nil {
 		return nil, nil, err
 	}
@@ -61,13 +70,14 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		if f.Ceph != nil {
 			f.Ceph, f.CephProblem = nil, "the node is in no cluster"
 		}
-		return f, nil, nil
+	} else {
+		notes = f.others(ctx, s, connect)
 	}
-	notes = f.others(ctx, s, connect)
 	if f.Ceph != nil {
-		notes = append(notes, f.disks(ctx, conn, connect)...)
+		notes = append(notes, f.disks(ctx)...)
 	}
-	return f, notes, nil
+	f.Objects = existing.List(ctx, modules, f.reached)
+	return f, notes, ctx.Err()
 }
 
 // shared reads what every node has alike.
@@ -116,7 +126,7 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 
 // others reads the other members at once.
 func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect) (notes []string) {
-	states := make([]pve.NodeState, len(f.Conf.Nodes))
+	states, conns := make([]pve.NodeState, len(f.Conf.Nodes)), make([]transport.Conn, len(f.Conf.Nodes))
 	p := pool.New().WithMaxGoroutines(32)
 	for i, n := range f.Conf.Nodes {
 		if n.Name == first.Hostname {
@@ -129,11 +139,14 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 				states[i] = pve.NodeState{Host: n.Name, Hostname: n.Name, Err: err}
 				return
 			}
-			states[i] = pve.ReadNode(ctx, n.Name, conn, pve.Options{})
+			states[i], conns[i] = pve.ReadNode(ctx, n.Name, conn, pve.Options{}), conn
 		})
 	}
 	p.Wait()
-	for _, s := range states {
+	for i, s := range states {
+		if conns[i] != nil {
+			f.reached = append(f.reached, existing.Node{Name: f.Conf.Nodes[i].Name, Conn: conns[i]})
+		}
 		if s.Err != nil {
 			notes = append(notes, fmt.Sprintf("%s could not be read, so only its cluster membership is known: %v", s.Host, s.Err))
 		}
@@ -143,17 +156,10 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 }
 
 // disks reads on which disks OSDs lie.
-func (f *Found) disks(ctx context.Context, first transport.Conn, connect Connect) (notes []string) {
+func (f *Found) disks(ctx context.Context) (notes []string) {
 	f.CephNodes = map[string]*ceph.Node{}
-	for _, n := range f.Conf.Nodes {
-		conn, err := first, error(nil)
-		if n.Name != f.First {
-			conn, err = connect(ctx, n.Name, f.address(n.Name))
-		}
-		if err != nil {
-			continue // told already
-		}
-		node := ceph.ReadNode(ctx, n.Name, conn)
+	for _, n := range f.reached {
+		node := ceph.ReadNode(ctx, n.Name, n.Conn)
 		if node.Err != nil {
 			notes = append(notes, fmt.Sprintf("the disks of %s could not be read: %v", n.Name, node.Err))
 			continue

@@ -73,6 +73,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.highAvailability()
 	w.replication()
 	w.backups()
+	w.objects()
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
 	w.rest()
 	return text, w.notes, err
