@@ -2,7 +2,11 @@ package admin
 
 import (
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 const userFile = "/etc/pve/user.cfg"
@@ -41,6 +45,10 @@ func parseUserConfig(text string) userConfig {
 			}
 		}
 	}
+	if c.find("user", "root@pam") == nil {
+		c["user"] = append(c["user"], entry{"userid": "root@pam", "enable": "1", "expire": "0"})
+	}
+	c["acl"] = slices.DeleteFunc(c["acl"], func(e entry) bool { return isToken(e["ugid"]) && c.find("token", e["ugid"]) == nil })
 	return c
 }
 
@@ -69,6 +77,52 @@ func (c userConfig) find(kind, id string) entry {
 	return nil
 }
 
+// remove drops the lines of a kind in which a field has a value.
+func (c userConfig) remove(kind, field, value string) {
+	c[kind] = slices.DeleteFunc(c[kind], func(e entry) bool { return e[field] == value })
+}
+
+// object shows fields that are numbers, and those of the texts that are set.
+func (e entry) object(numbers, texts string) pvetool.Object {
+	o := pvetool.Object{}
+	for name := range strings.FieldsSeq(numbers) {
+		o[name], _ = strconv.Atoi(e[name])
+	}
+	for name := range strings.FieldsSeq(texts) {
+		if e[name] != "" {
+			o[name] = pvetool.DecodeText(e[name])
+		}
+	}
+	return o
+}
+
+func (e entry) includes(list, item string) bool { return slices.Contains(splitList(e[list]), item) }
+
+// include adds an item to a list, or takes it out.
+func (e entry) include(list, item string, in bool) {
+	items := slices.DeleteFunc(splitList(e[list]), func(have string) bool { return have == item })
+	if in {
+		items = splitList(e[list] + "," + item)
+	}
+	e[list] = strings.Join(items, ",")
+}
+
+// splitList returns the items of a list, sorted and each once.
 func splitList(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	items := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	slices.Sort(items)
+	return slices.Compact(items)
+}
+
+// putLine replaces the rest of the line that starts with a prefix. Without a rest, the line is removed.
+func (c call) putLine(file, prefix, rest string) error {
+	text, err := readOptional(c.Request, file)
+	if err != nil {
+		return err
+	}
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(text)), func(line string) bool { return strings.HasPrefix(line, prefix) })
+	if rest != "" {
+		lines = append(lines, prefix+rest+"\n")
+	}
+	return cluster.ReplaceFile(c.Proc.View(), file, []byte(strings.Join(lines, "")))
 }

@@ -32,6 +32,8 @@ func runOpenssl(_ context.Context, p *Proc) int {
 		return 0
 	case "rand":
 		return p.opensslRand(args[1:])
+	case "passwd":
+		return p.opensslPasswd(args[1:])
 	case "x509":
 		return p.opensslX509(args[1:])
 	case "dgst", "sha256":

@@ -22,7 +22,7 @@ func (o Options) WantsJSON() bool { return strings.HasPrefix(o.Values["output-fo
 // Subcommand is a subcommand that calls one path of the API.
 type Subcommand struct {
 	Verb, Path string
-	// Argument names the word after the subcommand, if there is one: a part of Path in braces, or else an option.
+	// Argument names the words after the subcommand, separated by blanks: each a part of Path in braces, or else an option.
 	Argument string
 	// Fixed are further options of every call.
 	Fixed []string
@@ -33,7 +33,7 @@ type Subcommand struct {
 // PerlStart is what each of Proxmox's tools needs to load its modules (measured on pve-manager 9.2.11).
 const PerlStart = time.Second
 
-// Tool makes a program like pveum, whose subcommands have two words.
+// Tool makes a program like pveum, whose subcommands have two or three words.
 func (a *API) Tool(commands map[string]Subcommand) machine.Program {
 	return func(ctx context.Context, p *machine.Proc) int {
 		if p.UID != 0 {
@@ -43,12 +43,16 @@ func (a *API) Tool(commands map[string]Subcommand) machine.Program {
 			return ExitKilled
 		}
 		args := p.Args()
-		name := strings.Join(args[:min(2, len(args))], " ")
+		words := min(3, len(args))
+		if _, long := commands[strings.Join(args[:words], " ")]; !long {
+			words = min(2, words)
+		}
+		name := strings.Join(args[:words], " ")
 		c, ok := commands[name]
 		if !ok || len(args) < 2 {
 			return Die(p, ExitDie, "'%s %s' is not simulated; the lab has: %s", p.Name(), name, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
 		}
-		route, request, perr := a.request(c, args[2:])
+		route, request, perr := a.request(c, args[words:])
 		if perr != nil {
 			return Usage(p, perr, p.Name()+" "+name+" [OPTIONS]")
 		}
@@ -77,14 +81,19 @@ func (a *API) request(c Subcommand, args []string) (Route, Request, *ParamError)
 		}
 	}
 	o, perr := Parse(args, known)
-	switch want := min(len(c.Argument), 1); {
+	switch want := strings.Fields(c.Argument); {
 	case perr != nil:
-	case len(o.Positional) < want:
+	case len(o.Positional) < len(want):
 		perr = &ParamError{Head: "not enough arguments"}
-	case len(o.Positional) > want:
+	case len(o.Positional) > len(want):
 		perr = &ParamError{Head: "too many arguments"}
-	case want == 1:
-		names[c.Argument], o.Values[c.Argument] = o.Positional[0], o.Positional[0]
+	default:
+		for i, name := range want {
+			if known[name].Check != nil && known[name].Check(o.Positional[i]) != "" {
+				perr = &ParamError{Head: "Parameter verification failed.", Lines: []string{name + ": " + known[name].Check(o.Positional[i])}}
+			}
+			names[name], o.Values[name] = o.Positional[i], o.Positional[i]
+		}
 	}
 	return route, Request{Path: names, Options: o}, perr
 }
