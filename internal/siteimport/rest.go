@@ -95,6 +95,9 @@ func (w *writer) restOfSections(file string, text []byte) {
 		w.note("not imported from /etc/pve/%s: %s", file, why)
 	}
 	for _, s := range sections {
+		if file == "jobs.cfg" && s.Type != "vzdump" {
+			w.note("job %s is of type %s, which pxrun does not know", s.ID, s.Type)
+		}
 		for _, key := range sorted(s, sectionKeys[file]...) {
 			if sectionKeys[file] != nil {
 				w.note("not imported from /etc/pve/%s: %s of %s:%s", file, key, s.Type, s.ID)

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/zclconf/go-cty/cty"
@@ -98,72 +97,4 @@ func (w *writer) replication() {
 			setBool(b, "disable", true)
 		}
 	}
-}
-
-// backups writes the jobs of vzdump.
-func (w *writer) backups() {
-	for _, s := range w.Storage.Backups {
-		if s.Type != "vzdump" {
-			w.note("job %s is of type %s, which pxrun does not know", s.ID, s.Type)
-			continue
-		}
-		w.backup(s)
-	}
-}
-
-func (w *writer) backup(s config.Section) {
-	b := w.task("backup_job", s.ID)
-	set(b, "id", s.ID)
-	more := map[string]cty.Value{}
-	for _, key := range sorted(s) {
-		value := s.Value(key)
-		if slices.Contains(s.Repeated, key) && key == "exclude-path" {
-			w.note("exclude-path of backup job %s is left out: a task takes only one path", s.ID)
-			continue
-		}
-		switch key {
-		case "schedule", "storage", "pool", "mode", "compress", "node":
-			set(b, key, value)
-		case "prune-backups":
-			set(b, "prune_backups", value)
-		case "notes-template":
-			set(b, "notes", value)
-		case "comment":
-			set(b, "comment", value)
-		case "id": // the section's name
-		case "vmid":
-			setNumbers(b, "guests", value)
-		case "exclude":
-			if s.Values["pool"] != "" {
-				w.note("job %s excludes %s from a pool, which Proxmox VE ignores: the exclusion is not imported", s.ID, value)
-				continue
-			}
-			setNumbers(b, "exclude", value)
-		case "all", "enabled", "protected":
-			setBool(b, key, config.Bool(value))
-		case "repeat-missed":
-			setBool(b, "repeat_missed", config.Bool(value))
-		case "fleecing":
-			fleecing := map[string]cty.Value{}
-			for name, v := range config.ParseProperties(value, "enabled") {
-				fleecing[name] = cty.StringVal(v)
-			}
-			b.SetAttributeValue("fleecing", cty.ObjectVal(fleecing))
-		default:
-			more[key] = cty.StringVal(value)
-		}
-	}
-	if len(more) > 0 {
-		b.SetAttributeValue("options", cty.ObjectVal(more))
-	}
-}
-
-func setNumbers(b *hclwrite.Body, name, list string) {
-	var values []cty.Value
-	for _, text := range config.SplitList(list) {
-		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-			values = append(values, cty.NumberIntVal(n))
-		}
-	}
-	b.SetAttributeValue(name, cty.TupleVal(values))
 }

@@ -72,7 +72,6 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.storages()
 	w.highAvailability()
 	w.replication()
-	w.backups()
 	w.objects()
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
 	w.rest()
