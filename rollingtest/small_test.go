@@ -107,13 +107,20 @@ func TestASingleNodeIsUpgraded(t *testing.T) {
 }
 
 func TestASingleNodeThatDoesNotRebootStopsNothing(t *testing.T) {
-	onSmallSite(t, smallSite(1, "reboot=never"), func(w *world, c *controller) {
-		code, out := c.upgrade()
-		require.Zero(w.t, code, out)
-		require.Contains(w.t, w.must("pve1", "pveversion"), nineNext)
-		require.Empty(w.t, w.powerTasks())
-		w.requireAsBefore()
-	})
+	for name, args := range map[string][]string{
+		"never":         {"reboot=never"},
+		"no new kernel": append([]string{`hold=["proxmox-kernel-6.17"]`}, mayShutDown...),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSmallSite(t, smallSite(1, args...), func(w *world, c *controller) {
+				code, out := c.upgrade()
+				require.Zero(w.t, code, out)
+				require.Contains(w.t, w.must("pve1", "pveversion"), nineNext)
+				require.Empty(w.t, w.powerTasks(), out)
+				w.requireAsBefore()
+			})
+		})
+	}
 }
 
 func TestAGuestThatIgnoresItsShutdownLeavesNoOtherDown(t *testing.T) {
