@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/output"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/sshx"
@@ -44,6 +45,7 @@ type network struct {
 	sandbox *testbench.Sandbox // of a test; else nil
 	close   func()             // of a lab made for this command; may be nil
 	trace   *output.Tracer
+	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
 
 	mu    sync.Mutex
 	conns map[string]transport.Conn
@@ -53,6 +55,12 @@ type network struct {
 // one more file of known hosts.
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
 	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice}
+	n.slow = func(host string, why error) {
+		text := host + ": API calls use pvesh, which takes a second each: " + why.Error()
+		if a.logger.Debug(text); a.level() >= report.Verbose {
+			note(text)
+		}
+	}
 	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial}
 	if a.InTerminal {
 		cfg.Prompt = func(_ context.Context, question string) (secret.String, error) {
@@ -100,10 +108,17 @@ func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	if reached, ok := n.site.Host(h.Name); ok {
 		h = reached
 	}
-	if n.sandbox == nil {
-		return n.dialer.Dial(ctx, h)
+	dial := func() (transport.Conn, error) {
+		conn, err := n.dialer.Dial(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		return api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) }), nil
 	}
-	return n.sandbox.Dial(func() (transport.Conn, error) { return n.dialer.Dial(ctx, h) })
+	if n.sandbox == nil {
+		return dial()
+	}
+	return n.sandbox.Dial(dial)
 }
 
 // Open is dial for a command that makes no run, which would tell of its connections and commands by itself.

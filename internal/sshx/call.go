@@ -19,7 +19,7 @@ type sink struct {
 
 // newSinks hands lines to the command's Output, if it has one: one at a time, although the two streams are read at once.
 func newSinks(c transport.Command) sinks {
-	s, output := sinks{{secrets: c.Secrets}, {secrets: c.Secrets}}, c.Output
+	s, output := sinks{{secrets: c.Secrets, keep: capture{extra: c.Keep}}, {secrets: c.Secrets}}, c.Output
 	if output == nil {
 		return s
 	}

@@ -18,6 +18,7 @@ type capture struct {
 	tail    []byte
 	oldest  int // where the tail begins: once full, it is a ring
 	dropped int64
+	extra   int // what the head takes beyond its half
 }
 
 const (
@@ -30,7 +31,7 @@ type block [blockSize]byte
 var spareBlocks = sync.Pool{New: func() any { return new(block) }}
 
 func (c *capture) write(p []byte) {
-	n := min(len(p), half-len(c.head)-c.stored)
+	n := min(len(p), half+c.extra-len(c.head)-c.stored)
 	c.store(p[:n])
 	if p = p[n:]; len(p) == 0 {
 		return
@@ -86,7 +87,7 @@ func (c *capture) kept(secrets *secret.Redactor) ([]byte, int64) {
 	if c.dropped == 0 {
 		return all, 0
 	}
-	all, more := secrets.Join(all[:half], all[half:])
+	all, more := secrets.Join(all[:half+c.extra], all[half+c.extra:])
 	return all, c.dropped + more
 }
 

@@ -173,7 +173,7 @@ var errNoSession = errors.New("the server refused to open a session")
 
 // openChannel opens a session. Its place has been taken in the pool.
 func (l *link) openChannel() (ssh.Channel, <-chan *ssh.Request, error) {
-	channel, requests, err := l.requestSession()
+	channel, requests, err := l.requestChannel("session", nil)
 	if err == nil {
 		return channel, requests, nil
 	}
@@ -184,9 +184,9 @@ func (l *link) openChannel() (ssh.Channel, <-chan *ssh.Request, error) {
 	return nil, nil, &lostShellError{cause: l.whyDead(err.Error())}
 }
 
-// requestSession asks for a session until the connection ends. The SSH library never returns from a request that it takes in the moment
+// requestChannel asks for a channel until the connection ends. The SSH library never returns from a request that it takes in the moment
 // the connection ends, and nothing can wake it: that goroutine is abandoned, so that close does not wait for it.
-func (l *link) requestSession() (ssh.Channel, <-chan *ssh.Request, error) {
+func (l *link) requestChannel(kind string, data []byte) (ssh.Channel, <-chan *ssh.Request, error) {
 	type answer struct {
 		channel  ssh.Channel
 		requests <-chan *ssh.Request
@@ -194,7 +194,7 @@ func (l *link) requestSession() (ssh.Channel, <-chan *ssh.Request, error) {
 	}
 	answered := make(chan answer, 1)
 	go func() {
-		channel, requests, err := l.client.OpenChannel("session", nil)
+		channel, requests, err := l.client.OpenChannel(kind, data)
 		answered <- answer{channel, requests, err}
 	}()
 	select {

@@ -14,7 +14,7 @@ type Identity struct {
 
 // Identity identifies the command. Every text in it stands behind its length, so that no two commands can look alike.
 func (c Command) Identity() Identity {
-	if len(c.Env)+len(c.Argv)+len(c.Stdin) == 0 {
+	if len(c.Env)+len(c.Argv)+len(c.Stdin) == 0 && c.Request == nil {
 		return Identity{script: c.Script}
 	}
 	b := appendCount(make([]byte, 0, 256), len(c.Env))
@@ -27,6 +27,7 @@ func (c Command) Identity() Identity {
 	for _, word := range c.Argv {
 		b = appendCounted(b, word)
 	}
+	b = appendCounted(b, c.Request.digest())
 	return Identity{c.Script, string(append(b, c.Stdin...))}
 }
 

@@ -50,6 +50,10 @@ type Command struct {
 	Secrets *secret.Redactor `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
+	// Keep is how many bytes of standard output a Result keeps beyond OutputLimit.
+	Keep int `json:"-"`
+	// Request, if set, is the API request that Argv stands for. A connection that can send it does not run Argv.
+	Request *Request `json:"-"`
 }
 
 // DefaultTimeout bounds a command that names no other limit.

@@ -1,14 +1,15 @@
 // Package api calls the API of Proxmox VE over a node's SSH connection. A call is a transport.Command, so it is
-// refused while planning unless it is a GET, and is prefetched, batched and traced like any other.
+// refused while planning unless it is a GET, and is prefetched, batched and traced like any other. Serve sends it
+// to pveproxy, or runs pvesh.
 package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -49,48 +50,69 @@ func Join(path string, segments ...string) string {
 
 func (c Call) String() string { return c.Method + " " + c.Path }
 
-var verbs = map[string]string{
-	http.MethodGet: "get", http.MethodPost: "create", http.MethodPut: "set", http.MethodDelete: "delete",
-}
-
-// Command is the call as a connection runs it.
+// Command is the call as a connection runs it. Its Argv is the pvesh form, without the secrets.
 func (c Call) Command() transport.Command {
+	// pveproxy unescapes a path before it splits it, so %2F and / are the same to it.
 	path, err := url.PathUnescape(c.Path)
 	if err != nil {
 		path = c.Path
 	}
-	argv := []string{"pvesh", verbs[c.Method], path}
-	for _, name := range slices.Sorted(maps.Keys(c.Params)) {
-		for _, value := range c.Params[name] {
-			argv = append(argv, "--"+name, value)
-		}
+	r := &transport.Request{
+		Method: c.Method, Path: "/" + strings.TrimPrefix(path, "/"), Params: c.Params, Secrets: c.Secrets,
+		SecretAnswer: c.SecretAnswer,
 	}
-	argv = append(argv, "--output-format", "json")
-	return transport.Command{Argv: argv, Mutates: c.Method != http.MethodGet, Timeout: c.Timeout}
+	return transport.Command{
+		Argv: append([]string{"pvesh"}, arguments(r, r.Params)...), Request: r, Keep: answerLimit,
+		Mutates: c.Method != http.MethodGet, Timeout: c.Timeout,
+	}
 }
+
+// answerLimit bounds the length of an answer.
+const answerLimit = 64 << 20
 
 // Answer is the JSON that the call's command returned, or an *Error.
 func (c Call) Answer(r transport.Result) (json.RawMessage, error) {
 	if r.Exit != 0 {
-		message, _, _ := strings.Cut(string(r.Stderr), "\npvesh ")
-		return nil, &Error{Call: c.String(), Message: strings.Join(strings.Fields(message), " ")}
+		message := refusal(c.mask(string(r.Stderr)))
+		return nil, &Error{Call: c.String(), Message: cmp.Or(message, fmt.Sprintf("exit %d without a message", r.Exit))}
 	}
 	out := bytes.TrimSpace(r.Stdout)
 	if len(out) == 0 {
 		return json.RawMessage("null"), nil
 	}
-	return out[bytes.LastIndexByte(out, '\n')+1:], nil
+	last := out[bytes.LastIndexByte(out, '\n')+1:]
+	if r.Dropped > 0 && len(last) > transport.OutputLimit/4 { // a shorter line lies behind the gap
+		return nil, fmt.Errorf("%s: the answer is too long: %d bytes of it are missing", c, r.Dropped)
+	}
+	if c.Method != http.MethodGet {
+		return withoutProgress(last), nil
+	}
+	return last, nil
 }
 
-// Do makes a call and decodes its answer into answer, which may be nil.
-func Do(ctx context.Context, conn transport.Conn, c Call, answer any) error {
-	if len(c.Secrets) > 0 {
-		return fmt.Errorf("%s: pvesh would take a secret as an argument", c)
+// mask removes the call's secrets from a text of Proxmox VE, which may quote a value that it refuses.
+func (c Call) mask(text string) string {
+	if len(c.Secrets) == 0 {
+		return text
 	}
+	var known secret.Redactor
+	for _, values := range c.Secrets {
+		known.Add(values...)
+	}
+	return known.Redact(text)
+}
+
+// Do makes a call and decodes its answer into answer, which may be nil. It does not wait for a task.
+func Do(ctx context.Context, conn transport.Conn, c Call, answer any) error {
 	r, err := conn.Run(ctx, c.Command())
 	if err != nil {
 		return err
 	}
+	return c.Decode(r, answer)
+}
+
+// Decode decodes what the call's command returned into answer, which may be nil.
+func (c Call) Decode(r transport.Result, answer any) error {
 	data, err := c.Answer(r)
 	if err != nil || answer == nil {
 		return err

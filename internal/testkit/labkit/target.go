@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -204,6 +205,7 @@ func Only(t testing.TB, all []module.Module, name string) module.Module {
 type conn struct{ m *machine.Machine }
 
 func (c conn) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
+	cmd = api.Pvesh(cmd)
 	argv := cmd.Argv
 	if cmd.Script != "" {
 		argv = append([]string{"/bin/sh", "-c", cmd.Script, "sh"}, cmd.Argv...)

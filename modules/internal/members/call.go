@@ -1,33 +1,69 @@
 package members
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// Call makes an API call that writes, and repeats it while a lock of pmxcfs is taken. answer may be nil.
+// taskWait bounds a write that names no limit. pvesh runs a task in the foreground, so the call gets as long as a task.
+const taskWait = 5 * time.Minute
+
+// Call makes an API call that writes, and repeats it while a lock of pmxcfs is taken. If the call starts a task, Call
+// waits for it, for c.Timeout or else taskWait, and fails if the task does. answer may be nil.
 func Call(ctx context.Context, t module.Target, host string, c api.Call, answer any) error {
-	var failed error
-	try := func(ctx context.Context) error {
-		conn, err := t.Conn(ctx, host)
-		if err != nil {
-			return err
-		}
-		if failed = api.Do(ctx, conn, c, answer); failed != nil && locked(failed.Error()) {
-			return failed
+	c.Timeout = cmp.Or(c.Timeout, taskWait)
+	r, err := whileLocked(ctx, t, host, c.String(), c.Command(), func(r transport.Result) error {
+		if err := c.Decode(r, answer); err != nil {
+			return fmt.Errorf("%s: %w", host, err)
 		}
 		return nil
+	})
+	if err != nil {
+		return err
 	}
-	if try(ctx) != nil {
-		if err := t.WaitFor(ctx, module.Condition{Name: host + ": " + c.String(), Timeout: lockWait, Check: try}); err != nil {
-			return err
-		}
+	task, started := c.Task(r)
+	if !started {
+		return nil
 	}
-	if failed != nil {
-		return fmt.Errorf("%s: %w", host, failed)
+	if err := await(ctx, t, host, task, c.Timeout); err != nil {
+		return fmt.Errorf("%s: %w", host, err)
 	}
 	return nil
+}
+
+// await waits for the end of a task. It outlasts failed reads: the task may restart pveproxy or the network.
+func await(ctx context.Context, t module.Target, host string, task api.Task, limit time.Duration) error {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return err
+	}
+	var status api.TaskStatus
+	err = t.WaitFor(ctx, module.Condition{
+		Name: "the task " + task.UPID + " has ended", Timeout: limit,
+		Check: func(ctx context.Context) (err error) {
+			status, err = task.Status(ctx, conn)
+			switch {
+			case api.Says(err, "no such task"):
+				return module.Fatal(err)
+			case err == nil && !status.Ended():
+				return errors.New("it is still running")
+			}
+			return err
+		},
+	})
+	if err != nil {
+		return err
+	}
+	warning, err := task.Outcome(ctx, conn, status)
+	if warning != "" {
+		t.Warn(host, warning)
+	}
+	return err
 }

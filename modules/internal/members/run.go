@@ -18,23 +18,33 @@ const lockWait = 130 * time.Second
 // messages. It is for commands that work in the foreground and whose exit status can be relied on when they fail.
 func Run(ctx context.Context, t module.Target, host, name string, c transport.Command) (transport.Result, error) {
 	c.Mutates = true
+	return whileLocked(ctx, t, host, name, c, func(r transport.Result) error {
+		if r.Exit == 0 {
+			return nil
+		}
+		return fmt.Errorf("%s: %s: exit %d: %s", host, name, r.Exit, said(string(r.Stderr)))
+	})
+}
+
+// whileLocked runs a command again for as long as judge says that it has failed for a lock. A command whose end is not
+// known is never run again.
+func whileLocked(ctx context.Context, t module.Target, host, name string, c transport.Command, judge func(transport.Result) error) (transport.Result, error) {
 	var result transport.Result
 	var failed error // for good: no wait would mend it, and it needs no word about one
 	err := t.WaitFor(ctx, module.Condition{
 		Name: host + ": " + name, Timeout: lockWait,
-		Check: func(ctx context.Context) error {
-			conn, err := t.Conn(ctx, host)
+		Check: func(waiting context.Context) error {
+			conn, err := t.Conn(waiting, host)
 			if err != nil {
 				return err
 			}
-			if result, failed = conn.Run(ctx, c); failed != nil || result.Exit == 0 {
+			// The command has its own limit: the end of the wait must not cut a change off.
+			if result, failed = conn.Run(ctx, c); failed != nil {
 				return nil
 			}
-			err = fmt.Errorf("%s: %s: exit %d: %s", host, name, result.Exit, said(string(result.Stderr)))
-			if locked(err.Error()) {
-				return err
+			if failed = judge(result); failed != nil && locked(failed.Error()) {
+				return failed
 			}
-			failed = err
 			return nil
 		},
 	})

@@ -1,0 +1,106 @@
+package api
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+var verbs = map[string]string{
+	http.MethodGet: "get", http.MethodPost: "create", http.MethodPut: "set", http.MethodDelete: "delete",
+}
+
+// arguments are those of pvesh for a request.
+func arguments(r *transport.Request, params url.Values) []string {
+	argv := []string{verbs[r.Method], r.Path}
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		for _, value := range params[name] {
+			argv = append(argv, "--"+name, value)
+		}
+	}
+	return append(argv, "--output-format", "json")
+}
+
+// fromStdin is pvesh with its arguments on standard input. The module reads @ARGV while it is loaded, so it cannot be
+// loaded with -M.
+const fromStdin = `BEGIN { local $/ = "\0"; chomp(@ARGV = <STDIN>) } use PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()`
+
+// Pvesh is the command that makes an API call without pveproxy. Other commands are returned as they are.
+func Pvesh(c transport.Command) transport.Command {
+	r := c.Request
+	if r == nil {
+		return c
+	}
+	c.Request = nil
+	if r.SecretAnswer || len(r.Secrets) > 0 { // an error may quote a secret
+		c.Output = nil
+	}
+	if len(r.Secrets) == 0 && !oversized(r) {
+		return c
+	}
+	words := arguments(r, r.Reveal())
+	if len(r.Secrets) > 0 {
+		// For a path of another node pvesh would start ssh, with all parameters as arguments.
+		words = slices.Insert(words, 0, "--noproxy")
+	}
+	c.Argv, c.Stdin = []string{"perl", "-e", fromStdin}, []byte(strings.Join(words, "\x00"))
+	return c
+}
+
+var (
+	// noise is what pvesh prints on standard error besides the failure.
+	noise         = regexp.MustCompile(`^(trying to acquire |OK$|user config - ignore )`)
+	unknownOption = regexp.MustCompile(`^Unknown option: (\S+)$`)
+	perlPlace     = regexp.MustCompile(` at /\S+ line \d+(, <\w+> \w+ \d+)?\.?$`)
+)
+
+const badParameters = "400 Parameter verification failed."
+
+// refusal is the message of a failed call in one line, and the same whether pvesh or pveproxy has told it.
+func refusal(stderr string) string {
+	stderr, _, _ = strings.Cut(stderr, "\npvesh ") // the usage
+	var lines, unknown []string
+	for line := range strings.Lines(stderr) {
+		line = perlPlace.ReplaceAllString(strings.Join(strings.Fields(line), " "), "")
+		switch m := unknownOption.FindStringSubmatch(line); {
+		case line == "" || noise.MatchString(line):
+		case m != nil:
+			unknown = append(unknown, m[1]+": property is not defined in schema and the schema does not allow additional properties")
+		case len(lines) > 0 && strings.HasPrefix(line, "proxy handler failed: "): // the other node has said why
+		case line == "proxy loop detected - aborting":
+			return "pveproxy cannot be used, and pvesh would pass the secret to another node as an argument: " +
+				"make the call on that node, or let SSH forward to 127.0.0.1:8006"
+		default:
+			lines = append(lines, strings.TrimPrefix(line, "500 "))
+		}
+	}
+	if len(unknown) > 0 {
+		lines = append([]string{badParameters}, unknown...)
+	}
+	if i := slices.Index(lines, badParameters); i >= 0 {
+		lines = lines[i:]
+		slices.SortStableFunc(lines[1:], func(a, b string) int { // they come in the order of a Perl hash
+			nameA, _, _ := strings.Cut(a, ":")
+			nameB, _, _ := strings.Cut(b, ":")
+			return cmp.Compare(nameA, nameB)
+		})
+	}
+	return strings.Join(lines, " ")
+}
+
+// taskAtEnd finds a task's ID behind its progress. Progress need not end its last line, and pvesh joins the output of
+// another node to one JSON string.
+var taskAtEnd = regexp.MustCompile(`"(UPID:[^"\\]+)(?:"|\\"")$`)
+
+func withoutProgress(line []byte) []byte {
+	if m := taskAtEnd.FindSubmatch(line); m != nil {
+		return slices.Concat([]byte(`"`), m[1], []byte(`"`))
+	}
+	return line
+}
