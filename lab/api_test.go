@@ -230,7 +230,7 @@ func TestAPICostsLessThanPvesh(t *testing.T) {
 		l.ResetCosts()
 		require.Equal(t, 220*time.Millisecond, took(c.login))
 		require.Equal(t, 12*time.Millisecond, took(func() { c.expect("GET /version", "200 OK") }))
-		for _, line := range []string{"pvesh get /version", `printf '%s\0' get /version | perl -MPVE::CLI::pvesh -e run`} {
+		for _, line := range []string{"pvesh get /version", `printf '%s\0' get /version | perl -e 'BEGIN {} use PVE::CLI::pvesh'`} {
 			require.Equal(t, time.Second, took(func() { require.Contains(t, onNode(t, l, "pve1", line).out, `"release"`) }))
 		}
 		require.Equal(t, map[string]int{"perl": 2, "pvesh": 1}, l.PerlStarts())

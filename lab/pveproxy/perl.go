@@ -24,7 +24,8 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 	switch {
 	case slices.Contains(args, "-MPVE::AccessControl") && strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
-	case slices.Contains(args, "-MPVE::CLI::pvesh") && script != "":
+	case strings.HasPrefix(script, "BEGIN") && strings.Contains(script, "use PVE::CLI::pvesh"):
+		// The module reads @ARGV while it is loaded: with -M it would know none of a path's parameters.
 		return s.pveshFromInput(ctx, p)
 	}
 	return p.Fail(pvetool.ExitNoEntry, "this call is not simulated")
@@ -58,6 +59,13 @@ func (s *Server) pveshFromInput(ctx context.Context, p *machine.Proc) int {
 	}
 	pvesh := *p
 	pvesh.Argv = append([]string{"pvesh"}, strings.Split(p.DecodeLocale(strings.TrimSuffix(string(input), "\x00")), "\x00")...)
+	if len(pvesh.Argv) > 3 && pvesh.Argv[1] == "--noproxy" {
+		pvesh.Argv = slices.Delete(pvesh.Argv, 1, 2)
+		below, ofNode := strings.CutPrefix(pvesh.Argv[2], "/nodes/")
+		if name, _, _ := strings.Cut(below, "/"); ofNode && name != "localhost" && name != s.node.Name() {
+			return pvetool.Die(p, pvetool.ExitDie, "proxy loop detected - aborting")
+		}
+	}
 	if failure := s.opt.Intercept(ctx, pvesh.Argv); failure != nil {
 		fmt.Fprintln(p.Stderr, failure.Text)
 		return failure.Exit

@@ -122,6 +122,9 @@ func (a *API) Shell(ctx context.Context, p *machine.Proc) int {
 		}
 	}
 	if perr != nil {
+		for _, name := range perr.unknown {
+			fmt.Fprintln(p.Stderr, "Unknown option:", name)
+		}
 		fmt.Fprint(p.Stderr, perr.Error(), "pvesh "+verb+" <api_path>  [OPTIONS] [FORMAT_OPTIONS]\n")
 		return ExitNoEntry
 	}

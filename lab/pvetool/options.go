@@ -91,6 +91,8 @@ func (o Options) Int(name string) int {
 type ParamError struct {
 	Head  string
 	Lines []string
+	// unknown are the options that pvesh names before it refuses.
+	unknown []string
 }
 
 func (e *ParamError) Error() string {
@@ -141,7 +143,7 @@ func Parse(args []string, known map[string]Option) (Options, *ParamError) {
 		put(o.Values, name, normal, def.Array)
 	}
 	if len(unknown) > 0 {
-		return o, &ParamError{Head: "unable to parse option"}
+		return o, &ParamError{Head: "unable to parse option", unknown: unknown}
 	}
 	if len(wrong) > 0 {
 		slices.Sort(wrong)
