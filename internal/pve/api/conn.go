@@ -52,7 +52,7 @@ func (c *conn) Run(ctx context.Context, cmd transport.Command) (transport.Result
 	if err := check(cmd); err != nil {
 		return transport.Result{}, err
 	}
-	if oversized(cmd.Request) {
+	if !sendable(cmd.Request) {
 		return c.pvesh(ctx, cmd)
 	}
 	began, limit := time.Now(), cmp.Or(cmd.Timeout, transport.DefaultTimeout)

@@ -152,14 +152,17 @@ func TestParametersArriveAsTheyWereGiven(t *testing.T) {
 		json.NewEncoder(w).Encode(map[string]any{"data": r.Form})
 	})
 	params := url.Values{"list": {"a", "b"}, "empty": {""}, "text": {"grüß €; a&b=c+%2F\n"}}
-	want := url.Values{"list": params["list"], "empty": {""}, "text": params["text"], "password": {"-p w"}}
 	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodDelete} {
 		var got url.Values
-		c := Call{Method: method, Path: Join("/set", "10.0.0.0/8", "a?b #%"), Params: params, Secrets: password("-p w")}
+		c := Call{Method: method, Path: Join("/set", "10.0.0.0/8", "a?b #%"), Params: params}
 		require.NoError(t, Do(t.Context(), n.served, c, &got))
-		require.Equal(t, want, got)
+		require.Equal(t, params, got)
 		require.Contains(t, n.seen(), method+" /set/10.0.0.0/8/a?b #%")
 	}
+	var got url.Values
+	c := Call{Method: http.MethodPut, Path: "/set", Params: params, Secrets: password("-p w")}
+	require.NoError(t, Do(t.Context(), n.served, c, &got))
+	require.Equal(t, "-p w", got.Get("password"))
 	require.Len(t, params, 3)
 }
 
@@ -296,6 +299,9 @@ func TestABatchEndsAtALostWrite(t *testing.T) {
 
 func TestSecretsAreInNoArgumentOutputOrMessage(t *testing.T) {
 	n := newNode(t, https)
+	for _, method := range []string{http.MethodGet, http.MethodDelete} {
+		require.Equal(t, "pvesh", n.do(t, Call{Method: method, Path: "/scan", Secrets: password("hunter2")}), "a query is logged")
+	}
 	c := Call{Method: http.MethodPost, Path: "/pools", Secrets: password("hunter2")}
 	for _, way := range []string{"https", "pvesh"} {
 		for _, call := range []Call{write, {Method: http.MethodPost, Path: "/pools", SecretAnswer: true}, c} {

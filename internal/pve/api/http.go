@@ -24,6 +24,13 @@ const requestLimit = 60 << 10
 
 func oversized(r *transport.Request) bool { return len(r.Reveal().Encode()) > requestLimit }
 
+func hasBody(r *transport.Request) bool {
+	return r.Method == http.MethodPost || r.Method == http.MethodPut
+}
+
+// sendable reports whether a request suits pveproxy, which writes every query to its access log.
+func sendable(r *transport.Request) bool { return !oversized(r) && (hasBody(r) || len(r.Secrets) == 0) }
+
 // response is an answer of pveproxy.
 type response struct {
 	status int
@@ -38,7 +45,7 @@ type response struct {
 func newRequest(ctx context.Context, s *session, r *transport.Request) (*http.Request, error) {
 	address := url.URL{Scheme: "https", Host: fmt.Sprint("127.0.0.1:", proxyPort), Path: "/api2/json" + r.Path}
 	form, body := r.Reveal().Encode(), io.Reader(nil)
-	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+	if hasBody(r) {
 		body = strings.NewReader(form)
 	} else {
 		address.RawQuery = form

@@ -74,8 +74,8 @@ func refusal(stderr string) string {
 			unknown = append(unknown, m[1]+": property is not defined in schema and the schema does not allow additional properties")
 		case len(lines) > 0 && strings.HasPrefix(line, "proxy handler failed: "): // the other node has said why
 		case line == "proxy loop detected - aborting":
-			return "pveproxy cannot be used, and pvesh would pass the secret to another node as an argument: " +
-				"make the call on that node, or let SSH forward to 127.0.0.1:8006"
+			return "the call needs pvesh (-v says why), which would pass its secret to another node as an argument: " +
+				"run the task on that node"
 		default:
 			lines = append(lines, strings.TrimPrefix(line, "500 "))
 		}
