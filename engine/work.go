@@ -112,8 +112,25 @@ func (w *hostWork) add(n *node, h HostPlan) {
 	}
 }
 
-// settle decides whether the host is idle.
-func (w *hostWork) settle(p parts) {
+// doneBefore is why a host is left alone whose turn an earlier process of the run has completed.
+const doneBefore = "done before the run was resumed"
+
+// finishedBefore reports whether an earlier process of the run has completed a host's turn.
+func (e *Engine) finishedBefore(block *Rolling, host string) bool {
+	if e.cfg.Past == nil {
+		return false
+	}
+	own := e.cfg.Past.Terms.Of(block.Name, host)
+	return own.Started && !own.Open
+}
+
+// settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.
+func (w *hostWork) settle(p parts, finished bool) {
+	bare := !slices.ContainsFunc(w.changes, func(c module.Planned) bool { return provable(c.Change) })
+	if finished && bare && len(w.changes) > 0 {
+		*w = hostWork{idle: doneBefore}
+		return
+	}
 	if len(w.changes) > 0 || w.unknown != "" {
 		return
 	}
@@ -133,8 +150,8 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 	for _, host := range hosts {
 		work.Go(func() {
 			w := &hostWork{}
-			if weighs {
-				w = r.work1(ctx, p, host)
+			if finished := r.e.finishedBefore(block, host); weighs || finished && len(p.work) > 0 {
+				w = r.work1(ctx, p, host, finished)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -146,7 +163,7 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 }
 
 // work1 plans the tasks of a block for one host, as if nothing of it were going to be done.
-func (r *run) work1(ctx context.Context, p parts, host string) *hostWork {
+func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *hostWork {
 	scratch := &planner{e: r.e, b: r.b, told: causes{}, plan: &Plan{}, weighs: true}
 	scratch.results.byName = r.results.view()
 	w := &hostWork{}
@@ -170,7 +187,7 @@ func (r *run) work1(ctx context.Context, p parts, host string) *hostWork {
 	if problems := scratch.problems; problems.HasErrors() {
 		w.unknown = problems.Error()
 	}
-	w.settle(p)
+	w.settle(p, finished)
 	if w.idle == "" {
 		return w
 	}
@@ -208,9 +225,6 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 		all[h] = &hostWork{}
 	}
 	parts, weighs := p.b.partsOf(block)
-	if !weighs {
-		return all
-	}
 	byStep := map[string]*node{}
 	for _, n := range parts.work {
 		byStep[n.task.Path] = n
@@ -231,8 +245,19 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 			}
 		}
 	}
-	for _, w := range all {
-		w.settle(parts)
+	for host, w := range all {
+		if finished := p.e.finishedBefore(block, host); weighs || finished && len(parts.work) > 0 {
+			w.settle(parts, finished)
+		} else {
+			*w = hostWork{}
+		}
+	}
+	for _, t := range p.plan.Tasks {
+		for i, h := range t.Hosts {
+			if w := all[h.Host]; byStep[t.Step] != nil && w != nil && w.idle == doneBefore {
+				t.Hosts[i] = HostPlan{Host: h.Host, Item: h.Item, Skipped: doneBefore}
+			}
+		}
 	}
 	return all
 }

@@ -49,6 +49,18 @@ func TestAControllerThatDiesBeforeItsFirstChangeIsReplaced(t *testing.T) {
 	})
 }
 
+func TestATakeoverDoesNotRepeatCommandsOnFinishedHosts(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.threeNodes()
+		n.nightly("visit")
+		n.servers("ann", "bob")
+		n.untilVisits("(),(,")
+		n.runner().kill()
+		n.ends("nightly", "changed")
+		require.Equal(t, "(),((),()", n.visits())
+	})
+}
+
 func TestATakeoverAfterTheWindowFinishesOnlyTheHostThatWasBegun(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.threeNodes()
