@@ -284,3 +284,13 @@ func TestBadCommandsAreRefusedBeforeSending(t *testing.T) {
 		})
 	}
 }
+
+func TestACommandCanKeepMoreOutput(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	for keep, dropped := range map[int]int64{1000: 0, 400: 600} {
+		r, err := c.Run(t.Context(), transport.Command{Argv: []string{"cat"}, Stdin: make([]byte, transport.OutputLimit+1000), Keep: keep})
+		require.NoError(t, err)
+		require.Equal(t, dropped, r.Dropped)
+		require.Equal(t, transport.OutputLimit+keep, len(r.Stdout))
+	}
+}
