@@ -119,7 +119,7 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 	h.m.Register("/usr/sbin/qm", h.program(vm))
 	h.m.Register("/usr/sbin/pct", h.program(ct))
 	h.m.AddUnit(machine.Unit{Name: "pve-guests.service", Description: "PVE guests", Enabled: true, Oneshot: true, OnStart: h.boot, OnStop: h.shutdown,
-		Starting: func() bool { return h.booting.Load() > 0 }})
+		Starting: func() bool { return h.booting.Load() > 0 && h.m.UnitActive("pve-cluster.service") }})
 	h.m.OnPower(func(up bool) {
 		if !up {
 			h.powerLost()
