@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/admin"
 	"github.com/pxrun/pxrun/lab/bmc"
+	"github.com/pxrun/pxrun/lab/certificate"
 	"github.com/pxrun/pxrun/lab/checklist"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/disk"
@@ -229,6 +230,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		admin.Install(node, guests.HandleOnNode)
+		certificate.Install(node, guests.HandleOnNode, h.dialProxy)
 		h.installProxy(node)
 		h.disks.ShowGuestVolumes(h.guestVolumes)
 		checklist.Install(checklist.Node{Cluster: node, Guests: l.guests, Storage: l.storage})

@@ -19,9 +19,10 @@ import (
 )
 
 // opensslPrograms are the parts of openssl that administrators use in scripts.
-func opensslPrograms() map[string]Program { return map[string]Program{"openssl": runOpenssl} }
+func opensslPrograms() map[string]Program { return map[string]Program{"openssl": OpenSSL} }
 
-func runOpenssl(_ context.Context, p *Proc) int {
+// OpenSSL is the program openssl, without what needs a network.
+func OpenSSL(_ context.Context, p *Proc) int {
 	args := p.Args()
 	if len(args) == 0 {
 		return p.Fail(1, "no command given")
