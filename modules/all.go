@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/modules/ceph"
+	"github.com/pxrun/pxrun/modules/certificate"
 	"github.com/pxrun/pxrun/modules/cluster"
 	"github.com/pxrun/pxrun/modules/guest"
 	"github.com/pxrun/pxrun/modules/ha"
@@ -19,5 +20,5 @@ import (
 
 // All returns every built-in module.
 func All() []module.Module {
-	return slices.Concat(ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All())
+	return slices.Concat(ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All())
 }

@@ -1,0 +1,106 @@
+package certificate
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+type accountArgs struct {
+	Account     string        `hcl:"account,optional" pve:"name,key" doc:"The name of the account. The default is the name of the task."`
+	Directory   string        `hcl:"directory,optional" pve:"directory,fixed" doc:"The URL of the CA's ACME directory. Without it the account must exist." example:"\"https://ca.example.com/acme/directory\""`
+	Contact     []string      `hcl:"contact,optional" pve:"contact,set" doc:"The account's email addresses. A new account needs one."`
+	AcceptTerms bool          `hcl:"accept_terms,optional" doc:"Whether you accept the CA's terms of service. The plan shows their URL."`
+	EABKeyID    string        `hcl:"eab_key_id,optional" pve:"eab-kid" doc:"The key ID for external account binding. Only a new account uses it."`
+	EABKey      secret.String `hcl:"eab_key,optional" pve:"eab-hmac-key" doc:"The HMAC key for external account binding."`
+	object.Presence
+}
+
+// registration is an account with the URL of the terms that registering it accepts.
+type registration struct {
+	accountArgs
+	Terms string `pve:"tos_url"`
+}
+
+const accountPath = "/cluster/acme/account"
+
+var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
+	Collection: &reconcile.Collection{
+		Name: "acme_account", Noun: "ACME account", Path: accountPath, Key: "name", List: listAccounts,
+	},
+	ReadOnly: []string{"location"},
+	Lost:     "its registration at the CA",
+	Diff: func(have, want object.Values) (diffs []object.Difference) {
+		for _, f := range []object.Field{{Name: "contact", Set: true}, {Name: "directory", Arg: "directory"}} {
+			h, w := have[f.Name], want[f.Name]
+			// Some CAs do not store contacts.
+			if h != "" && w != "" && !f.Same(strings.ToLower(h), strings.ToLower(w)) {
+				diffs = append(diffs, object.Difference{Name: f.Name, Have: h, Want: w})
+			}
+		}
+		return diffs
+	},
+	Check: func(_ context.Context, s *reconcile.Session, a registration, step reconcile.Step) error {
+		switch {
+		case step.Have != nil && step.Have["location"] == "":
+			return s.Refuse("its registration has not ended", "a registered account",
+				"wait for the task acmeregister; if none runs, delete /etc/pve/priv/acme/"+step.Want.Key)
+		case step.Action == module.Create && (a.Directory == "" || len(a.Contact) == 0):
+			return s.Refuse("it does not exist", "directory and contact to register it", "set both, or correct account")
+		}
+		return nil
+	},
+})
+
+func listAccounts(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	var names []struct{ Name string }
+	if err := s.Get(ctx, accountPath, nil, &names); err != nil {
+		return nil, err
+	}
+	all := object.Objects{}
+	for _, entry := range names {
+		var a struct {
+			Directory, Location, TOS string
+			Account                  struct{ Contact []string }
+		}
+		if err := s.Get(ctx, api.Join(accountPath, entry.Name), nil, &a); err != nil {
+			return nil, err
+		}
+		all[entry.Name] = object.Values{
+			"directory": a.Directory, "location": a.Location, "tos_url": a.TOS,
+			"contact": strings.ReplaceAll(strings.Join(a.Account.Contact, ","), "mailto:", ""),
+		}
+	}
+	return all, nil
+}
+
+// planAccount plans the account. For a new one the node asks the CA what it requires.
+func planAccount(ctx context.Context, s *reconcile.Session, a accountArgs) ([]module.Change, error) {
+	changes, err := accounts.Plan(ctx, s, registration{accountArgs: a})
+	if err != nil || len(changes) == 0 || changes[0].Action != module.Create {
+		return changes, err
+	}
+	var meta object.Values
+	err = s.Get(ctx, "/cluster/acme/meta", url.Values{"directory": {a.Directory}}, &meta)
+	switch terms := meta["termsOfService"]; {
+	case err != nil && len(s.Target.Planned()) > 0:
+		changes[0].Predicted = "the CA does not answer yet, which an earlier task may change"
+		return changes, nil
+	case err != nil:
+		return nil, s.Refuse(fmt.Sprintf("the CA cannot be asked: %v", err), "an ACME directory at "+a.Directory,
+			"correct directory; the nodes must reach the CA and trust its TLS certificate")
+	case terms != "" && !a.AcceptTerms:
+		return nil, s.Refuse("the CA has terms of service: "+terms, "your agreement", "read them, and set accept_terms = true")
+	case meta["externalAccountRequired"] == "1" && a.EABKeyID == "":
+		return nil, s.Refuse("the CA requires external account binding", "its credentials", "set eab_key_id and eab_key")
+	default:
+		return accounts.Plan(ctx, s, registration{accountArgs: a, Terms: terms})
+	}
+}
