@@ -229,7 +229,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 		}
 		results[host] = o.result
 		status = worse(status, o.status)
-		if o.status != event.NotRun {
+		if o.status != event.NotRun && !r.e.continuesAfterRestart(o.status) {
 			done := event.HostDone{Status: o.status, Changed: len(o.done), Duration: o.took}
 			if o.err != nil {
 				done.Error = transport.Explain(o.err)
@@ -277,6 +277,9 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 	}
 	start := rec.start
 	rec.mu.Unlock()
+	if r.e.continuesAfterRestart(status) {
+		return
+	}
 	r.e.tell(ctx, rec.n.task.Path, "", event.StepDone{Status: status, Duration: r.e.cfg.Clock.Now().Sub(start)})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 )
 
@@ -62,4 +63,10 @@ func (e *Engine) restartingMachine() string {
 		return *machine
 	}
 	return ""
+}
+
+// continuesAfterRestart reports whether a task that ends with a status is only left to the next process. Reported as
+// cancelled, a reboot would seem not to happen.
+func (e *Engine) continuesAfterRestart(status event.Status) bool {
+	return status == event.Cancelled && e.restartingMachine() != "" && e.handingOver()
 }

@@ -209,7 +209,8 @@ func TestScenarioAnUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) {
 		code, out := m.typed(typedUpgrade...)()
 		require.Equal(t, 8, code, out)
 		require.Contains(t, out, "pxrun runs on pve1")
-		require.Contains(t, out, "pxrun runs follow")
+		require.Contains(t, out, "To follow it once this machine is back: pxrun runs follow")
+		require.NotRegexp(t, "cancelled|interrupted", out)
 		require.False(t, n.hasManager("pve2", "9.1.8") || n.hasManager("pve3", "9.1.8"), "its own node goes last")
 
 		elsewhere := n.laptop("bob").typed("runs", "follow")
