@@ -126,7 +126,10 @@ func TestScenarioAControllerThatReturnsAfterATakeoverBeginsNothingMore(t *testin
 				o := n.ends("nightly", "changed")
 				require.NotContains(t, o.Controller, first.user+"@")
 				n.upgraded(n.hosts...)
-				require.NotRegexp(t, first.user+` \|.*pve[23].*(drain|reboot)`, n.log.String()[strings.Index(n.log.String(), "was taken over"):])
+				const takesDown = ` \| (- vm .*: pve[23] →|restart: pve[23]:)`
+				since := n.log.String()[strings.Index(n.log.String(), "was taken over"):]
+				require.Regexp(t, takesDown, since)
+				require.NotRegexp(t, first.user+takesDown, since)
 				require.Contains(t, first.must("runs"), "changed")
 				if phase == "drain" { // its run fails at once, when it cannot know that another controller will go on
 					n.received("pager", "connection lost")
