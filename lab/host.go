@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/notification"
 	"github.com/pxrun/pxrun/lab/pveproxy"
 	"github.com/pxrun/pxrun/lab/sshd"
 	"github.com/pxrun/pxrun/lab/storage"
@@ -232,6 +233,7 @@ func (h *host) software(release cluster.Release) error {
 		admin.Install(node, guests.HandleOnNode)
 		certificate.Install(node, guests.HandleOnNode, h.dialProxy)
 		h.installProxy(node)
+		notification.Install(node)
 		h.disks.ShowGuestVolumes(h.guestVolumes)
 		checklist.Install(checklist.Node{Cluster: node, Guests: l.guests, Storage: l.storage})
 		if _, err := l.ha.Install(node); err != nil {

@@ -22,9 +22,20 @@ func (n node) addConfig(onNode func(pvetool.Route)) {
 	for i := range 6 {
 		known[fmt.Sprint("acmedomain", i)] = pvetool.Option{}
 	}
-	onNode(pvetool.Route{Verb: "get", Path: "/config", Do: func(_ context.Context, r pvetool.Request) (any, error) {
-		return n.readConfig(r.Proc.View()), nil
-	}})
+	get := func(_ context.Context, r pvetool.Request) (any, error) {
+		config := n.readConfig(r.Proc.View())
+		if name, one := r.Options.Values["property"]; one {
+			keys := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(key string) bool {
+				return key == "delete" || key == "digest" || key == "location" && !n.Release().Has("pve-manager", "9.1.13")
+			})
+			if problem := pvetool.OneOf(keys...)(name); problem != "" {
+				return nil, pvetool.Invalid("property", problem)
+			}
+			maps.DeleteFunc(config, func(key, _ string) bool { return key != name })
+		}
+		return config, nil
+	}
+	onNode(pvetool.Route{Verb: "get", Path: "/config", Options: options{"property": {}}, Do: get})
 	onNode(pvetool.Route{Verb: "set", Path: "/config", Options: known, Do: func(_ context.Context, r pvetool.Request) (any, error) {
 		given := maps.Clone(r.Options.Values)
 		maps.DeleteFunc(given, func(name, _ string) bool { _, ok := known[name]; return !ok })

@@ -361,6 +361,10 @@ func runHostnamectl(ctx context.Context, p *Proc) int {
 }
 
 func runTimedatectl(_ context.Context, p *Proc) int {
+	if slices.Contains(p.Args(), "list-timezones") {
+		p.Println(strings.Join(TimeZones(), "\n"))
+		return 0
+	}
 	chrony := p.Machine.UnitActive("chrony.service")
 	yes := map[bool]string{true: "yes", false: "no"}
 	if slices.Contains(p.Args(), "show") {
