@@ -12,6 +12,8 @@ import (
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
 	"github.com/pxrun/pxrun/modules/network"
+	"github.com/pxrun/pxrun/modules/node"
+	"github.com/pxrun/pxrun/modules/notification"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/storage"
 	"github.com/pxrun/pxrun/modules/system"
@@ -20,5 +22,6 @@ import (
 
 // All returns every built-in module.
 func All() []module.Module {
-	return slices.Concat(ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All())
+	return slices.Concat(ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All(),
+		node.All(), notification.All())
 }

@@ -1,0 +1,166 @@
+package notification
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed notification_target.md
+var targetDoc string
+
+type targetArgs struct {
+	Name       string                   `hcl:"name,optional" pve:"name,key" doc:"The name of the target (default: the task's)."`
+	Type       string                   `hcl:"type,optional" pve:"type,fixed" oneof:"sendmail smtp gotify webhook" doc:"How messages are sent. A new target needs it."`
+	Mailto     []string                 `hcl:"mailto,optional" pve:"mailto,array,set" doc:"For sendmail and smtp: the addresses of the recipients." example:"[\"ops@example.com\"]"`
+	MailtoUser []string                 `hcl:"mailto_user,optional" pve:"mailto-user,array,set" doc:"For sendmail and smtp: users whose addresses get the mail." example:"[\"root@pam\"]"`
+	From       *string                  `hcl:"from_address,optional" pve:"from-address" doc:"For sendmail and smtp: the address of the sender."`
+	Author     *string                  `hcl:"author,optional" pve:"author" doc:"For sendmail and smtp: the name of the sender."`
+	Server     string                   `hcl:"server,optional" pve:"server" doc:"For smtp: the relay's name or address. For gotify: the server's URL."`
+	Port       *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"For smtp: the port. Proxmox VE's default is 465, 587 or 25, by mode."`
+	Mode       string                   `hcl:"mode,optional" pve:"mode,unset=tls" oneof:"tls starttls insecure" doc:"For smtp: the encryption. Proxmox VE's default is tls."`
+	Username   *string                  `hcl:"username,optional" pve:"username" doc:"For smtp: the login."`
+	Password   secret.String            `hcl:"password,optional" pve:"password" doc:"For smtp: the password."`
+	Token      secret.String            `hcl:"token,optional" pve:"token" doc:"For gotify: the application's token."`
+	URL        string                   `hcl:"url,optional" pve:"url" doc:"For webhook: the URL. Its path may use templates."`
+	Method     string                   `hcl:"method,optional" pve:"method" oneof:"post put get" doc:"For webhook: the HTTP method (default: unchanged; post for a new target)."`
+	Headers    map[string]string        `hcl:"headers,optional" doc:"For webhook: all its headers, in plain text."`
+	Body       *string                  `hcl:"body,optional" pve:"body" doc:"For webhook: the template of the body, in plain text."`
+	Secrets    map[string]secret.String `hcl:"secrets,optional" doc:"For webhook: all its secrets. Templates use them as {{ secrets.NAME }}."`
+	Comment    *string                  `hcl:"comment,optional" pve:"comment" doc:"A note."`
+	Disabled   *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
+	SendTest   bool                     `hcl:"send_test,optional" doc:"Send a test message after the target was added or changed."`
+	object.Common
+}
+
+const endpoints = "/cluster/notifications/endpoints"
+
+var targets = &reconcile.Collection{
+	Name: "notification_target", Noun: "notification target", Path: "/cluster/notifications/targets", Key: "name",
+	List: listTargets,
+}
+
+func target() module.Module {
+	spec := module.Spec{Summary: "Declare where notifications are sent: mail, Gotify or a webhook", Doc: targetDoc}
+	return reconcile.Define(spec, reconcile.Kind[targetArgs]{
+		Collection: targets, Protected: builtin, ReadOnly: []string{"origin"},
+		Known: []string{"delete,array", "header,array,set", "secret,array,secret"},
+		Wants: func(a targetArgs, o object.Object) []object.Object { return []object.Object{a.complete(o)} },
+		Holds: holdsSecret, Check: checkTarget, Calls: targetCalls, Omit: omitFromWebhook, Import: importHeaders,
+		Describe: func(a targetArgs, step reconcile.Step, c *module.Change) {
+			maskCredentials(c.Before)
+			if a.SendTest && step.Action != module.Delete {
+				c.Summary, c.Facts = c.Summary+", and send a test message", []any{"a test message"}
+			}
+		},
+		After: sendTest,
+	})
+}
+
+// listTargets reads the targets of all types, with the text of webhooks decoded.
+func listTargets(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	var index []object.Values
+	if err := s.Get(ctx, "/cluster/notifications/targets", nil, &index); err != nil || len(index) == 0 {
+		return nil, err
+	}
+	// Only a single read has the digest, which is that of the whole file. It must not be newer than the lists.
+	var first object.Values
+	if err := s.Get(ctx, api.Join(endpoints, index[0]["type"], index[0]["name"]), nil, &first); err != nil {
+		return nil, err
+	}
+	all := object.Objects{}
+	for _, entry := range index {
+		if all[entry["name"]] != nil {
+			continue
+		}
+		var list []object.Values
+		if err := s.Get(ctx, api.Join(endpoints, entry["type"]), nil, &list); err != nil {
+			return nil, err
+		}
+		for _, values := range list {
+			values["type"], values["digest"] = entry["type"], first["digest"]
+			decodeWebhook(values)
+			all[values["name"]] = values
+		}
+	}
+	return all, nil
+}
+
+// targetCalls sends a call to the path of the target's type.
+func targetCalls(step reconcile.Step, c api.Call) []api.Call {
+	kind := cmp.Or(step.Have["type"], step.Want.Values["type"])
+	c.Params.Del("type")
+	c.Path = api.Join(endpoints, kind)
+	if step.Action != module.Create {
+		c.Path = api.Join(c.Path, step.Want.Key)
+	} else if kind == "webhook" && !c.Params.Has("method") {
+		c.Params.Set("method", "post")
+	}
+	encodeWebhook(c.Params)
+	return []api.Call{c}
+}
+
+// compareSecret exits with 0 if the values of key $2 in section $1 are the lines of its input, and with 1 if not.
+const compareSecret = `file=/etc/pve/priv/notifications.cfg
+want=$(sort)
+[ -e $file ] || exit 1
+have=$(timeout 10 sed -n "/^[a-z]*: *$1 *\$/,/^[[:space:]]*\$/s/^[[:space:]]\{1,\}$2[[:space:]]\{1,\}//p" $file) || exit 2
+[ "$(printf '%s\n' "$have" | sort)" = "$want" ]`
+
+func holdsSecret(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, values []secret.String) (bool, error) {
+	c := transport.Command{Script: compareSecret, Argv: []string{step.Want.Key, name}}
+	for _, value := range values {
+		c.Stdin = append(c.Stdin, value.Reveal()+"\n"...)
+	}
+	r, err := s.Conn.Run(ctx, c)
+	if err == nil && r.Exit > 1 {
+		err = fmt.Errorf("%s: %w", s.Node, r.Err(c))
+	}
+	return r.Exit == 0, err
+}
+
+func sendTest(ctx context.Context, s *reconcile.Session, a targetArgs, step reconcile.Step, _ json.RawMessage) error {
+	if !a.SendTest || step.Action == module.Delete {
+		return nil
+	}
+	c := api.Call{Method: http.MethodPost, Path: api.Join(targets.Path, step.Want.Key, "test")}
+	if err := s.Do(ctx, c, nil); err != nil {
+		return fmt.Errorf("the target is saved, but its test message failed: %w; to repeat the test: pvesh create %s", err, c.Path)
+	}
+	return nil
+}
+
+// usedBy names the matchers that send to a target when the earlier tasks of the plan are done.
+func usedBy(target string, existing object.Objects, earlier []module.Planned) (names []string) {
+	sendsTo := map[string]string{}
+	for name, values := range existing {
+		sendsTo[name] = values["target"]
+	}
+	for _, c := range earlier {
+		name, isMatcher := strings.CutPrefix(c.ID, matchers.ID("", ""))
+		before, _ := c.Before.(map[string]any)
+		after, _ := c.After.(map[string]any)
+		if isMatcher && (before["target"] != nil || after["target"] != nil) {
+			sendsTo[name], _ = after["target"].(string)
+		}
+	}
+	for name, list := range sendsTo {
+		if slices.Contains(object.Field{}.Elements(list), target) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
