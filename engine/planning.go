@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,9 +204,13 @@ func (p *planner) host(ctx context.Context, n *node, subject string, on []invent
 	plans := make([]HostPlan, 0, len(items))
 	settled := true
 	var outcome *HostResult
+	planned = slices.Clip(planned) // other hosts share it
 	for _, item := range items {
 		hp, res := p.unlessIdle(ctx, n, subject, on, item, planned)
 		plans = append(plans, hp)
+		if item != nil {
+			planned = withSettings(planned, n, hp)
+		}
 		if res == nil {
 			settled = false
 		} else if outcome == nil || res.Status != event.Skipped {
@@ -216,6 +221,24 @@ func (p *planner) host(ctx context.Context, n *node, subject string, on []invent
 		return plans, nil
 	}
 	return plans, outcome
+}
+
+// withSettings lets the next items of a for_each build on the configuration that one item writes.
+func withSettings(planned []module.Planned, n *node, h HostPlan) []module.Planned {
+	for _, c := range h.Changes {
+		if c.Setting {
+			planned = append(planned, plannedBy(n, h, c))
+		}
+	}
+	return planned
+}
+
+// plannedBy is a change as later tasks see it: with the ID that its module gave it, whatever the item.
+func plannedBy(n *node, h HostPlan, c module.Change) module.Planned {
+	if h.Item != "" {
+		c.ID = strings.TrimSuffix(c.ID, "["+h.Item+"]")
+	}
+	return module.Planned{Module: n.spec.Name, Change: c}
 }
 
 // unlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
@@ -392,7 +415,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 		}
 		for _, c := range h.Changes {
 			if c.Hook == "" && !c.Asks {
-				planned = append(planned, module.Planned{Module: n.spec.Name, Change: c})
+				planned = append(planned, plannedBy(n, h, c))
 			}
 		}
 	}

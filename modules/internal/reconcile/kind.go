@@ -71,6 +71,8 @@ type Kind[A any] struct {
 	Holds func(ctx context.Context, s *Session, step Step, name string, value []secret.String) (bool, error)
 	// Check refuses what Proxmox VE would reject or must not get. It also sees a step without an Action.
 	Check func(ctx context.Context, s *Session, a A, step Step) error
+	// Review sees all changes of a task together, also if there are none. It may refuse them, or add to them.
+	Review func(ctx context.Context, s *Session, a A, changes []module.Change) ([]module.Change, error)
 	// Describe amends the change of a step.
 	Describe func(a A, step Step, c *module.Change)
 	// Calls replaces the usual call of a step. It may modify and return it.

@@ -61,6 +61,9 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 			changes = append(changes, p.change(s, a, step))
 		}
 	}
+	if p.Review != nil {
+		return p.Review(ctx, s, a, changes)
+	}
 	return changes, nil
 }
 
