@@ -1,0 +1,122 @@
+// Package access has the modules for who may do what: users, groups, roles, API tokens, pools and ACLs.
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// All returns the modules of the package, each after those whose objects it refers to.
+func All() []module.Module {
+	return []module.Module{userGroup(), role(), user(), apiToken(), pool(), acl()}
+}
+
+const root = "root@pam"
+
+var (
+	realms = &reconcile.Collection{Name: "realm", Noun: "realm", Path: "/access/domains", Key: "realm", Items: true}
+	groups = &reconcile.Collection{Name: "user_group", Noun: "group", Path: "/access/groups", Key: "groupid"}
+	roles  = &reconcile.Collection{Name: "role", Noun: "role", Path: "/access/roles", Key: "roleid"}
+	users  = &reconcile.Collection{Name: "user", Noun: "user", Path: usersPath, Key: "userid", List: listUsers}
+	tokens = &reconcile.Collection{Name: "api_token", Noun: "API token", Path: usersPath, Key: "tokenid", List: listTokens}
+	pools  = &reconcile.Collection{Name: "pool", Noun: "pool", Path: "/pools", Key: "poolid", List: listPools}
+	acls   = &reconcile.Collection{Name: "acl", Noun: "ACL entry", Path: aclPath, List: listACL}
+
+	storages = &reconcile.Collection{Name: "storage", Noun: "storage", Path: "/storage", Key: "storage"}
+	guests   = &reconcile.Collection{
+		Name: "guest", Noun: "guest", Path: "/cluster/resources", Params: url.Values{"type": {"vm"}}, Key: "vmid",
+	}
+)
+
+var plainName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+
+// checkName checks the name of a group or role. An empty one is not given.
+func checkName(name string) error {
+	if name != "" && !plainName.MatchString(name) {
+		return fmt.Errorf("%q is not a valid name: use the letters A to Z, digits, dots, hyphens and underscores", name)
+	}
+	return nil
+}
+
+// checkTaskName checks the name of a task if it stands in for the argument id.
+func checkTaskName(id, task string, check func(string) error) error {
+	switch {
+	case id != "":
+		return nil
+	case task == "":
+		return errors.New("id is missing")
+	}
+	return check(task)
+}
+
+// checkText refuses the one text that Perl takes for none.
+func checkText(argument string, text *string) error {
+	if text != nil && strings.TrimSpace(*text) == "0" {
+		return schema.At(argument, errors.New(`"0" is dropped by Proxmox VE: write another text`))
+	}
+	return nil
+}
+
+// checkEach checks the elements of a list argument.
+func checkEach(argument string, list []string, check func(string) error) error {
+	for i, element := range list {
+		err := check(element)
+		if element == "" {
+			err = errors.New("the name is empty")
+		}
+		if err != nil {
+			return schema.At(fmt.Sprintf("%s[%d]", argument, i), err)
+		}
+	}
+	return nil
+}
+
+// elements splits a list of the API.
+func elements(list string) []string { return object.Field{}.Elements(list) }
+
+// without returns the elements of one list that another lacks.
+func without(list, other string) []string {
+	others := elements(other)
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(elements(list)))),
+		func(element string) bool { return slices.Contains(others, element) })
+}
+
+// overridable names the override of a refusal. Other errors, and nil, stay as they are.
+func overridable(err error, override string) error {
+	if refusal, ok := errors.AsType[*module.Refusal](err); ok {
+		refusal.Override = override
+	}
+	return err
+}
+
+// needsGuest is Session.Needs for a guest, which no task declares.
+func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
+	all, err := s.List(ctx, guests)
+	if err != nil || all[id] != nil {
+		return err
+	}
+	return s.Refuse("there is no guest "+id, "an existing guest", "create the guest first, or correct its ID")
+}
+
+// read runs a script that changes nothing, and returns its output.
+func read(ctx context.Context, s *reconcile.Session, what string, c transport.Command) (string, error) {
+	r, err := s.Conn.Run(ctx, c)
+	if err == nil && r.Exit != 0 {
+		err = fmt.Errorf("exit %d: %s", r.Exit, strings.TrimSpace(string(r.Stderr)))
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: read %s: %w", s.Node, what, err)
+	}
+	return r.Out(), nil
+}

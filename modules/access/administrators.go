@@ -1,0 +1,106 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// Guard is the argument of the modules that can take an administrator's rights away.
+type Guard struct {
+	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"Users who may lose their rights although they are the last administrators beside root@pam, or the last without an expiry." example:"[\"ann@pve\"]"`
+}
+
+func (g Guard) allowed() []string { return g.AllowLast }
+
+// keepAdministrators is the Review of these modules.
+func keepAdministrators[A interface{ allowed() []string }](
+	ctx context.Context, s *reconcile.Session, a A, changes []module.Change,
+) ([]module.Change, error) {
+	if !slices.ContainsFunc(changes, mayTakeRights) {
+		return changes, nil
+	}
+	before, err := foresee(ctx, s, realms, users, roles, acls)
+	if err != nil {
+		return nil, err
+	}
+	after, now := before.after(changes), module.WallTime(s.Target).Unix()
+	lost, none := lockout(before, after, now)
+	names := strings.Join(lost, ", ")
+	const fix = "let an earlier task give another user the role Administrator on /"
+	switch {
+	case none:
+		return nil, s.Refuse("nobody could administer the cluster afterwards: the last administrator is "+names,
+			"an enabled, unexpired user who is root@pam or has Permissions.Modify on /", fix)
+	case !slices.ContainsFunc(lost, func(user string) bool { return !slices.Contains(a.allowed(), user) }):
+		return changes, nil
+	}
+	kind := "beside root@pam"
+	if slices.Contains(lost, root) || slices.ContainsFunc(after.administrators(now), isNotRoot) {
+		kind = "without an expiry"
+	}
+	return nil, overridable(s.Refuse(fmt.Sprintf("this takes away the last administrator %s: %s", kind, names),
+		"another enabled user, without an expiry, who has Permissions.Modify on /", fix),
+		fmt.Sprintf(`allow_last_administrator = ["%s"]`, strings.Join(lost, `", "`)))
+}
+
+// mayTakeRights spares most changes the reads. A new entry on / can: it replaces those of the user's groups.
+func mayTakeRights(c module.Change) bool {
+	if kind, key, _ := strings.Cut(c.ID, "/"); kind == acls.Name {
+		return parseGrant(key).path == "/"
+	}
+	return c.Action != module.Create
+}
+
+// lockout returns the administrators whom a change takes away, if they are the last ones: of all (then none is true),
+// beside root@pam, or of those who never expire.
+func lockout(before, after state, now int64) (lost []string, none bool) {
+	if had := before.administrators(now); len(had) > 0 && len(after.administrators(now)) == 0 {
+		return had, true
+	}
+	for _, at := range []int64{now, math.MaxInt64} {
+		had, has := before.administrators(at), after.administrators(at)
+		if len(has) == 0 {
+			lost = append(lost, had...)
+		} else if !slices.ContainsFunc(has, isNotRoot) {
+			lost = append(lost, slices.DeleteFunc(had, func(user string) bool { return user == root })...)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(lost))), false
+}
+
+func isNotRoot(user string) bool { return user != root }
+
+// administrators are the users who can sign in at a time and give themselves every right.
+func (st state) administrators(at int64) (names []string) {
+	granted := map[[2]string][]string{}
+	for key := range st[acls.Name] {
+		if g := parseGrant(key); g.path == "/" {
+			granted[[2]string{g.kind, g.subject}] = append(granted[[2]string{g.kind, g.subject}], g.role)
+		}
+	}
+	administers := func(role string) bool {
+		return slices.Contains(elements(st[roles.Name][role]["privs"]), "Permissions.Modify")
+	}
+	for id, user := range st[users.Name] {
+		if user["enable"] == "0" || validUntil(user) < at || st[realms.Name][realmOf(id)] == nil {
+			continue
+		}
+		held := granted[[2]string{"user", id}]
+		if held == nil { // a user's own entries replace those of its groups
+			for _, group := range elements(user["groups"]) {
+				held = append(held, granted[[2]string{"group", group}]...)
+			}
+		}
+		if id == root || !slices.Contains(held, "NoAccess") && slices.ContainsFunc(held, administers) {
+			names = append(names, id)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,150 @@
+package access
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed api_token.md
+var apiTokenDoc string
+
+type tokenArgs struct {
+	ID          string      `hcl:"id" pve:"tokenid,key" doc:"The user and the token's name." example:"\"ann@pve!ci\""`
+	Comment     *string     `hcl:"comment,optional" pve:"comment" doc:"A description."`
+	Expires     *string     `hcl:"expires,optional" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
+	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"Whether it needs ACL entries of its own, as a new token does. If not, it has all rights of its user."`
+	SecretFile  schema.Path `hcl:"secret_file,optional" doc:"A file on the controller that gets the secret, with mode 0600."`
+	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it holds something else than the token's secret."`
+	Rotate      string      `hcl:"rotate,optional" doc:"The fingerprint of a secret that must be replaced." example:"\"3fa9c1d2\""`
+	object.Presence
+}
+
+type tokenOutputs struct {
+	ID          string        `hcl:"id" doc:"The user and the token's name."`
+	Secret      secret.String `hcl:"secret" doc:"The secret; empty if the token is absent."`
+	Fingerprint string        `hcl:"fingerprint" doc:"The first eight digits of the secret's SHA-256."`
+}
+
+var tokenID = regexp.MustCompile(`^(.+)!([A-Za-z][A-Za-z0-9._-]+)$`)
+
+func checkTokenID(id string) error {
+	parts := tokenID.FindStringSubmatch(id)
+	if parts == nil {
+		return fmt.Errorf("%q is not an API token: write USER@REALM!NAME, where NAME is a letter followed by "+
+			"letters, digits, dots, hyphens or underscores", id)
+	}
+	return checkUserID(parts[1])
+}
+
+func splitToken(id string) (user, name string) {
+	i := strings.LastIndexByte(id, '!')
+	return id[:i], id[i+1:]
+}
+
+func tokenPath(id string) string {
+	user, name := splitToken(id)
+	return api.Join(usersPath, user, "token", name)
+}
+
+func (a *tokenArgs) Validate() error {
+	return errors.Join(schema.At("id", checkTokenID(a.ID)), checkText("comment", a.Comment), checkExpiry(a.Expires))
+}
+
+func apiToken() module.Module {
+	spec := module.Spec{Summary: "Declare an API token, and hand its secret over", Doc: apiTokenDoc, ExplicitFacts: true}
+	p := reconcile.NewPlanner(reconcile.Kind[tokenArgs]{
+		Collection: tokens, CreateAtItem: true, EmptyClears: true, Lost: "its secret and ACL entries",
+		Wants: normalExpiry[tokenArgs], Check: checkToken, Review: planSecret, After: keepUnreadable,
+		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
+			usual.Path, usual.SecretAnswer = tokenPath(step.Want.Key), true
+			sendExpiry(usual.Params)
+			return []api.Call{usual}
+		},
+	})
+	return reconcile.DefineWith(spec, p, module.Funcs[tokenArgs, tokenOutputs]{
+		Read: func(ctx context.Context, t module.Target, a tokenArgs) (tokenOutputs, error) {
+			s, err := p.Open(ctx, t)
+			if err != nil || a.Ensure == "absent" {
+				return tokenOutputs{ID: a.ID, Secret: secret.New("")}, err
+			}
+			value, err := readSecret(ctx, s, a.ID)
+			return tokenOutputs{ID: a.ID, Secret: value, Fingerprint: fingerprint(value)}, err
+		},
+	})
+}
+
+func listTokens(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	var list []struct {
+		User   string          `json:"userid"`
+		Tokens []object.Values `json:"tokens"`
+	}
+	err := s.Get(ctx, usersPath, url.Values{"full": {"1"}}, &list)
+	all := object.Objects{}
+	for _, user := range list {
+		for _, t := range user.Tokens {
+			all[user.User+"!"+t["tokenid"]] = listedExpiry(object.Values{"comment": t["comment"], "expire": t["expire"], "privsep": t["privsep"]})
+		}
+	}
+	return all, err
+}
+
+func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step reconcile.Step) error {
+	if step.Want.Absent {
+		return nil
+	}
+	if err := refuseExpired(s, step); err != nil {
+		return err
+	}
+	// A later task may grant a new token its roles, so only one that was there before the run is judged.
+	if step.Action == "" && step.Have["privsep"] == "1" && !module.Performing(s.Target) {
+		if err := warnOfNoRights(ctx, s, a.ID); err != nil {
+			return err
+		}
+	}
+	user, _ := splitToken(a.ID)
+	return s.Needs(ctx, users, user)
+}
+
+func warnOfNoRights(ctx context.Context, s *reconcile.Session, id string) error {
+	st, err := foresee(ctx, s, acls)
+	if err != nil {
+		return err
+	}
+	for key := range st[acls.Name] {
+		if g := parseGrant(key); g.kind == "token" && g.subject == id {
+			return nil
+		}
+	}
+	s.Target.Warn(s.Node, "API token "+id+" has privilege separation and no ACL entry: it has no rights until an acl task grants some")
+	return nil
+}
+
+// keepUnreadable saves a new secret with the run if the node's file does not have it in clear: it is shown only once.
+func keepUnreadable(ctx context.Context, s *reconcile.Session, a tokenArgs, _ reconcile.Step, answer json.RawMessage) error {
+	var made struct{ Value string }
+	if json.Unmarshal(answer, &made) != nil || made.Value == "" {
+		return nil //nolint:nilerr // only an answer with a new secret matters
+	}
+	stored, err := readSecret(ctx, s, a.ID)
+	if err == nil && stored.Reveal() != made.Value {
+		err = fmt.Errorf("%s: %s has another secret for %s than the API has returned", s.Node, tokenFile, a.ID)
+	}
+	if err != nil {
+		s.Target.Keep(a.ID, secret.New(made.Value))
+		return fmt.Errorf(`%w; the secret is in the folder "kept" of this run`, err)
+	}
+	return nil
+}

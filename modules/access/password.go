@@ -1,0 +1,48 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+func checkPassword(user string, password secret.String) error {
+	switch n := utf8.RuneCountInString(password.Reveal()); {
+	case password == secret.String{}:
+		return nil
+	case realmOf(user) != "pve":
+		return errors.New("only the realm pve keeps passwords in the cluster: set this one on each node, or in the directory")
+	case n < 8 || n > 64:
+		return errors.New("a password has 8 to 64 characters")
+	case strings.ContainsAny(password.Reveal(), "\r\n\x00"):
+		return errors.New("a password must be one line")
+	}
+	return nil
+}
+
+// comparePassword hashes standard input with the salt of user $1. Neither hash leaves the node. Proxmox VE writes only
+// the scheme $5$.
+const comparePassword = `set -e
+cd /etc/pve/priv
+stored=
+if [ -e shadow.cfg ]; then
+	while IFS=: read -r name hash rest; do
+		if [ "$name" = "$1" ]; then stored=$hash; fi
+	done <shadow.cfg
+fi
+case $stored in '$5$'?*'$'*) ;; *) exit 0 ;; esac
+salt=${stored#???}
+given=$(openssl passwd -5 -salt "${salt%%'$'*}" -stdin)
+if [ "$given" = "$stored" ]; then echo same; fi`
+
+func hasPassword(ctx context.Context, s *reconcile.Session, step reconcile.Step, _ string, value []secret.String) (bool, error) {
+	out, err := read(ctx, s, "/etc/pve/priv/shadow.cfg", transport.Command{
+		Script: comparePassword, Argv: []string{strings.TrimSuffix(step.Want.Key, "@pve")}, Stdin: []byte(value[0].Reveal() + "\n"),
+	})
+	return out == "same", err
+}

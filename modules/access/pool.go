@@ -1,0 +1,169 @@
+package access
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed pool.md
+var poolDoc string
+
+type poolArgs struct {
+	ID           string   `hcl:"id,optional" pve:"poolid,key" doc:"The pool's name, PARENT/NAME if it is nested; by default that of the task."`
+	Comment      *string  `hcl:"comment,optional" pve:"comment" doc:"A description."`
+	Guests       []int    `hcl:"guests,optional" pve:"vms,set" each_min:"100" each_max:"999999999" doc:"All its guests, by ID." example:"[100, 101]"`
+	Storages     []string `hcl:"storages,optional" pve:"storage,set" doc:"All its storages." example:"[\"local\"]"`
+	AllowMissing []int    `hcl:"allow_missing,optional" doc:"Guests that need not exist yet." example:"[200]"`
+	TakeFrom     []string `hcl:"take_from,optional" doc:"Pools that guests may be moved out of." example:"[\"staging\"]"`
+	Release      bool     `hcl:"release_members,optional" doc:"Remove the pool even if it has guests or storages. They stay."`
+	object.Presence
+}
+
+var poolID = regexp.MustCompile(`^[\w.-]+(/[\w.-]+){0,2}$`)
+
+func checkPoolID(id string) error {
+	if id != "" && !poolID.MatchString(id) {
+		return fmt.Errorf("%q is not a pool: write up to three names of letters, digits, dots, hyphens and underscores, joined by /", id)
+	}
+	return nil
+}
+
+func (a *poolArgs) Validate() error {
+	return errors.Join(schema.At("id", checkPoolID(a.ID)), checkText("comment", a.Comment), checkEach("storages", a.Storages, checkName))
+}
+
+func (a *poolArgs) ValidateTask(name string) error { return checkTaskName(a.ID, name, checkPoolID) }
+
+func pool() module.Module {
+	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{
+		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls,
+		Describe: func(_ poolArgs, step reconcile.Step, c *module.Change) {
+			if step.Action == module.Delete && strings.Contains(step.Want.Key, "/") {
+				c.Final = "the removal of pool " + step.Want.Key // Proxmox VE keeps the ACL entries of a nested one
+			}
+		},
+	})
+}
+
+// listPools reads user.cfg: the API needs a call for each pool, and hides members that do not exist.
+func listPools(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	out, err := read(ctx, s, "the pools in /etc/pve/user.cfg", transport.Command{
+		Script: `cd /etc/pve/priv && { [ ! -e ../user.cfg ] || grep '^ *pool:' ../user.cfg || [ $? = 1 ]; }`,
+	})
+	all := object.Objects{}
+	for line := range strings.Lines(out) {
+		if f := strings.Split(strings.TrimSpace(line)+":::", ":"); poolID.MatchString(f[1]) {
+			all[f[1]] = object.Values{"comment": config.DecodeText(strings.TrimSpace(f[2])), "vms": f[3], "storage": f[4]}
+		}
+	}
+	return all, err
+}
+
+func checkPool(ctx context.Context, s *reconcile.Session, a poolArgs, step reconcile.Step) error {
+	if step.Action == "" {
+		return nil
+	}
+	st, err := foresee(ctx, s, pools)
+	if err != nil {
+		return err
+	}
+	id, all := step.Want.Key, st[pools.Name]
+	switch first := path.Base(id)[0] | ' '; {
+	case step.Action == module.Delete:
+		return checkEmpty(s, a, id, all)
+	case step.Action == module.Create && (first < 'a' || first > 'z'):
+		return s.Refuse("its name does not begin with a letter", "a name that does", "rename the pool")
+	case strings.Contains(id, "/"):
+		if err := s.Needs(ctx, pools, id[:strings.LastIndexByte(id, '/')]); err != nil {
+			return err
+		}
+	}
+	for _, guest := range without(step.Want.Values["vms"], step.Have["vms"]) {
+		if err := checkMember(ctx, s, a, id, guest, all); err != nil {
+			return err
+		}
+	}
+	return s.Needs(ctx, storages, without(step.Want.Values["storage"], step.Have["storage"])...)
+}
+
+func checkMember(ctx context.Context, s *reconcile.Session, a poolArgs, id, guest string, all object.Objects) error {
+	for other, values := range all {
+		if other != id && slices.Contains(elements(values["vms"]), guest) && !slices.Contains(a.TakeFrom, other) {
+			return overridable(s.Refuse(fmt.Sprintf("guest %s is in pool %s", guest, other), "a guest of no other pool",
+				"let an earlier task take it out of that pool"), fmt.Sprintf("take_from = [%q]", other))
+		}
+	}
+	if slices.ContainsFunc(a.AllowMissing, func(allowed int) bool { return strconv.Itoa(allowed) == guest }) {
+		return nil
+	}
+	return overridable(needsGuest(ctx, s, guest), "allow_missing = ["+guest+"]")
+}
+
+func checkEmpty(s *reconcile.Session, a poolArgs, id string, all object.Objects) error {
+	for _, other := range slices.Sorted(maps.Keys(all)) {
+		if strings.HasPrefix(other, id+"/") {
+			return s.Refuse("it contains pool "+other, "a pool without nested pools", "let an earlier task remove that pool")
+		}
+	}
+	if held := elements(all[id]["vms"] + "," + all[id]["storage"]); len(held) > 0 && !a.Release {
+		return overridable(s.Refuse("it has the members "+strings.Join(held, ", "), "an empty pool",
+			"move them to other pools first"), "release_members = true")
+	}
+	return nil
+}
+
+// poolCalls name the pool in a parameter, as a nested one needs. Members are added and removed, never replaced.
+func poolCalls(step reconcile.Step, _ api.Call) (calls []api.Call) {
+	add := func(method string, params url.Values) {
+		params.Set("poolid", step.Want.Key)
+		calls = append(calls, api.Call{Method: method, Path: "/pools", Params: params})
+	}
+	out, in := url.Values{}, url.Values{}
+	for _, field := range []string{"vms", "storage"} {
+		want, declared := step.Want.Values[field]
+		if step.Action == module.Delete {
+			want, declared = "", true
+		}
+		if list := without(step.Have[field], want); declared && len(list) > 0 {
+			out.Set(field, strings.Join(list, ","))
+			out.Set("delete", "1")
+		}
+		if list := without(want, step.Have[field]); len(list) > 0 {
+			in.Set(field, strings.Join(list, ","))
+			in.Set("allow-move", "1") // checkMember has decided
+		}
+	}
+	if comment, declared := step.Want.Values["comment"]; declared && step.Action != module.Delete {
+		in.Set("comment", comment)
+	}
+	if step.Action == module.Create {
+		add(http.MethodPost, url.Values{})
+	}
+	for _, params := range []url.Values{out, in} {
+		if len(params) > 0 {
+			add(http.MethodPut, params)
+		}
+	}
+	if step.Action == module.Delete {
+		add(http.MethodDelete, url.Values{})
+	}
+	return calls
+}

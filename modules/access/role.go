@@ -1,0 +1,77 @@
+package access
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed role.md
+var roleDoc string
+
+type roleArgs struct {
+	ID         string   `hcl:"id,optional" pve:"roleid,key" doc:"The role's name; by default that of the task."`
+	Privileges []string `hcl:"privileges,optional" pve:"privs,set" doc:"All its privileges." example:"[\"VM.Audit\"]"`
+	Guard
+	object.Presence
+}
+
+func (a *roleArgs) Validate() error {
+	return errors.Join(schema.At("id", checkName(a.ID)), checkEach("privileges", a.Privileges, checkName))
+}
+
+func (a *roleArgs) ValidateTask(name string) error { return checkTaskName(a.ID, name, checkName) }
+
+func role() module.Module {
+	return reconcile.Define(module.Spec{Summary: "Declare a role and its privileges", Doc: roleDoc}, reconcile.Kind[roleArgs]{
+		Collection: roles, ReadOnly: []string{"special"}, EmptyClears: true,
+		Lost:      "the ACL entries that grant it",
+		Protected: func(_ string, have object.Values) bool { return have["special"] == "1" },
+		Check:     checkRole,
+		Review:    keepAdministrators[roleArgs],
+	})
+}
+
+func checkRole(ctx context.Context, s *reconcile.Session, a roleArgs, step reconcile.Step) error {
+	switch {
+	case step.Action == "" || step.Action == module.Delete:
+		return nil
+	case step.Have["special"] == "1":
+		return s.Refuse("it is built in and cannot be changed", "a role of your own", "give the role another name")
+	case step.Have == nil && strings.HasPrefix(strings.ToUpper(step.Want.Key), "PVE"):
+		return s.Refuse("names that begin with PVE, in any case, are reserved", "another name", "rename the role")
+	}
+	all, err := s.List(ctx, roles)
+	if err != nil {
+		return err
+	}
+	known := elements(all["Administrator"]["privs"])
+	for _, privilege := range a.Privileges {
+		if !slices.Contains(known, privilege) {
+			refusal := s.Refuse(fmt.Sprintf("%s does not know the privilege %s.%s", s.Node, privilege, diag.DidYouMean(privilege, known)),
+				"privileges of the installed version", privilegeFix(privilege, known))
+			refusal.Look = "pvesh get /access/roles/Administrator"
+			return refusal
+		}
+	}
+	return nil
+}
+
+func privilegeFix(privilege string, known []string) string {
+	switch {
+	case privilege == "VM.Monitor":
+		return "Proxmox VE 9 has dropped VM.Monitor: use Sys.Audit for the QEMU monitor, and VM.GuestAgent.* for the guest agent"
+	case slices.Contains(known, "VM.Monitor") && (privilege == "VM.Replicate" || strings.HasPrefix(privilege, "VM.GuestAgent.")):
+		return "VM.Replicate and VM.GuestAgent.* came with Proxmox VE 9; on 8, VM.Monitor covers the guest agent"
+	}
+	return "correct the name, or remove it"
+}

@@ -1,0 +1,118 @@
+package access
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// tokenFile has the secrets of all tokens. Outputs and files are filled from it, so a run may end at any point.
+const tokenFile = "/etc/pve/priv/token.cfg" //nolint:gosec // a path
+
+// readSecret fetches the secret of one token, and has it masked from then on.
+func readSecret(ctx context.Context, s *reconcile.Session, id string) (secret.String, error) {
+	out, err := read(ctx, s, "the secret of "+id, transport.Command{Argv: []string{id}, Script: `
+while read -r id value; do
+	if [ "$id" = "$1" ]; then echo "$value"; fi
+done <` + tokenFile})
+	if err == nil && out == "" {
+		err = fmt.Errorf("%s: %s has no secret for %s: remove the token and add it again", s.Node, tokenFile, id)
+	}
+	value := secret.New(out)
+	if known := module.SecretsOf(s.Target); known != nil && err == nil {
+		known.Add(value)
+	}
+	return value, err
+}
+
+func fingerprint(value secret.String) string {
+	sum := sha256.Sum256([]byte(value.Reveal()))
+	return fmt.Sprintf("%x", sum[:4])
+}
+
+// planSecret adds the changes of the secret and its file to those of the token.
+func planSecret(ctx context.Context, s *reconcile.Session, a tokenArgs, changes []module.Change) ([]module.Change, error) {
+	if a.SecretFile == "" && a.Rotate == "" {
+		return changes, nil
+	}
+	have, err := s.Find(ctx, tokens, a.ID)
+	var current secret.String // empty for a token that is still to be made
+	if err == nil && have != nil && !slices.ContainsFunc(changes, func(c module.Change) bool { return c.Action == module.Create }) {
+		current, err = readSecret(ctx, s, a.ID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if a.Ensure == "absent" {
+		return append(planFileRemoval(s, a, current), changes...), nil
+	}
+	rotation, err := planRotation(ctx, s, a, current)
+	if err != nil {
+		return nil, err
+	}
+	file, err := planFile(s, a, current, len(rotation) > 0)
+	return slices.Concat(changes, rotation, file), err
+}
+
+var fingerprintForm = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
+
+// planRotation replaces the secret that the task names. The new one has another fingerprint, so this happens once.
+func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, current secret.String) ([]module.Change, error) {
+	switch named := strings.ToLower(a.Rotate); {
+	case named == "":
+		return nil, nil
+	case !fingerprintForm.MatchString(named):
+		fix := "remove rotate: the token is new"
+		if !current.Empty() {
+			fix = fmt.Sprintf("to replace the present secret, write rotate = %q", fingerprint(current))
+		}
+		return nil, s.Refuse("rotate is not the fingerprint of a secret", "the secret to replace, so that it is replaced only once", fix)
+	case current.Empty() || !strings.HasPrefix(named, fingerprint(current)):
+		return nil, nil
+	}
+	version, err := read(ctx, s, "the version of libpve-access-control", transport.Command{
+		Argv: []string{"dpkg-query", "-W", "-f", "${Version}", "libpve-access-control"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if pve.CompareVersions(version, "9.1.0") < 0 {
+		return nil, s.Refuse(fmt.Sprintf("%s has libpve-access-control %s, which cannot replace a secret", s.Node, version),
+			"version 9.1.0 or later", `apply once with ensure = "absent" and once without; acl tasks restore the token's roles`)
+	}
+	node := s.Node
+	return []module.Change{{
+		ID: "api_token_secret/" + a.ID, Host: node, Action: module.Update, Risk: module.RiskDestructive, Setting: true,
+		Summary: "replace the secret of API token " + a.ID, Final: "the end of the present secret of API token " + a.ID,
+		Predicted: s.Forecast,
+		Apply: func(ctx context.Context, t module.Target) error {
+			s, err := reconcile.OpenOn(ctx, t, node, "API token "+a.ID)
+			if err != nil {
+				return err
+			}
+			// If the run ends after the call, the next one would not recognise the old secret in the file.
+			if err := removeFile(a, current); err != nil {
+				return err
+			}
+			var answer json.RawMessage
+			call := api.Call{Method: http.MethodPut, Path: tokenPath(a.ID), Params: url.Values{"regenerate": {"1"}}, SecretAnswer: true}
+			if err := s.Do(ctx, call, &answer); err != nil {
+				return err
+			}
+			return keepUnreadable(ctx, s, a, reconcile.Step{}, answer)
+		},
+	}}, nil
+}

@@ -1,0 +1,146 @@
+package access
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed user.md
+var userDoc string
+
+const usersPath = "/access/users"
+
+type userArgs struct {
+	ID        string        `hcl:"id" pve:"userid,key" doc:"The name with its realm." example:"\"ann@pve\""`
+	FirstName *string       `hcl:"first_name,optional" pve:"firstname" max:"1024" doc:"The first name."`
+	LastName  *string       `hcl:"last_name,optional" pve:"lastname" max:"1024" doc:"The last name."`
+	Email     *string       `hcl:"email,optional" pve:"email" max:"254" doc:"Where notifications go."`
+	Comment   *string       `hcl:"comment,optional" pve:"comment" max:"2048" doc:"A description."`
+	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"All its groups." example:"[\"ops\"]"`
+	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether it may sign in."`
+	Expires   *string       `hcl:"expires,optional" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
+	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, of 8 to 64 characters. Only for the realm pve."`
+	Guard
+	object.Presence
+}
+
+var (
+	userID       = regexp.MustCompile(`^[^\s\pZ:/]+@[A-Za-z][A-Za-z0-9._-]+$`)
+	emailAddress = regexp.MustCompile(`^[\pL\w+~-]+(\.[\pL\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)
+)
+
+func checkUserID(id string) error {
+	if !userID.MatchString(id) || utf8.RuneCountInString(id) > 64 {
+		return fmt.Errorf("%q is not a user: write NAME@REALM, in at most 64 characters, without blanks, colons and slashes", id)
+	}
+	return nil
+}
+
+func realmOf(user string) string { return user[strings.LastIndexByte(user, '@')+1:] }
+
+func (a *userArgs) Validate() error {
+	return errors.Join(
+		schema.At("id", checkUserID(a.ID)), checkText("first_name", a.FirstName), checkText("last_name", a.LastName),
+		checkText("comment", a.Comment), checkEach("groups", a.Groups, checkName), checkExpiry(a.Expires),
+		schema.At("password", checkPassword(a.ID, a.Password)))
+}
+
+func user() module.Module {
+	return reconcile.Define(module.Spec{Summary: "Declare a user", Doc: userDoc}, reconcile.Kind[userArgs]{
+		Collection: users, EmptyClears: true,
+		Lost:      "its password, second factors, API tokens and ACL entries",
+		Protected: func(id string, _ object.Values) bool { return id == root },
+		Wants:     normalExpiry[userArgs],
+		Holds:     hasPassword,
+		Check:     checkUser,
+		Review:    keepAdministrators[userArgs],
+		Calls:     userCalls,
+	})
+}
+
+func listUsers(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	var list []object.Values
+	err := s.Get(ctx, usersPath, url.Values{"full": {"1"}}, &list)
+	all := make(object.Objects, len(list))
+	for _, listed := range list {
+		values := object.Values{}
+		for _, name := range []string{"firstname", "lastname", "email", "comment", "groups", "enable", "expire"} {
+			values[name] = listed[name]
+		}
+		all[listed["userid"]] = listedExpiry(values)
+	}
+	return all, err
+}
+
+// checkUser judges only what is written: an existing user may have what a new one cannot get.
+func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step reconcile.Step) error {
+	if step.Want.Absent {
+		return nil
+	}
+	if email := step.Want.Values["email"]; email != step.Have["email"] && email != "" && !emailAddress.MatchString(email) {
+		return s.Refuse(fmt.Sprintf("Proxmox VE does not take %q for an email address", email), "one plain address", "correct email")
+	}
+	if step.Action == module.Create {
+		if err := checkNewUser(ctx, s, step); err != nil {
+			return err
+		}
+	}
+	return s.Needs(ctx, groups, a.Groups...)
+}
+
+func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
+	id := step.Want.Key
+	if strings.ContainsAny(id, ",;") {
+		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without them", "correct id")
+	}
+	if err := refuseExpired(s, step); err != nil {
+		return err
+	}
+	if realm := realmOf(id); realm == "pam" || realm == "pve" { // these always exist, and tell cases apart
+		return nil
+	}
+	if err := s.Needs(ctx, realms, realmOf(id)); err != nil {
+		return err
+	}
+	all, err := s.List(ctx, users)
+	for other := range all {
+		if other == id || !strings.EqualFold(other, id) {
+			continue
+		}
+		if realm, err := s.Find(ctx, realms, realmOf(id)); err != nil {
+			return err
+		} else if realm["case-sensitive"] == "0" {
+			return s.Refuse("user "+other+" exists, and its realm ignores case", "one user of the name", fmt.Sprintf("write id = %q", other))
+		}
+	}
+	return err
+}
+
+// userCalls sends a changed password to its own path.
+func userCalls(step reconcile.Step, usual api.Call) (calls []api.Call) {
+	sendExpiry(usual.Params)
+	if len(step.Secrets) == 0 {
+		return []api.Call{usual}
+	}
+	password := api.Call{
+		Method: http.MethodPut, Path: "/access/password", Params: url.Values{"userid": {step.Want.Key}}, Secrets: usual.Secrets,
+	}
+	if usual.Secrets = nil; len(step.Diffs) == 0 {
+		return []api.Call{password}
+	}
+	return []api.Call{password, usual} // a user who is enabled again never has the old password
+}

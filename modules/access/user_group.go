@@ -1,0 +1,36 @@
+package access
+
+import (
+	_ "embed"
+	"errors"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed user_group.md
+var userGroupDoc string
+
+type userGroupArgs struct {
+	ID      string  `hcl:"id,optional" pve:"groupid,key" doc:"The group's name; by default that of the task."`
+	Comment *string `hcl:"comment,optional" pve:"comment" doc:"A description."`
+	Guard
+	object.Presence
+}
+
+func (a *userGroupArgs) Validate() error {
+	return errors.Join(schema.At("id", checkName(a.ID)), checkText("comment", a.Comment))
+}
+
+func (a *userGroupArgs) ValidateTask(name string) error { return checkTaskName(a.ID, name, checkName) }
+
+func userGroup() module.Module {
+	spec := module.Spec{Summary: "Declare a group of users", Doc: userGroupDoc}
+	return reconcile.Define(spec, reconcile.Kind[userGroupArgs]{
+		Collection: groups, ReadOnly: []string{"users"}, EmptyClears: true,
+		Lost:   "its memberships and ACL entries",
+		Review: keepAdministrators[userGroupArgs],
+	})
+}

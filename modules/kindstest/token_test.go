@@ -1,0 +1,61 @@
+package kindstest_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/stretchr/testify/require"
+)
+
+const tokenTasks = `
+task "api_token" "ci" {
+  id          = "root@pam!ci"
+  secret_file = "ci.token"
+  rotate      = %q
+}
+task "file" "copy" {
+  hosts   = ["pve1"]
+  path    = "/root/copy"
+  content = task.ci.secret
+}`
+
+func TestATokensSecretReachesOnlyItsFileAndLaterTasks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		file, saved := filepath.Join(s.dir, "ci.token"), filepath.Join(s.home, "saved.plan")
+		apply := func(rotate string) (value string) {
+			s.declare(fmt.Sprintf(tokenTasks, rotate))
+			out := s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "--json", "-i", s.dir, "-o", saved)
+			out += s.expect(0, "apply", saved, "-vvv", "-i", s.dir)
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			info, err := os.Stat(file)
+			require.NoError(t, err)
+			require.Equal(t, fs.FileMode(0o600), info.Mode())
+			s.shell(fmt.Sprintf(`grep -qx 'root@pam!ci %s' /etc/pve/priv/token.cfg; grep -qx '%[1]s' /root/copy`, text))
+			s.env = append(s.env, "TOKEN="+string(text))
+			s.noSecretIn("plan and apply", out)
+			s.noSecretIsStored()
+			s.env = nil // the next command must learn it from the node
+			out = s.expect(0, "plan", "site", "--detailed-exitcode", "-vvv", "-i", s.dir)
+			require.NotContains(t, out, string(text))
+			require.Contains(t, strings.Join(strings.Fields(out), " "), "no ACL entry")
+			return string(text)
+		}
+		first := apply("")
+		require.NoError(t, os.Remove(file))
+		require.Equal(t, first, apply(""), "a missing file is no reason to rotate")
+		require.NoError(t, os.Chmod(file, 0o644))
+		require.Equal(t, first, apply("00000000"), "another secret is named")
+		require.NotEqual(t, first, apply(fmt.Sprintf("%x", sha256.Sum256([]byte(first)))[:8]))
+	})
+}
