@@ -55,6 +55,12 @@ type grant struct{ path, kind, subject, role string }
 
 func (g grant) key() string { return g.path + ":" + g.kind + ":" + g.subject + ":" + g.role }
 
+// call writes the entry, with one more parameter.
+func (g grant) call(name, value string) api.Call {
+	params := url.Values{"path": {g.path}, "roles": {g.role}, g.kind + "s": {g.subject}, name: {value}}
+	return api.Call{Method: http.MethodPut, Path: aclPath, Params: params}
+}
+
 func parseGrant(key string) (g grant) {
 	g.path, key, _ = strings.Cut(key, ":")
 	g.kind, key, _ = strings.Cut(key, ":")
@@ -79,14 +85,10 @@ func acl() module.Module {
 			}[step.Action], g.role, g.path, g.kind, g.subject)
 		},
 		Calls: func(step reconcile.Step, _ api.Call) []api.Call {
-			g := parseGrant(step.Want.Key)
-			params := url.Values{"path": {g.path}, "roles": {g.role}, g.kind + "s": {g.subject}}
 			if step.Action == module.Delete {
-				params.Set("delete", "1")
-			} else {
-				params.Set("propagate", step.Want.Values["propagate"])
+				return []api.Call{parseGrant(step.Want.Key).call("delete", "1")}
 			}
-			return []api.Call{{Method: http.MethodPut, Path: aclPath, Params: params}}
+			return []api.Call{parseGrant(step.Want.Key).call("propagate", step.Want.Values["propagate"])}
 		},
 	})
 }

@@ -120,13 +120,8 @@ func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step rec
 
 func warnOfNoRights(ctx context.Context, s *reconcile.Session, id string) error {
 	st, err := foresee(ctx, s, acls)
-	if err != nil {
+	if err != nil || len(st.grantsOfToken(id)) > 0 {
 		return err
-	}
-	for key := range st[acls.Name] {
-		if g := parseGrant(key); g.kind == "token" && g.subject == id {
-			return nil
-		}
 	}
 	s.Target.Warn(s.Node, "API token "+id+" has privilege separation and no ACL entry: it has no rights until an acl task grants some")
 	return nil

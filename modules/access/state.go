@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -61,6 +62,17 @@ func (st state) remove(kind, key string) {
 		user["groups"] = strings.Join(without(user["groups"], key), ",")
 		st[users.Name][id] = user
 	}
+}
+
+// grantsOfToken are the keys of a token's ACL entries.
+func (st state) grantsOfToken(id string) (keys []string) {
+	for key := range st[acls.Name] {
+		if g := parseGrant(key); g.kind == "token" && g.subject == id {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // changed is an object after a change. A field that is only in Before is cleared.

@@ -89,30 +89,67 @@ func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, curren
 	if err != nil {
 		return nil, err
 	}
-	if pve.CompareVersions(version, "9.1.0") < 0 {
-		return nil, s.Refuse(fmt.Sprintf("%s has libpve-access-control %s, which cannot replace a secret", s.Node, version),
-			"version 9.1.0 or later", `apply once with ensure = "absent" and once without; acl tasks restore the token's roles`)
+	node, how, inPlace := s.Node, "", pve.CompareVersions(version, "9.1.0") >= 0
+	if !inPlace {
+		how = ", by making it anew with its options and ACL entries"
 	}
-	node := s.Node
 	return []module.Change{{
 		ID: "api_token_secret/" + a.ID, Host: node, Action: module.Update, Risk: module.RiskDestructive, Setting: true,
-		Summary: "replace the secret of API token " + a.ID, Final: "the end of the present secret of API token " + a.ID,
-		Predicted: s.Forecast,
+		Summary: "replace the secret of API token " + a.ID + how, Facts: []any{inPlace}, Predicted: s.Forecast,
+		Final: "the end of the present secret of API token " + a.ID,
 		Apply: func(ctx context.Context, t module.Target) error {
 			s, err := reconcile.OpenOn(ctx, t, node, "API token "+a.ID)
 			if err != nil {
 				return err
 			}
-			// If the run ends after the call, the next one would not recognise the old secret in the file.
-			if err := removeFile(a, current); err != nil {
-				return err
-			}
-			var answer json.RawMessage
-			call := api.Call{Method: http.MethodPut, Path: tokenPath(a.ID), Params: url.Values{"regenerate": {"1"}}, SecretAnswer: true}
-			if err := s.Do(ctx, call, &answer); err != nil {
-				return err
-			}
-			return keepUnreadable(ctx, s, a, reconcile.Step{}, answer)
+			return rotate(ctx, s, a, current, inPlace)
 		},
 	}}, nil
+}
+
+func rotate(ctx context.Context, s *reconcile.Session, a tokenArgs, current secret.String, inPlace bool) error {
+	calls := []api.Call{{Method: http.MethodPut, Path: tokenPath(a.ID), Params: url.Values{"regenerate": {"1"}}, SecretAnswer: true}}
+	if !inPlace {
+		st, err := foresee(ctx, s, tokens, acls)
+		if err != nil {
+			return err
+		}
+		calls = remake(a.ID, st)
+	}
+	// If the run ends after the first call, the next one would not recognise the old secret in the file.
+	if err := removeFile(a, current); err != nil {
+		return err
+	}
+	var made json.RawMessage
+	for i, call := range calls {
+		var answer json.RawMessage
+		if err := s.Do(ctx, call, &answer); err != nil {
+			var left []string
+			for _, c := range calls[i:] {
+				left = append(left, c.String()+"?"+c.Params.Encode())
+			}
+			return fmt.Errorf("%w; not done: %s", err, strings.Join(left, ", "))
+		}
+		if call.SecretAnswer {
+			made = answer
+		}
+	}
+	return keepUnreadable(ctx, s, a, reconcile.Step{}, made)
+}
+
+// remake returns the calls that remove a token and add it again as it was.
+func remake(id string, st state) []api.Call {
+	options := url.Values{}
+	for name, value := range st[tokens.Name][id] {
+		options.Set(name, value)
+	}
+	sendExpiry(options)
+	calls := []api.Call{
+		{Method: http.MethodDelete, Path: tokenPath(id)},
+		{Method: http.MethodPost, Path: tokenPath(id), Params: options, SecretAnswer: true},
+	}
+	for _, key := range st.grantsOfToken(id) {
+		calls = append(calls, parseGrant(key).call("propagate", st[acls.Name][key]["propagate"]))
+	}
+	return calls
 }

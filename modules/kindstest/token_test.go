@@ -48,14 +48,17 @@ func TestATokensSecretReachesOnlyItsFileAndLaterTasks(t *testing.T) {
 			s.env = nil // the next command must learn it from the node
 			out = s.expect(0, "plan", "site", "--detailed-exitcode", "-vvv", "-i", s.dir)
 			require.NotContains(t, out, string(text))
-			require.Contains(t, strings.Join(strings.Fields(out), " "), "no ACL entry")
+			require.Equal(t, rotate == "", strings.Contains(strings.Join(strings.Fields(out), " "), "no ACL entry"), out)
 			return string(text)
 		}
 		first := apply("")
 		require.NoError(t, os.Remove(file))
 		require.Equal(t, first, apply(""), "a missing file is no reason to rotate")
+		s.shell("pveum user token modify root@pam ci --comment a:b --expire 4000000000\n" +
+			"pveum acl modify /vms --tokens 'root@pam!ci' --roles PVEAuditor --propagate 0; cp /etc/pve/user.cfg /root")
 		require.NoError(t, os.Chmod(file, 0o644))
 		require.Equal(t, first, apply("00000000"), "another secret is named")
 		require.NotEqual(t, first, apply(fmt.Sprintf("%x", sha256.Sum256([]byte(first)))[:8]))
+		s.shell("cmp /etc/pve/user.cfg /root/user.cfg")
 	})
 }
