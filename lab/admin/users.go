@@ -50,8 +50,8 @@ func userObject(e entry) pvetool.Object {
 }
 
 func listUsers(c call) (any, error) {
-	realms, _, err := pvetool.ReadSections(c.Proc.View(), "/etc/pve/domains.cfg")
-	realms = append(realms, pvetool.Section{Type: "pam", ID: "pam"}, pvetool.Section{Type: "pve", ID: "pve"})
+	known, _, err := pvetool.ReadSections(c.Proc.View(), "/etc/pve/domains.cfg")
+	known = append(known, pvetool.Section{Type: "pam", ID: "pam"}, pvetool.Section{Type: "pve", ID: "pve"})
 	out := []pvetool.Object{}
 	for _, e := range c.config["user"] {
 		if enabled, given := c.Options.Values["enabled"]; given && enabled != e["enable"] {
@@ -59,7 +59,7 @@ func listUsers(c call) (any, error) {
 		}
 		id, o := e["userid"], userObject(e)
 		o["userid"] = id
-		for _, realm := range realms {
+		for _, realm := range known {
 			if strings.HasSuffix(id, "@"+realm.ID) {
 				o["realm-type"] = realm.Type
 			}
