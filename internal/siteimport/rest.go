@@ -20,6 +20,7 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"firewall/* nodes/*/host.fw", "the firewall"},
 	{"domains.cfg priv/realm/*", "authentication realms"},
 	{"priv/tfa.cfg", "second factors"},
+	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
 	{"notifications.cfg status.cfg", ""},
 	{"sdn/*", "SDN"},
 	{"mapping/*", "resource mappings"},
@@ -48,7 +49,7 @@ const fileList = "files"
 func readRest(ctx context.Context, conn transport.Conn) (map[string]frame.Answer, error) {
 	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
 	reads := []frame.Read{{Name: fileList, Seconds: 10, Command: list, Pmxcfs: true}}
-	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "user.cfg", "vzdump.cron") {
+	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron") {
 		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
 	}
 	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
@@ -70,7 +71,7 @@ func (w *writer) rest() {
 	for _, name := range slices.Sorted(maps.Keys(sectionKeys)) {
 		w.restOfSections(name, text[name])
 	}
-	w.restOfAccess(string(text["user.cfg"]))
+	w.note("not imported: the settings of root@pam")
 	for line := range strings.Lines(string(text["vzdump.cron"])) {
 		if strings.Contains(line, " vzdump ") && !strings.HasPrefix(line, "# ") {
 			w.note("not imported: the backup jobs in /etc/pve/vzdump.cron")
@@ -101,20 +102,6 @@ func (w *writer) restOfSections(file string, text []byte) {
 				w.note("not imported from /etc/pve/%s: %s of %s:%s", file, key, s.Type, s.ID)
 			}
 		}
-	}
-}
-
-func (w *writer) restOfAccess(users string) {
-	var found []string
-	for _, kind := range [][2]string{
-		{"user", "users"}, {"token", "API tokens"}, {"group", "groups"}, {"role", "roles"}, {"acl", "ACLs"}, {"pool", "pools"},
-	} {
-		if n := strings.Count("\n"+users, "\n"+kind[0]+":"); n > 0 {
-			found = append(found, fmt.Sprintf("%s (%d)", kind[1], n))
-		}
-	}
-	if len(found) > 0 {
-		w.note("not imported: %s in /etc/pve/user.cfg", strings.Join(found, ", "))
 	}
 }
 
