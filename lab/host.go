@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/notification"
 	"github.com/pxrun/pxrun/lab/pveproxy"
+	"github.com/pxrun/pxrun/lab/sdn"
 	"github.com/pxrun/pxrun/lab/sshd"
 	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/pxrun/pxrun/lab/updates"
@@ -231,6 +232,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		admin.Install(node, guests.HandleOnNode)
+		sdn.Install(node, guests.HandleOnNode)
 		certificate.Install(node, guests.HandleOnNode, h.dialProxy)
 		h.installProxy(node)
 		notification.Install(node)

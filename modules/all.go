@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/modules/access"
+	"github.com/pxrun/pxrun/modules/apiobject"
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/certificate"
 	"github.com/pxrun/pxrun/modules/cluster"
@@ -23,6 +24,6 @@ import (
 
 // All returns every built-in module.
 func All() []module.Module {
-	return slices.Concat(access.All(), ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All(),
+	return slices.Concat(access.All(), apiobject.All(), ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All(),
 		node.All(), notification.All())
 }

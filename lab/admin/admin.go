@@ -21,7 +21,7 @@ func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	node.Machine().Register("/usr/sbin/pveum", node.API().Tool(addAccessPaths(node)))
 	node.AddCollection(metricServers(node))
 	addNodeOptionPaths(node, onNode)
-	node.AddCollection(realms())
+	node.AddCollection(realms(node))
 	node.Machine().Register("tar", runTar)
 	node.Machine().Register("sqlite3", runSqlite)
 

@@ -1,4 +1,4 @@
-// Package access has the modules for who may do what: users, groups, roles, API tokens, pools and ACLs.
+// Package access has the modules for who may do what: realms, users, groups, roles, API tokens, pools and ACLs.
 package access
 
 import (
@@ -19,7 +19,7 @@ import (
 
 // All returns the modules of the package, each after those whose objects it refers to.
 func All() []module.Module {
-	return []module.Module{userGroup(), role(), user(), apiToken(), pool(), acl()}
+	return []module.Module{realm(), userGroup(), role(), user(), apiToken(), pool(), acl()}
 }
 
 const root = "root@pam"

@@ -40,6 +40,9 @@ func (f Field) Same(have, want string) bool {
 		return false
 	}
 	// Of any other option only the value tells the type.
+	if strings.Contains(want, "\n") {
+		return slices.EqualFunc(strings.Split(have, "\n"), strings.Split(want, "\n"), f.Same)
+	}
 	return config.SameValue(have, want) || config.Number(want) == have ||
 		isProperties(have) && isProperties(want) && config.SameProperties(have, want, "")
 }

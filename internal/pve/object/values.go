@@ -24,7 +24,9 @@ func (v *Values) UnmarshalJSON(data []byte) error {
 	if err := decoder.Decode(&fields); err != nil {
 		return err
 	}
-	*v = valuesOf(fields)
+	if fields != nil {
+		*v = valuesOf(fields)
+	}
 	return nil
 }
 

@@ -1,0 +1,189 @@
+// Package sdn simulates the configuration of Proxmox VE's software-defined networks (libpve-network-perl 1.3.0): zones,
+// VNets, subnets and controllers, which are pending until they are applied. It makes no interfaces.
+package sdn
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/vfs"
+)
+
+type options = map[string]pvetool.Option
+
+var (
+	flag, number = pvetool.Option{Kind: pvetool.Bool}, pvetool.Option{Kind: pvetool.Int}
+	required     = pvetool.Option{Required: true}
+)
+
+const runningFile = "/etc/pve/sdn/.running-config"
+
+// running is that file: the values of objects by kind and ID.
+type running map[string]struct {
+	IDs map[string]map[string]string `json:"ids"`
+}
+
+func zone(own options) options {
+	maps.Copy(own, options{"nodes": {}, "mtu": number, "ipam": {}, "dns": {}, "reversedns": {}, "dnszone": {}})
+	return own
+}
+
+var collections = map[string]pvetool.Collection{
+	"zones": {Path: "/cluster/sdn/zones", Key: "zone", KeyCheck: shortName, Types: map[string]options{
+		"simple": zone(options{"dhcp": {}}), "vlan": zone(options{"bridge": required}), "vxlan": zone(options{"peers": required}),
+		"qinq": zone(options{"bridge": required, "tag": {Kind: pvetool.Int, Required: true}, "vlan-protocol": {}}),
+	}},
+	"vnets": {Path: "/cluster/sdn/vnets", Key: "vnet", KeyCheck: shortName, Check: checkVNet, Types: map[string]options{
+		"vnet": {"zone": required, "tag": number, "alias": {}, "vlanaware": flag, "isolate-ports": flag},
+	}},
+	"subnets": {Path: "/cluster/sdn/vnets/{vnet}/subnets", Key: "subnet", Typed: true, Check: nameSubnet,
+		KeyCheck: func(string) string { return "" }, Types: map[string]options{
+			"subnet": {"vnet": {}, "gateway": {}, "snat": flag, "dnszoneprefix": {}, "dhcp-range": {Array: true}, "dhcp-dns-server": {}},
+		}},
+	"controllers": {Path: "/cluster/sdn/controllers", Key: "controller", Typed: true, Types: map[string]options{
+		"evpn": {"asn": {Kind: pvetool.Int, Required: true}, "peers": {}},
+	}},
+}
+
+func file(kind string) string { return "/etc/pve/sdn/" + kind + ".cfg" }
+
+func shortName(id string) string {
+	if len(id) > 8 {
+		return "value may only be 8 characters long"
+	}
+	return ""
+}
+
+// Install adds the paths. onNode adds one below /nodes/{node}.
+func Install(node *cluster.Node, onNode func(pvetool.Route)) {
+	for kind, c := range collections {
+		c.File, c.Delete, c.Digest, c.ShowDigest = file(kind), true, true, true
+		c.Parameters = map[string]options{"list": {"pending": flag}}
+		for _, route := range c.Routes(pvetool.ClusterFS{Locked: node.Locked, Replace: cluster.ReplaceFile}) {
+			if route.Verb == "get" && route.Path == c.Path {
+				route.Do = func(_ context.Context, r pvetool.Request) (any, error) { return list(r, kind, c.Key) }
+			}
+			node.API().Handle(route)
+		}
+	}
+	node.API().Handle(pvetool.Route{Verb: "set", Path: "/cluster/sdn", Do: func(ctx context.Context, r pvetool.Request) (any, error) {
+		if err := commit(r.Proc.View()); err != nil {
+			return nil, err
+		}
+		upid, _ := node.Tasks().Run(ctx, r.Proc, &pvetool.Task{Kind: "reloadnetworkall"}, func(context.Context, io.Writer) error { return nil })
+		return upid, nil
+	}})
+	onNode(pvetool.Route{Verb: "get", Path: "/sdn/zones", Do: zoneStatus})
+}
+
+func configured(v *vfs.View, kind string) (map[string]map[string]string, error) {
+	sections, _, err := pvetool.ReadSections(v, file(kind))
+	all := map[string]map[string]string{}
+	for _, s := range sections {
+		all[s.ID] = s.Values
+		s.Values["type"] = s.Type
+	}
+	return all, err
+}
+
+func readRunning(v *vfs.View) (all running, err error) {
+	data, err := v.ReadFile(runningFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return running{}, nil
+	}
+	return all, errors.Join(err, json.Unmarshal(data, &all))
+}
+
+func commit(v *vfs.View) error {
+	all := running{}
+	for kind := range collections {
+		entry, err := all[kind], error(nil)
+		if entry.IDs, err = configured(v, kind); err != nil {
+			return err
+		}
+		all[kind] = entry
+	}
+	data, err := json.Marshal(all)
+	return errors.Join(err, cluster.ReplaceFile(v, runningFile, data))
+}
+
+// list lists a kind; with pending, also what was deleted, and the state of all that differ from the running configuration.
+func list(r pvetool.Request, kind, key string) (any, error) {
+	v, out := r.Proc.View(), []pvetool.Object{}
+	now, err := configured(v, kind)
+	vnets, unread := configured(v, "vnets")
+	ran, unreadRunning := readRunning(v)
+	if vnet := r.Path["vnet"]; vnet != "" && vnets[vnet] == nil {
+		return nil, fmt.Errorf("sdn vnet '%s' does not exist", vnet)
+	}
+	all, was := maps.Clone(now), ran[kind].IDs
+	if r.Options.Is("pending") {
+		maps.Copy(all, was)
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		o := pvetool.Object{key: id}
+		for name, value := range all[id] {
+			o[name] = value
+		}
+		switch {
+		case kind == "subnets" && all[id]["vnet"] != r.Path["vnet"]:
+			continue
+		case !r.Options.Is("pending"):
+		case now[id] == nil:
+			o["state"] = "deleted"
+		case was[id] == nil:
+			o["state"] = "new"
+		case !maps.Equal(now[id], was[id]):
+			o["state"] = "changed"
+		}
+		out = append(out, o)
+	}
+	return out, errors.Join(err, unread, unreadRunning)
+}
+
+func checkVNet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
+	zones, err := configured(r.Proc.View(), "zones")
+	if err == nil && e.Verb != "delete" && zones[e.New.Values["zone"]] == nil {
+		return errors.New("cannot lookup undefined type!") //nolint:revive,staticcheck // Proxmox's words
+	}
+	return err
+}
+
+// nameSubnet gives a new subnet its ID: zone, address and mask.
+func nameSubnet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
+	if e.Verb != "create" {
+		return nil
+	}
+	vnets, err := configured(r.Proc.View(), "vnets")
+	if _, invalid := netip.ParsePrefix(e.New.ID); invalid != nil {
+		return pvetool.Invalid("subnet", "invalid format - value does not look like a valid CIDR network")
+	}
+	e.New.ID = vnets[r.Path["vnet"]]["zone"] + "-" + strings.Replace(e.New.ID, "/", "-", 1)
+	e.New.Values["vnet"] = r.Path["vnet"]
+	return err
+}
+
+// zoneStatus reports an error for a zone whose bridge the node does not have.
+func zoneStatus(_ context.Context, r pvetool.Request) (any, error) {
+	ran, err := readRunning(r.Proc.View())
+	interfaces, _ := r.Proc.View().ReadFile("/etc/network/interfaces") // without it there is no bridge
+	out := []pvetool.Object{}
+	for _, id := range slices.Sorted(maps.Keys(ran["zones"].IDs)) {
+		status := "available"
+		if bridge := ran["zones"].IDs[id]["bridge"]; bridge != "" && !strings.Contains(string(interfaces), "iface "+bridge+" ") {
+			status = "error"
+		}
+		out = append(out, pvetool.Object{"zone": id, "status": status})
+	}
+	return out, err
+}

@@ -1,0 +1,145 @@
+package access
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed realm.md
+var realmDoc string
+
+type realmArgs struct {
+	ID      string  `hcl:"id,optional" pve:"realm,key" doc:"The realm's name; by default that of the task."`
+	Type    string  `hcl:"type,optional" pve:"type,fixed" oneof:"ldap ad openid" doc:"The kind of server; required at creation."`
+	Comment *string `hcl:"comment,optional" pve:"comment" doc:"The text on the login page."`
+	Default *bool   `hcl:"default,optional" pve:"default,unset=0" doc:"Whether the login page preselects it."`
+
+	Server   string                   `hcl:"server,optional" pve:"server1" doc:"LDAP, AD: the server's name or address."`
+	Fallback *string                  `hcl:"fallback_server,optional" pve:"server2" doc:"LDAP, AD: a second server."`
+	Port     *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"LDAP, AD: the port."`
+	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol."`
+	Verify   *bool                    `hcl:"verify,optional" pve:"verify,unset=0" doc:"LDAP, AD: whether to verify the server's certificate."`
+	Domain   string                   `hcl:"domain,optional" pve:"domain" doc:"AD: the domain."`
+	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: where users are searched."`
+	UserAttr string                   `hcl:"user_attr,optional" pve:"user_attr" doc:"LDAP, AD: the attribute with the user's name."`
+	BindDN   *string                  `hcl:"bind_dn,optional" pve:"bind_dn" doc:"LDAP, AD: the account that searches."`
+	Password secret.String            `hcl:"password,optional" pve:"password" doc:"LDAP, AD: that account's password."`
+	Sync     map[string]config.Scalar `hcl:"sync_defaults,optional" pve:"sync-defaults-options,props" doc:"LDAP, AD: the defaults of a sync." example:"{ scope = \"both\" }"`
+	Check    bool                     `hcl:"check_connection,optional" default:"false" doc:"LDAP, AD: bind to the server after each change."`
+
+	Issuer     string        `hcl:"issuer_url,optional" pve:"issuer-url" doc:"OpenID: the issuer."`
+	ClientID   string        `hcl:"client_id,optional" pve:"client-id" doc:"OpenID: the client's ID."`
+	ClientKey  secret.String `hcl:"client_key,optional" pve:"client-key" doc:"OpenID: the client's secret."`
+	Claim      string        `hcl:"username_claim,optional" pve:"username-claim,fixed" doc:"OpenID: the claim with the user's name."`
+	Autocreate *bool         `hcl:"autocreate,optional" pve:"autocreate,unset=0" doc:"OpenID: whether a first login creates the user."`
+
+	KeepUsers bool `hcl:"keep_users,optional" default:"false" doc:"Remove the realm although it has users, who then cannot log in."`
+	Guard
+	object.Common
+}
+
+var realmName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{1,31}$`)
+
+func (a *realmArgs) ValidateTask(name string) error {
+	if a.ID != "" {
+		name = a.ID
+	}
+	if !realmName.MatchString(name) {
+		return fmt.Errorf("%q is not a valid name for a realm: use a letter, then 1 to 31 letters, digits, dots, - and _", name)
+	}
+	return nil
+}
+
+// realmTypes are the parameters that each type requires, and those of the arguments above that it lacks.
+var realmTypes = map[string]struct{ requires, lacks string }{
+	"ldap":   {"server1 base_dn user_attr", "domain " + openIDOnly},
+	"ad":     {"server1 domain", openIDOnly},
+	"openid": {"issuer-url client-id", directoryOnly},
+	"pam":    {"", directoryOnly + " " + openIDOnly},
+	"pve":    {"", directoryOnly + " " + openIDOnly},
+}
+
+const (
+	openIDOnly    = "issuer-url client-id client-key username-claim autocreate"
+	directoryOnly = "server1 server2 port mode verify domain base_dn user_attr bind_dn password sync-defaults-options"
+)
+
+func realm() module.Module {
+	spec := module.Spec{Summary: "Declare sign-in by LDAP, Active Directory or OpenID", Doc: realmDoc}
+	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
+		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",
+		Known:     []string{"case-sensitive,flag,unset=1", "query-userinfo,flag,unset=1"},
+		Protected: func(id string, _ object.Values) bool { return id == "pam" || id == "pve" },
+		Holds: func(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, v []secret.String) (bool, error) {
+			if name == "client-key" { // the API returns it
+				return step.Have[name] == strings.TrimSpace(v[0].Reveal()), nil
+			}
+			return s.FileHolds(ctx, "/etc/pve/priv/realm/"+step.Want.Key+".pw", v[0])
+		},
+		Check: checkRealm, Review: keepAdministrators[realmArgs], After: bindToRealm,
+	})
+}
+
+func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step reconcile.Step) error {
+	if step.Action == module.Delete && !a.KeepUsers {
+		left, err := foresee(ctx, s, users)
+		ids := slices.DeleteFunc(slices.Sorted(maps.Keys(left[users.Name])), func(id string) bool { return realmOf(id) != step.Want.Key })
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		return overridable(s.Refuse(fmt.Sprintf("it has users (%d), such as %s", len(ids), ids[0]), "a realm without users",
+			"remove them in an earlier task"), "keep_users = true")
+	}
+	if step.Want.Absent {
+		return nil
+	}
+	values := object.Values{}
+	maps.Copy(values, step.Have)
+	maps.Copy(values, step.Want.Values)
+	kind, known := realmTypes[values["type"]]
+	if !known {
+		return s.Refuse("it does not exist, and the task gives no type", "a type", `add type = "ldap", "ad" or "openid"`)
+	}
+	for name := range strings.FieldsSeq(kind.requires) {
+		if values[name] == "" {
+			return s.Refuse(name+" is not set", "all that type "+values["type"]+" requires: "+kind.requires, "add its argument")
+		}
+	}
+	for name := range strings.FieldsSeq(kind.lacks) {
+		if step.Want.Values[name] != "" || step.Want.Secrets[name] != nil {
+			return s.Refuse("type "+values["type"]+" has no parameter "+name, "the parameters of its type", "remove its argument")
+		}
+	}
+	return nil
+}
+
+// bindToRealm checks in a call of its own: a write whose check fails would have replaced the password all the same.
+func bindToRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step reconcile.Step, _ json.RawMessage) error {
+	if !a.Check || step.Want.Absent {
+		return nil
+	}
+	have, err := s.Find(ctx, realms, step.Want.Key)
+	if err != nil || have["server1"] == "" {
+		return err
+	}
+	check := url.Values{"server1": {have["server1"]}, "check-connection": {"1"}}
+	if err := s.Do(ctx, api.Call{Method: http.MethodPut, Path: api.Join(realms.Path, step.Want.Key), Params: check}, nil); err != nil {
+		return fmt.Errorf("realm %s is stored, but the bind to its server failed: %w", step.Want.Key, err)
+	}
+	return nil
+}

@@ -1,0 +1,221 @@
+// Package apiobject has the module for objects of Proxmox VE that have none of their own, and the one that applies SDN.
+package apiobject
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// All returns the modules of the package.
+func All() []module.Module { return []module.Module{apiObject(), sdnApply()} }
+
+//go:embed api_object.md
+var apiObjectDoc string
+
+const name = "api_object"
+
+type args struct {
+	Path    string                   `hcl:"path" doc:"The path of the object itself." example:"\"/cluster/sdn/zones/lab\""`
+	Key     string                   `hcl:"key,optional" doc:"The parameter that takes the last part of the path when the object is created on its collection. Without it, the object is created on its own path." example:"\"zone\""`
+	Values  map[string]parameter     `hcl:"values,optional" doc:"The parameters that are compared and set. A list is sent as an array."`
+	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters that are only sent at creation."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. They are sent at creation, and compared only if the API returns them."`
+	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API wants in every update."`
+	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set."`
+	object.Presence
+}
+
+// unsuitable are paths whose objects this module would handle wrongly.
+var unsuitable = []struct {
+	path *regexp.Regexp
+	why  string
+}{
+	{regexp.MustCompile(`^/access/(users|groups|roles|acl|domains)(/|$)`),
+		"has modules of its own, which keep the last administrator: user, user_group, role, acl, api_token and realm"},
+	{regexp.MustCompile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, which names another rule after each edit"},
+	{regexp.MustCompile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
+	{regexp.MustCompile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},
+}
+
+func (a *args) Validate() error {
+	if !strings.HasPrefix(a.Path, "/") || path.Clean(a.Path) != a.Path || path.Dir(a.Path) == "/" ||
+		strings.HasPrefix(a.Path, "/api2/") || strings.ContainsAny(a.Path, "?#{ ") {
+		return schema.At("path", fmt.Errorf("%q is not the path of an object: write it as for pvesh, such as /cluster/sdn/zones/lab", a.Path))
+	}
+	for _, u := range unsuitable {
+		if u.path.MatchString(a.Path) {
+			return schema.At("path", fmt.Errorf("%s %s", a.Path, u.why))
+		}
+	}
+	for _, field := range a.Remove {
+		if _, set := a.Values[field]; set {
+			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", field))
+		}
+	}
+	return nil
+}
+
+type outputs struct {
+	Values map[string]string `hcl:"values" doc:"The object's fields, without secrets. The elements of an array are lines."`
+}
+
+func apiObject() module.Module {
+	return module.Define(module.Spec{
+		Name: name, Summary: "Declare any object of the API by its path", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
+	}, module.Funcs[args, outputs]{
+		Plan: func(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
+			s, err := open(ctx, t, a)
+			if err != nil {
+				return nil, err
+			}
+			declared(t, a.Path, true)
+			return reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
+		},
+		Read: func(ctx context.Context, t module.Target, a args) (outputs, error) {
+			s, err := open(ctx, t, a)
+			if err != nil {
+				return outputs{}, err
+			}
+			have, err := s.Find(ctx, kindOf(a).Collection, a.Path)
+			have = maps.Clone(have)
+			maps.DeleteFunc(have, func(field, value string) bool {
+				return field == "digest" || !a.Secrets[field].Empty() || secret.ByName(field, value)
+			})
+			return outputs{Values: have}, err
+		},
+	})
+}
+
+// open goes to the node that a path names: through another, pvesh would pass secrets on as arguments.
+func open(ctx context.Context, t module.Target, a args) (*reconcile.Session, error) {
+	if rest, ok := strings.CutPrefix(a.Path, "/nodes/"); ok && t.Cluster() != nil {
+		if node, _, _ := strings.Cut(rest, "/"); slices.Contains(t.Cluster().Nodes, node) {
+			if !t.Selected(node) {
+				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is left out by --limit", Fix: "add it to --limit"}
+			}
+			return reconcile.OpenOn(ctx, t, node, a.Path)
+		}
+	}
+	return reconcile.Open(ctx, t, a.Path)
+}
+
+// kindOf is the kind of one object.
+func kindOf(a args) reconcile.Kind[args] {
+	known := []string{"nodes,set", "exitnodes,set", "peers,set"} // Proxmox VE returns these in any order
+	for _, field := range a.Always {
+		known = append(known, field+",always")
+	}
+	return reconcile.Kind[args]{
+		Collection: &reconcile.Collection{
+			Name: name, Noun: "object", Path: a.Path,
+			List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) { return read(ctx, s, a) },
+		},
+		Known: known, CreateAtItem: true, Lost: "its settings",
+		Wants: func(a args, o object.Object) []object.Object {
+			o.Key = a.Path
+			for field, p := range a.Values {
+				if o.Values[field] = strings.Join(p.values, "\n"); p.array {
+					o.Arrays = append(o.Arrays, field)
+				}
+			}
+			for field, value := range a.Secrets {
+				o.Secrets[field] = []secret.String{value}
+			}
+			return []object.Object{o}
+		},
+		Holds: func(_ context.Context, _ *reconcile.Session, step reconcile.Step, field string, v []secret.String) (bool, error) {
+			return step.Have[field] == "" || step.Have[field] == v[0].Reveal(), nil
+		},
+		Describe: func(a args, step reconcile.Step, c *module.Change) {
+			if after, _ := c.After.(map[string]any); step.Action == module.Create {
+				for field, p := range a.Create {
+					after[field] = strings.Join(p.values, "\n")
+				}
+			} else if step.Action == module.Delete {
+				c.Before = nil // nothing tells which of its fields are secret
+			}
+		},
+		Calls: func(step reconcile.Step, c api.Call) []api.Call {
+			if c.Path = a.Path; c.Method != http.MethodPost {
+				return []api.Call{c}
+			}
+			if a.Key != "" {
+				c.Path = path.Dir(a.Path)
+				c.Params.Set(a.Key, path.Base(a.Path))
+			}
+			for field, p := range a.Create {
+				c.Params[field] = p.values
+			}
+			return []api.Call{c}
+		},
+	}
+}
+
+// read reads the object. Errors do not tell a missing object from a failure, so only its collection can prove it absent.
+func read(ctx context.Context, s *reconcile.Session, a args) (object.Objects, error) {
+	var have object.Values
+	failure := s.Get(ctx, a.Path, nil, &have)
+	if _, refused := errors.AsType[*api.Error](failure); failure != nil && !refused {
+		return nil, fmt.Errorf("%w (the path must name one object, not a list)", failure)
+	}
+	if failure == nil && have != nil {
+		return object.Objects{a.Path: have}, nil
+	}
+	for missing := a.Path; path.Dir(missing) != "/"; missing = path.Dir(missing) {
+		var list []object.Values
+		if s.Get(ctx, path.Dir(missing), nil, &list) != nil {
+			continue // a subnet of a VNet that is missing itself
+		}
+		key := ""
+		if missing == a.Path {
+			key = a.Key
+		}
+		if lists(list, key, path.Base(missing)) {
+			break
+		}
+		if missing == a.Path || a.Ensure == "absent" {
+			return nil, nil
+		}
+		if earlier := s.Planned(&reconcile.Collection{Name: name}, missing); earlier != nil && earlier.Action == module.Create {
+			return nil, nil
+		}
+		break
+	}
+	return nil, errors.Join(fmt.Errorf("cannot tell whether %s exists (look: pvesh usage %s)", a.Path, path.Dir(a.Path)), failure)
+}
+
+// lists reports whether an entry of a list has a name: in its key if that is known, else in any field that may be one.
+func lists(list []object.Values, key, name string) bool {
+	for _, entry := range list {
+		for field, value := range entry {
+			if value == name && (field == key || entry[key] == "" && !slices.Contains(noNames, field)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// noNames are fields whose value may equal the name of another object of the list by chance.
+var noNames = []string{"type", "comment", "description", "alias", "zone"}
+
+// declared reports whether a task of this plan has declared a path so far; a task that does passes true.
+func declared(t module.Target, path string, now bool) bool {
+	is, _ := module.Remember(t, "declared "+path, module.AcrossSettings, func() (bool, error) { return now, nil })
+	return is
+}

@@ -1,0 +1,189 @@
+package apiobject
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+//go:embed sdn_apply.md
+var sdnApplyDoc string
+
+const (
+	sdn     = "/cluster/sdn"
+	sdnGate = "apply SDN"
+)
+
+type sdnArgs struct {
+	Include []string `hcl:"include_pending,optional" doc:"The paths of objects whose pending changes may be applied although no earlier task declares them." example:"[\"/cluster/sdn/zones/old\"]"`
+}
+
+func sdnApply() module.Module {
+	return module.Define(module.Spec{
+		Name: "sdn_apply", Summary: "Put pending SDN changes into effect on all nodes", Doc: sdnApplyDoc,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive, ExplicitFacts: true,
+	}, module.Funcs[sdnArgs, struct{}]{Plan: planSDN})
+}
+
+func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, error) {
+	s, err := reconcile.Open(ctx, t, sdnGate)
+	if err != nil {
+		return nil, err
+	}
+	pending, err := pendingSDN(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	// While the plan is carried out, the engine refuses what has become pending since: these paths are the change's fields.
+	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(pending)), func(path string) bool {
+		return module.Performing(t) || slices.Contains(a.Include, path) || declared(t, path, false)
+	})
+	if len(foreign) > 0 {
+		refusal := s.Refuse("changes are pending that no earlier task declares: "+strings.Join(foreign, ", "),
+			"only the site's own changes", "apply or revert them under Datacenter > SDN")
+		refusal.Override = fmt.Sprintf(`include_pending = ["%s"]`, strings.Join(slices.Concat(a.Include, foreign), `", "`))
+		return nil, refusal
+	}
+	for _, earlier := range t.Planned() {
+		if path := strings.TrimPrefix(earlier.ID, name+"/"); earlier.Module == name && isPendingKind(path) {
+			pending[path], s.Forecast = "pending", "an earlier task changes SDN"
+		}
+	}
+	view, err := members.Recent(ctx, t, sdnGate)
+	if err != nil {
+		return nil, err
+	}
+	if len(pending) == 0 {
+		for _, node := range view.Nodes {
+			if err := zonesWork(ctx, s.Conn, node); err != nil && view.Coming == "" {
+				t.Warn(node, err.Error())
+			}
+		}
+		return nil, nil
+	}
+	if err := readyForReload(ctx, s, view.Nodes); err != nil {
+		return nil, err
+	}
+	return []module.Change{{
+		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast, After: pending,
+		Summary: "apply the pending SDN changes, which reloads the network of all nodes",
+		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
+	}}, nil
+}
+
+// pendingKinds are the collections whose changes wait for an apply, with their keys. Subnets lie below each VNet.
+var pendingKinds = map[string]string{"zones": "zone", "vnets": "vnet", "controllers": "controller"}
+
+func isPendingKind(path string) bool {
+	rest, ok := strings.CutPrefix(path, sdn+"/")
+	kind, _, _ := strings.Cut(rest, "/")
+	return ok && (pendingKinds[kind] != "" || kind == "fabrics") && !strings.Contains(rest, "/firewall/")
+}
+
+// pendingSDN finds the paths of the objects that differ from the running configuration.
+func pendingSDN(ctx context.Context, s *reconcile.Session) (map[string]string, error) {
+	pending, query := map[string]string{}, url.Values{"pending": {"1"}}
+	note := func(list []object.Values, path func(object.Values) string) {
+		for _, o := range list {
+			if o["state"] != "" {
+				pending[path(o)] = "pending"
+			}
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(pendingKinds)) {
+		var list []object.Values
+		if err := s.Get(ctx, sdn+"/"+kind, query, &list); err != nil {
+			return nil, err
+		}
+		note(list, func(o object.Values) string { return sdn + "/" + kind + "/" + o[pendingKinds[kind]] })
+		for _, vnet := range list {
+			if kind != "vnets" || vnet["state"] == "deleted" {
+				continue
+			}
+			var subnets []object.Values
+			below := sdn + "/vnets/" + vnet["vnet"] + "/subnets"
+			if err := s.Get(ctx, below, query, &subnets); err != nil {
+				return nil, err
+			}
+			note(subnets, func(o object.Values) string { return below + "/" + o["subnet"] })
+		}
+	}
+	var fabrics struct{ Fabrics, Nodes []object.Values }
+	if err := s.Get(ctx, sdn+"/fabrics/all", query, &fabrics); err != nil && !api.Says(err, "not implemented", "handler defined") {
+		return nil, err // Proxmox VE 8 has no fabrics
+	}
+	note(fabrics.Fabrics, func(o object.Values) string { return sdn + "/fabrics/fabric/" + o["id"] })
+	note(fabrics.Nodes, func(o object.Values) string { return sdn + "/fabrics/node/" + o["fabric_id"] + "/" + o["node_id"] })
+	return pending, nil
+}
+
+// readyForReload refuses a node that would miss the reload, or on which it would activate a staged network file.
+func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string) error {
+	for _, node := range nodes {
+		if !s.Target.Selected(node) {
+			return s.Refuse(node+" is left out by --limit, and its network would be reloaded too", "all nodes", "run without --limit")
+		}
+		conn, err := s.Target.Conn(ctx, node)
+		if err != nil {
+			return err
+		}
+		r, err := conn.Run(ctx, transport.Command{Argv: []string{"test", "-e", "/etc/network/interfaces.new"}})
+		if err != nil {
+			return err
+		}
+		if r.Exit == 0 {
+			return s.Refuse(node+" has a staged /etc/network/interfaces.new, which the reload would activate",
+				"no staged network changes", "apply or revert them under the node's System > Network")
+		}
+	}
+	return nil
+}
+
+// applySDN asks each node afterwards: the task ends well even if their reloads fail.
+func applySDN(ctx context.Context, t module.Target, actor string, nodes []string) error {
+	if err := members.Call(ctx, t, actor, api.Call{Method: http.MethodPut, Path: sdn}, nil); err != nil {
+		return err
+	}
+	conn, err := t.Conn(ctx, actor)
+	if err != nil {
+		return err
+	}
+	return t.WaitFor(ctx, module.Condition{
+		Name: "the SDN zones work on all nodes", Timeout: time.Minute,
+		Check: func(ctx context.Context) error {
+			var problems []error
+			for _, node := range nodes {
+				problems = append(problems, zonesWork(ctx, conn, node))
+			}
+			return errors.Join(problems...)
+		},
+	})
+}
+
+func zonesWork(ctx context.Context, conn transport.Conn, node string) error {
+	var zones []object.Values
+	path := api.Join("/nodes", node, "sdn", "zones")
+	if err := api.Do(ctx, conn, api.Get(path, nil), &zones); err != nil {
+		return fmt.Errorf("the SDN zones of %s cannot be read: %w", node, err)
+	}
+	for _, z := range zones {
+		if z["status"] != "available" {
+			return fmt.Errorf("SDN zone %s has the status %q on %s (look: pvesh get %s/%s/content)", z["zone"], z["status"], node, path, z["zone"])
+		}
+	}
+	return nil
+}
