@@ -9,7 +9,7 @@ func commands(a *app) []*cobra.Command {
 	return []*cobra.Command{
 		newInitCommand(a), newDemoCommand(a),
 		newPlanCommand(a), newApplyCommand(a), newRunCommand(a), newReplCommand(a), newResumeCommand(a), newRehearseCommand(a), newMaintenanceCommand(a), newApproveCommand(a), newReleaseCommand(a), newExecCommand(a), newScheduleCommand(a),
-		newStatusCommand(a), newServeCommand(a), newImportCommand(a), newSnapshotCommand(a), newInventoryCommand(a), newModulesCommand(a), newLuaCommand(a), newRunbooksCommand(a), newSchemaCommand(a), newLSPCommand(a), newRunsCommand(a), newReportCommand(a), newVersionCommand(a), newCompletionCommand(a),
+		newStatusCommand(a), newDriftCommand(a), newServeCommand(a), newImportCommand(a), newSnapshotCommand(a), newInventoryCommand(a), newModulesCommand(a), newLuaCommand(a), newRunbooksCommand(a), newSchemaCommand(a), newLSPCommand(a), newRunsCommand(a), newReportCommand(a), newVersionCommand(a), newCompletionCommand(a),
 		newValidateCommand(a), newFmtCommand(a), newNotifyCommand(a),
 		newTestCommand(a), newLabCommand(a),
 		newDoctorCommand(a),

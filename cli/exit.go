@@ -29,7 +29,7 @@ var exitCodes = []struct {
 }{
 	{exitOK, "done, or nothing to do"},
 	{exitFailed, "failed; no change was completed"},
-	{exitChanges, "the plan has changes (only plan --detailed-exitcode and run --check)"},
+	{exitChanges, "the plan has changes (only plan --detailed-exitcode, run --check and drift)"},
 	{exitInvalid, "invalid files or arguments; nothing was contacted"},
 	{exitUnreachable, "a host could not be reached; nothing was changed"},
 	{exitPartly, "partly done: something was changed before the run stopped"},

@@ -63,6 +63,9 @@ func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if found[0].Drift {
+				return a.showDrift(ctx, o.network, s.Request(found[0]), found[0].Undeclared, signals)
+			}
 			plan, err := a.controller(o.network).Plan(ctx, s.Request(found[0]), "", signals)
 			if err != nil {
 				return err

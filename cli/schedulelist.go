@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -59,6 +60,7 @@ type scheduleObject struct {
 	// Conflict says how the controllers differ in the schedule.
 	Conflict    *schedule.Conflict `json:"conflict,omitempty"`
 	Undelivered []outbox.Item      `json:"undelivered,omitempty"`
+	Drift       *drift.State       `json:"drift,omitempty"`
 }
 
 func (a *app) showEdited(s scheduler.Status, err error) error {
@@ -76,9 +78,13 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		s.Pause = nil
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History, s.Conflict, s.Undelivered})
+		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History, s.Conflict, s.Undelivered, s.Found})
 	}
-	lines := []string{strings.TrimSuffix(s.Name+": "+s.Runbook+" on "+s.Cluster, " on "), "  now   " + strings.ReplaceAll(cmp.Or(detail, word), "\n", "\n        ")}
+	what := s.Runbook
+	if s.Drift {
+		what = "drift of " + what
+	}
+	lines := []string{strings.TrimSuffix(s.Name+": "+what+" on "+s.Cluster, " on "), "  now   " + strings.ReplaceAll(cmp.Or(detail, word), "\n", "\n        ")}
 	if s.Pause != nil && word != "paused" {
 		lines = append(lines, "        "+s.Pause.Describe(s.Schedule))
 	}

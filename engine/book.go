@@ -65,7 +65,9 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	seen := map[string]bool{}
 	var problems diag.List
 	for _, n := range b.nodes {
-		n.left = e.leftOut(n.task.Tags)
+		if n.left = e.leftOut(n.task.Tags); n.left == "" && e.cfg.Compare {
+			n.left = n.notCompared()
+		}
 		if seen[n.task.Path] {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}

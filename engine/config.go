@@ -34,6 +34,9 @@ type Config struct {
 	Owner Owner
 	// Facts tells what a host is, for self.facts. It is asked for only when a task needs it.
 	Facts Facts
+	// Compare makes plans that only tell how the hosts differ from what is declared: without gates, hooks, procedures and
+	// the courses of rolling blocks. They must not be applied.
+	Compare bool
 	// Parallelism is how many hosts are worked on at once. Default 32.
 	Parallelism int
 	// Limit keeps the run to these hosts; empty means all.

@@ -85,6 +85,8 @@ type HostPlan struct {
 	Away []Away `json:"away,omitempty"`
 	// Gates are the scripts that were asked, or will be in the run. What they said is no part of what is approved.
 	Gates []GatePlan `json:"gates,omitempty"`
+	// Declares are the IDs of the objects that the task declares, with Config.Compare; nil if they are not known.
+	Declares []string `json:"-"`
 	// hiddenFields are the fields that the changes of a sensitive task would show, by change ID.
 	hiddenFields map[string][]string
 	// spared is what a task would do that was skipped since the host is idle; looked says that this was found out.

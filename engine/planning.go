@@ -81,7 +81,11 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 				planned = append(planned, all[len(before):]...)
 			}
 		case *Rolling:
-			planned = p.rolling(ctx, s, planned)
+			if p.e.cfg.Compare {
+				planned = p.steps(ctx, s.Steps, planned, wanted)
+			} else {
+				planned = p.rolling(ctx, s, planned)
+			}
 		}
 	}
 	return planned
@@ -269,6 +273,9 @@ func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]m
 	if err != nil && p.e.settle(ctx, t) {
 		changes, err = n.plan(ctx, t, c)
 	}
+	if p.e.cfg.Compare {
+		return changes, err
+	}
 	if err == nil && len(changes) > 0 && !p.weighs {
 		err = n.pass(ctx, t, c, changes)
 	}
@@ -318,6 +325,9 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		hp.Skipped = c.skip
 		return hp, &HostResult{Status: event.Skipped}
 	}
+	if p.e.cfg.Compare {
+		hp.Declares = n.declares(t, c.args)
+	}
 	release, err := p.e.fork(ctx)
 	if err != nil {
 		hp.Error = err.Error()
@@ -334,7 +344,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	}
 	if len(changes) > 0 {
 		hp.Changes = changes
-		return hp, nil
+		return hp, p.asFound(ctx, n, t, c.args, changes)
 	}
 	outputs, err := n.read(ctx, t, c.args)
 	if err != nil {
@@ -414,7 +424,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 			p.e.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes), Deferred: h.Deferred, Skipped: h.Skipped})
 		}
 		for _, c := range h.Changes {
-			if c.Hook == "" && !c.Asks {
+			if p.buildsOn(n, c) {
 				planned = append(planned, plannedBy(n, h, c))
 			}
 		}

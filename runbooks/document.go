@@ -54,6 +54,8 @@ type RunbookInfo struct {
 	// Arguments are what it may be told. BuiltIn ones come with pxrun.
 	Arguments []Argument
 	BuiltIn   bool
+	// Drift says whether pxrun drift compares it without being given its name; nil leaves that to its tasks.
+	Drift *bool
 
 	known bool // its arguments were given, as far as they were
 	Range diag.Range

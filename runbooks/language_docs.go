@@ -69,6 +69,7 @@ var languageDocs = map[string]string{
 
 	"runbook":             "A procedure: steps that run in the order of the file.",
 	"runbook.cluster":     "The cluster that it is for: cluster.lab. Its nodes are the hosts of tasks that name none.",
+	"runbook.drift":       "Whether pxrun drift compares it when no runbook is named. By default it does, except for a procedure such as an upgrade.",
 	"runbook.description": "What it does, for lists.",
 	"runbook.hosts":       "The hosts of tasks that name none.",
 
@@ -121,6 +122,8 @@ var languageDocs = map[string]string{
 	"schedule.window":              "Length of the maintenance window. A node that would not finish within it is not started.",
 	"schedule.arguments":           "The arguments of the runbook: { name = value }.",
 	"schedule.missed":              "What happens to a firing whose window has passed: skip it and say so (the default), or run it as soon as possible.",
+	"schedule.action":              "apply runs the runbook (the default). drift changes nothing, and reports how the cluster differs from it.",
+	"schedule.undeclared":          "With the action drift: also report objects that no task declares.",
 	"schedule.ping":                "The URL of a monitor, Healthchecks or Uptime Kuma, that is pinged at start, success and failure: secret.NAME.",
 	"schedule.enabled":             "false turns the schedule off.",
 	"blackout":                     "Days on which the schedule starts nothing.",
@@ -144,6 +147,7 @@ var languageDocs = map[string]string{
 
 // languageWords are the values of attributes that take one of a few words.
 var languageWords = map[string][]string{
+	"schedule.action": {"apply", "drift"},
 	"schedule.missed": {"skip", "run"},
 	"ssh.host_keys":   {"strict", "accept_new"}, "task.on_failure": {"stop", "continue"}, "rolling.max_unavailable_per": {"cluster", "site"},
 	"rolling.pause": {"never", "before_node", "after_first"}, "rolling.on_node_failure": {"stop", "skip"},

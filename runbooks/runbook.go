@@ -19,7 +19,7 @@ var stepBlocks = []hcl.BlockHeaderSchema{
 }
 
 var (
-	runbookSchema  = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}}, Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...)}
+	runbookSchema  = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}}, Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...)}
 	parallelSchema = &hcl.BodySchema{Blocks: stepBlocks}
 )
 
@@ -118,7 +118,12 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	l.report(diags)
 	rb := &engine.Runbook{Name: b.Labels[0], Site: l.site, Range: b.DefRange}
 	info := RunbookInfo{Name: rb.Name, Range: b.DefRange}
-	l.attributes(content, scope{constant: true}).text("description", &info.Description)
+	constants := l.attributes(content, scope{constant: true})
+	constants.text("description", &info.Description)
+	if content.Attributes["drift"] != nil {
+		info.Drift = new(bool)
+		constants.flag("drift", info.Drift)
+	}
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.blockNames = map[string]bool{}
 	bu.cluster = cmp.Or(l.runbookCluster(content, b.Body), fallback)

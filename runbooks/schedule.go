@@ -29,7 +29,7 @@ var (
 	scheduleSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{
 			{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
-			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"}, {Name: "ping"},
+			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"}, {Name: "ping"}, {Name: "action"}, {Name: "undeclared"},
 		},
 		Blocks: []hcl.BlockHeaderSchema{{Type: "blackout"}, {Type: "approval"}, {Type: "after"}},
 	}
@@ -65,6 +65,7 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 	s.Cluster = l.cluster(s, content.Attributes["cluster"])
 	s.Arguments = l.arguments(s, a)
 	l.timing(&s, a)
+	l.action(&s, a)
 	if _, ok := content.Attributes["ping"]; ok {
 		s.Ping, l.optional = &secret.String{}, true // the monitor reports a ping that stays away, so no run waits for its secret
 		a.secretText("ping", s.Ping)
@@ -102,6 +103,15 @@ func (l scheduleLoader) timing(s *Schedule, a attributes) {
 	missed := ""
 	a.oneOf("missed", &missed, languageWords["schedule.missed"]...)
 	s.CatchUp = missed == "run"
+}
+
+func (l scheduleLoader) action(s *Schedule, a attributes) {
+	action := ""
+	a.oneOf("action", &action, languageWords["schedule.action"]...)
+	s.Drift = action == "drift"
+	if a.flag("undeclared", &s.Undeclared); s.Undeclared && !s.Drift {
+		l.report(diag.Error("Invalid schedule", `undeclared needs action = "drift".`, a.from["undeclared"].Range))
+	}
 }
 
 func (l scheduleLoader) checkCron(text string, at hcl.Range) {

@@ -15,6 +15,7 @@ const (
 	MomentAttention = "attention" // a scheduled run ended well, but left something for a person to do
 	MomentSkipped   = "skipped"   // a firing was left out on purpose
 	MomentTakeover  = "takeover"  // another controller continues a run
+	MomentDrift     = "drift"     // a schedule has found a difference, or that one is gone
 	MomentDigest    = "digest"    // the weekly summary
 )
 
@@ -23,5 +24,6 @@ func Moments() []string {
 	return []string{
 		MomentStarted, MomentPaused, MomentDone, string(OK), string(Changed), string(Failed), string(Refused), string(Unreachable), string(Cancelled),
 		string(Deferred), MomentRecovered, MomentLeftover, MomentMissed, MomentAttention, MomentSkipped, MomentTakeover, MomentDigest,
+		MomentDrift,
 	}
 }

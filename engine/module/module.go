@@ -76,7 +76,21 @@ type Spec struct {
 	// ExplicitFacts says that no change of the module has a fact only in its texts: see Change.Facts. The texts can then be
 	// reworded without making saved plans stale.
 	ExplicitFacts bool
+	// Purpose says whether the module's changes are drift.
+	Purpose Purpose
 }
+
+// Purpose is what the tasks of a module are for.
+type Purpose int
+
+const (
+	// State tasks declare what must be true. Their provable changes are drift.
+	State Purpose = iota
+	// Check tasks look or wait.
+	Check
+	// Procedure tasks are steps of work that is done at times, such as an upgrade.
+	Procedure
+)
 
 // Module is one built-in. Make it with Define.
 type Module interface {

@@ -36,7 +36,7 @@ func Recipients(all []Target, moment string) []Target {
 
 // wants reports whether t hears of a moment. Moments that must not go unnoticed go with failures unless a target asks for them.
 func wants(all []Target, t Target, moment string) bool {
-	if !routed(all, moment) && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention}, moment) {
+	if !routed(all, moment) && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention, event.MomentDrift}, moment) {
 		moment = string(event.Failed)
 	}
 	return slices.Contains(t.On, moment)

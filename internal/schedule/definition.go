@@ -12,6 +12,9 @@ import (
 // Terms say what a firing does: runbook, cluster and arguments. An approval is for these.
 func (s Schedule) Terms() string {
 	text := s.Runbook
+	if s.Drift {
+		text = "drift of " + text
+	}
 	if s.Cluster != "" {
 		text += " on " + s.Cluster
 	}
@@ -33,6 +36,9 @@ func (s Schedule) definition() string {
 	parts := []string{s.Terms(), s.timing()}
 	if s.Window > 0 {
 		parts = append(parts, "window "+s.Window.String())
+	}
+	if s.Undeclared {
+		parts = append(parts, "with undeclared objects")
 	}
 	if s.CatchUp {
 		parts = append(parts, "caught up if missed")

@@ -13,6 +13,8 @@ type Schedule struct {
 	Cluster       string   // "" if the runbook works on hosts alone
 	Arguments     []string // NAME=VALUE
 	Enabled       bool
+	// Drift compares instead of applying. Undeclared makes that include the objects that no task declares.
+	Drift, Undeclared bool
 
 	Cron     string
 	Location *time.Location

@@ -21,7 +21,7 @@ func (s *Scheduler) edit(ctx context.Context, name string, change func(sch sched
 	defer st.close()
 	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
 		err := change(sch, b.Entry(name), now)
-		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now}
+		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now, Found: driftOf(b, sch)}
 		return err
 	})
 	return status, err
@@ -101,7 +101,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if err != nil {
 		return err
 	}
-	if !s.site.AutoApprove && s.c.Prompter == nil {
+	if !s.site.AutoApprove && s.c.Prompter == nil && !sch.Drift {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	w := s.worker(sch, signals)

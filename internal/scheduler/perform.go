@@ -61,7 +61,7 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 			e.Claim.Expires, e.Claim.Failure = now, w.c.Secrets.Redact(transport.Explain(failure))
 		}))
 	}
-	if o.Succeeded() {
+	if o.Succeeded() && !w.sch.Drift {
 		o.Versions = w.fingerprint(ctx)
 	}
 	o.Reason = w.c.Secrets.Redact(o.Reason)
@@ -74,6 +74,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		o.Ended = now
 		if e.Settle(o); report {
 			post(w.outcome(o, moment))
+		}
+		if w.found != nil {
+			w.storeDrift(b, o.Due, now, post)
 		}
 		return nil
 	})
@@ -96,7 +99,7 @@ func (w *worker) request(claim schedule.Claim) controller.Request {
 
 // run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
 func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
-	o.Firing = claim.Firing
+	o.Firing, w.found = claim.Firing, nil
 	r := w.request(claim)
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
@@ -132,6 +135,10 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			return o, moment, nil
 		}
 		w.ping(ctx, notify.PingStart, w.sch.Terms())
+	}
+	if w.sch.Drift {
+		o, err = w.compare(ctx, claim)
+		return o, "", err
 	}
 	r.Tested = w.tested
 	o.Run, err = w.c.Apply(ctx, r, w.signals)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -26,6 +27,8 @@ type Status struct {
 	Resuming string
 	// Asks is what its run waits for; "" if that has no open question.
 	Asks string
+	// Found is what a drift schedule has found; nil before its first firing.
+	Found *drift.State
 	// Err is why the state is not known.
 	Err error
 }
@@ -53,6 +56,7 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 				if status.Err, status.Undelivered = err, undelivered; err != nil {
 					continue
 				}
+				status.Found = driftOf(b, status.Schedule)
 				e := b.Entry(status.Name)
 				record := s.openRun(ctx, status.Schedule, e, now)
 				if o, ok := resumedEnd(record); ok {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -30,6 +31,8 @@ type worker struct {
 	needsSweep bool
 	// restarting says that the run has ordered a restart of this machine.
 	restarting bool
+	// found is the comparison of the claim at hand; nil if there is none.
+	found *drift.Report
 }
 
 // worker connects to nothing yet. Its board must be closed.
@@ -117,7 +120,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
 				w.ask(b.Entry(w.sch.Name).Question, post)
-			} else if d.Action == schedule.Drop {
+			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
 				post(w.outcome(d.Outcome, ""))
 			}
 			return nil

@@ -34,6 +34,7 @@ func cephKeys() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_keys", Summary: "Report Ceph keys of the old cipher, and rotate those of its daemons on request", Doc: keysDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[keysArgs, cephOut]{
 		Probes: func(t module.Target, _ keysArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args keysArgs) ([]module.Change, error) {

@@ -29,6 +29,7 @@ func cephUpgradeDaemons() module.Module {
 		Name: "ceph_upgrade_daemons", Summary: "Restart Ceph's daemons on the newly installed release, in order", Doc: upgradeDaemonsDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[upgradeDaemonsArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradeDaemonsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {

@@ -19,6 +19,7 @@ func cephUpgradeFinish() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_upgrade_finish", Summary: "Require Ceph's new release of all OSDs, once every daemon runs it", Doc: upgradeFinishDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[upgradeArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {

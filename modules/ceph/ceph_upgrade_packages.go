@@ -40,6 +40,7 @@ func cephUpgradePackages() module.Module {
 		Name: string(cephRelease), Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
 		PinsPackages:  true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[upgradePackagesArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradePackagesArgs) []module.Probe {
 			list := probes(t)

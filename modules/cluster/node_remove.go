@@ -49,6 +49,7 @@ func nodeRemove() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_remove", Summary: "Remove a permanently powered-off node and its leftovers from the cluster", Doc: nodeRemoveDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[nodeRemoveArgs, nodeRemoveOut]{
 		Probes: func(t module.Target, a nodeRemoveArgs) []module.Probe {
 			return slices.DeleteFunc(probes(t), func(p module.Probe) bool { return p.Host == a.Node })

@@ -88,6 +88,7 @@ func preflight(now func() time.Time) module.Module {
 		Name: "preflight", Summary: "Check everything that forming or running a cluster needs, without changing anything",
 		Doc: preflightDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[preflightArgs, preflightOut]{
 		Probes: func(t module.Target, _ preflightArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args preflightArgs) ([]module.Change, error) {

@@ -105,6 +105,7 @@ func migrate() module.Module {
 	return module.Define(module.Spec{
 		Name: "migrate", Summary: "Move guests to another node", Doc: migrateDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[migrateArgs, migrateOut]{
 		Probes: func(t module.Target, _ migrateArgs) []module.Probe { return probes(t) },
 		Plan:   planMigrate,

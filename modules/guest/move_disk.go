@@ -52,6 +52,7 @@ func moveDisk() module.Module {
 	return module.Define(module.Spec{
 		Name: "move_disk", Summary: "Move a guest's disk to another storage", Doc: moveDiskDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[moveDiskArgs, moveDiskOut]{
 		Probes: func(t module.Target, _ moveDiskArgs) []module.Probe { return probes(t) },
 		Plan:   planMoveDisk,

@@ -75,6 +75,7 @@ func failoverDrill(turns *turns) module.Module {
 	return module.Define(module.Spec{
 		Name: "failover_drill", Summary: "Cut a node off, and measure how soon its HA guests run elsewhere", Doc: failoverDrillDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[failoverDrillArgs, failoverDrillOut]{
 		Plan: func(ctx context.Context, t module.Target, args failoverDrillArgs) ([]module.Change, error) {
 			return planDrill(ctx, t, args, turns)

@@ -58,6 +58,7 @@ func fenceDevice(turns *turns) module.Module {
 		Name: "fence_device", Summary: "Check a node's management controller, or switch its power", Doc: fenceDeviceDoc, Scope: module.PerHost, Risk: module.RiskDestructive,
 		MayBeAway:     true,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[fenceDeviceArgs, fenceDeviceOut]{
 		Plan: func(ctx context.Context, t module.Target, args fenceDeviceArgs) ([]module.Change, error) {
 			return planFence(ctx, t, args, turns)

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed ha_group.md
@@ -55,7 +56,7 @@ type haGroupOut struct {
 }
 
 func haGroup() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "ha_group", Summary: "Choose the nodes on which HA guests run", Doc: haGroupDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
@@ -73,6 +74,7 @@ func haGroup() module.Module {
 			return haGroupOut{Kind: "group", Resources: w.inGroup(args.Name)}, nil
 		},
 	})
+	return reconcile.Listed(m, haGroupArgs.declares, listGroups)
 }
 
 // ValidateTask checks the task's name where it is that of the group.

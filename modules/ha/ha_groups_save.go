@@ -26,6 +26,7 @@ func haGroupsSave() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_groups_save", Summary: "Save the HA groups before Proxmox VE 9 converts them to rules", Doc: groupsSaveDoc, Scope: module.PerCluster, Serves: true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[struct{}, struct{}]{
 		Probes: func(t module.Target, _ struct{}) []module.Probe { return conversionProbes(t) },
 		Plan:   planGroupsSave,

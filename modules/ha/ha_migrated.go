@@ -30,6 +30,7 @@ func haMigrated() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_migrated", Summary: "Wait until Proxmox VE 9 has converted the HA groups, and compare the rules with them", Doc: migratedDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[migratedArgs, struct{}]{
 		Probes: func(t module.Target, _ migratedArgs) []module.Probe { return conversionProbes(t) },
 		Plan:   planMigrated,

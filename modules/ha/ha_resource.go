@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed ha_resource.md
@@ -48,7 +49,7 @@ type haResourceOut struct {
 }
 
 func haResource() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "ha_resource", Summary: "Put guests under high availability", Doc: haResourceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haResourceArgs, haResourceOut]{
@@ -81,6 +82,7 @@ func haResource() module.Module {
 			return out, nil
 		},
 	})
+	return reconcile.Listed(m, haResourceArgs.declares, listResources)
 }
 
 // resources decides what to do for each guest.

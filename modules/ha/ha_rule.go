@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed ha_rule.md
@@ -65,7 +66,7 @@ type haRuleOut struct {
 }
 
 func haRule() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "ha_rule", Summary: "Keep guests under high availability on nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
@@ -105,6 +106,7 @@ func haRule() module.Module {
 			return haRuleOut{Resources: r.Resources}, nil
 		},
 	})
+	return reconcile.Listed(m, haRuleArgs.declares, listRules)
 }
 
 // ValidateTask checks the task's name where it is that of the rule.

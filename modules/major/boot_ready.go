@@ -31,6 +31,7 @@ func bootReady() module.Module {
 	return module.Define(module.Spec{
 		Name: "boot_ready", Summary: "Check that a node will come back from its next restart, and repair what is safe to repair", Doc: bootReadyDoc, Serves: true,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[bootReadyArgs, struct{}]{Plan: planBootReady})
 }
 

@@ -22,6 +22,7 @@ func majorCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: "major_check", Summary: "Find what blocks the upgrade to Proxmox VE 9, on all nodes", Doc: checkDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[checkArgs, struct{}]{Probes: surveyProbes[checkArgs], Plan: planCheck})
 }
 

@@ -59,6 +59,7 @@ func networkCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: "network_check", Summary: "Measure the links between the nodes for a while, and check bonds and MTU, without changing anything", Doc: networkCheckDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[networkCheckArgs, networkCheckOut]{
 		Probes: func(t module.Target, _ networkCheckArgs) []module.Probe {
 			var list []module.Probe

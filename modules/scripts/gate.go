@@ -45,6 +45,7 @@ func newGate() module.Module {
 	return module.Define(module.Spec{
 		Name: "gate", Summary: "Ask a Lua script whether the run may continue", Doc: gateDoc,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[gateArgs, struct{}]{Plan: planGate})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed replication.md
@@ -80,7 +81,7 @@ type replicationOut struct {
 }
 
 func replication() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "replication", Summary: "Keep a copy of a guest's disks on another node", Doc: replicationDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[replicationArgs, replicationOut]{
@@ -88,6 +89,7 @@ func replication() module.Module {
 		Plan:   planReplication,
 		Read:   readReplication,
 	})
+	return reconcile.Listed(m, replicationArgs.declares, listReplication)
 }
 
 func (a *replicationArgs) gate() string {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed storage.md
@@ -27,7 +28,7 @@ type storageOut struct {
 }
 
 func storageModule() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "storage", Summary: "Declare a storage of the cluster, and verify that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[storageArgs, storageOut]{
@@ -35,6 +36,7 @@ func storageModule() module.Module {
 		Plan:   planStorage,
 		Read:   readStorage,
 	})
+	return reconcile.Listed(m, storageArgs.declares, listStorages)
 }
 
 // ValidateTask checks the task's name where it is that of the storage.

@@ -22,6 +22,7 @@ func newAssert() module.Module {
 	return module.Define(module.Spec{
 		Name: "assert", Summary: "Refuse to continue unless conditions hold", Doc: assertDoc,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[assertArgs, struct{}]{Plan: planAssert})
 }
 

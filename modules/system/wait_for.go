@@ -53,6 +53,7 @@ func newWaitFor() module.Module {
 	return module.Define(module.Spec{
 		Name: "wait_for", Summary: "Wait until a port, path, service or command meets a condition", Doc: waitForDoc,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[waitForArgs, struct{}]{
 		Probes: func(t module.Target, a waitForArgs) []module.Probe { return probesOf(t, reads(a.looks())...) },
 		Plan:   planWaitFor,

@@ -128,6 +128,7 @@ func drain(ownBootID, ownMachine func() string) module.Module {
 		Name: "drain", Summary: "Take a node out of service, migrate its running guests and verify that each arrived", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)
 }
 

@@ -35,6 +35,7 @@ func guestsRunning() module.Module {
 		Name: "guests_running", Summary: "Check that the guests running at the start of the run still run; restart those that the run stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
 		Plan: func(ctx context.Context, t module.Target, args guestsRunningArgs) ([]module.Change, error) {
 			if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "drain" }) {

@@ -48,6 +48,7 @@ func handover() module.Module {
 		Name: handoverModule, Summary: "Verify that the cluster can do without a drained node, and wait while a person works on it", Doc: handoverDoc,
 		Risk:          module.RiskDisruptive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[handoverArgs, struct{}]{Plan: planHandover})
 }
 

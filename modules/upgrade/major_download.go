@@ -64,6 +64,7 @@ func majorDownload() module.Module {
 		Name: "major_download", Summary: "Simulate, check and download the upgrade to Proxmox VE 9, without changing the node's sources", Doc: majorDownloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[MajorArgs, struct{}]{
 		Probes: func(t module.Target, _ MajorArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorDownload,

@@ -36,6 +36,7 @@ func majorInstall() module.Module {
 		Name: string(majorUpgrade), Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
 		PinsPackages:  true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[majorInstallArgs, struct{}]{
 		Probes: func(t module.Target, _ majorInstallArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorInstall,

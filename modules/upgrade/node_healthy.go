@@ -61,6 +61,7 @@ func nodeHealthy() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_healthy", Summary: "Wait until a node is a healthy member of its cluster again", Doc: nodeHealthyDoc, Serves: true,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {

@@ -33,6 +33,7 @@ func packagesDownload() module.Module {
 		Name: "packages_download", Summary: "Fetch the package lists and the packages of an upgrade, and install nothing", Doc: downloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[downloadArgs, downloadOut]{
 		Probes: func(t module.Target, _ downloadArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planDownload,

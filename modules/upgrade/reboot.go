@@ -71,6 +71,7 @@ func reboot(ownBootID func() string) module.Module {
 	return module.Define(module.Spec{
 		Name: "reboot", Summary: "Restart a node once if needed and if the cluster tolerates it, and wait for it to return", Doc: rebootDoc, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[rebootArgs, rebootOut]{
 		Probes: func(t module.Target, args rebootArgs) []module.Probe {
 			host := t.Host().Name

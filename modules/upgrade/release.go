@@ -39,6 +39,7 @@ func release() module.Module {
 		Name: "release", Summary: "Return a drained node to service: Ceph, HA, stopped guests, and guests that migrate back", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[releaseArgs, releaseOut]{Plan: planRelease, Read: readRelease})
 }
 

@@ -70,6 +70,7 @@ func upgradePackages() module.Module {
 		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
 		PinsPackages:  true,
 		ExplicitFacts: true,
+		Purpose:       module.Procedure,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planUpgrade,

@@ -42,6 +42,7 @@ func upgradeCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: checkModule, Summary: "Check, before any node is drained, that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
+		Purpose:       module.Check,
 	}, module.Funcs[upgradeCheckArgs, struct{}]{
 		Probes: func(t module.Target, a upgradeCheckArgs) []module.Probe {
 			if a.Final {

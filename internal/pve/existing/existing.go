@@ -30,23 +30,49 @@ const readsAtOnce = 8
 // List asks the modules that are an object.Source: PerHost ones on each node, others on the first. The listings are in
 // the order of the modules, then of the nodes.
 func List(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
+	return ask(ctx, modules, nodes, sourceOf)
+}
+
+// All is List with the modules that are an object.Lister too.
+func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
+	return ask(ctx, modules, nodes, func(m module.Module) source {
+		lister, ok := m.(object.Lister)
+		if !ok {
+			return sourceOf(m)
+		}
+		return func(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error) {
+			ids, err := lister.IDs(ctx, node, conn)
+			return []object.Declared{{IDs: ids}}, err
+		}
+	})
+}
+
+type source func(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error)
+
+func sourceOf(m module.Module) source {
+	if s, ok := m.(object.Source); ok {
+		return s.Existing
+	}
+	return nil
+}
+
+func ask(ctx context.Context, modules []module.Module, nodes []Node, of func(module.Module) source) []Listing {
 	type question struct {
-		source object.Source
-		conn   transport.Conn
+		read source
+		conn transport.Conn
 		Listing
 	}
 	var questions []question
 	for _, m := range modules {
-		source, lists := m.(object.Source)
-		perHost := m.Spec().Scope == module.PerHost
+		read, perHost := of(m), m.Spec().Scope == module.PerHost
 		for i, n := range nodes {
-			if lists && (perHost || i == 0) {
-				questions = append(questions, question{source, n.Conn, Listing{Module: m.Spec().Name, Node: n.Name, PerHost: perHost}})
+			if read != nil && (perHost || i == 0) {
+				questions = append(questions, question{read, n.Conn, Listing{Module: m.Spec().Name, Node: n.Name, PerHost: perHost}})
 			}
 		}
 	}
 	return iter.Mapper[question, Listing]{MaxGoroutines: readsAtOnce}.Map(questions, func(q *question) Listing {
-		q.Tasks, q.Err = q.source.Existing(ctx, q.Node, transport.ReadOnly(q.conn))
+		q.Tasks, q.Err = q.read(ctx, q.Node, transport.ReadOnly(q.conn))
 		return q.Listing
 	})
 }

@@ -19,6 +19,11 @@ type Source interface {
 	Existing(ctx context.Context, node string, conn transport.Conn) ([]Declared, error)
 }
 
+// Lister is a module that can name its objects for drift, but does not write their tasks.
+type Lister interface {
+	IDs(ctx context.Context, node string, conn transport.Conn) ([]string, error)
+}
+
 // Declared is the task that declares existing objects as they are.
 type Declared struct {
 	// Name suggests the task's name. It may be taken, or be no valid name.

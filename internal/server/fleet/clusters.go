@@ -22,8 +22,32 @@ func (f *Fleet) Clusters() []Cluster {
 	all := []Cluster{}
 	for _, s := range f.sites.list() {
 		s.mu.Lock()
-		all = append(all, s.clusters...)
+		for _, c := range s.clusters {
+			c.Drift = driftOf(c.Name, s.schedules)
+			all = append(all, c)
+		}
 		s.mu.Unlock()
+	}
+	return all
+}
+
+// driftOf gives what was read from the board, where it is stored without secrets.
+func driftOf(cluster string, schedules []scheduleState) (all []Drift) {
+	for _, s := range schedules {
+		found := s.Found
+		if found == nil || s.Cluster != cluster {
+			continue
+		}
+		d := Drift{
+			Schedule: s.Name, Runbook: s.Runbook, Status: "ok", Summary: found.Summary(), Count: found.Count(), Checked: found.Checked,
+			Complete: found.Complete, Differences: found.Differences, Unknown: found.Unknown, Caveats: found.Caveats,
+		}
+		if d.Count > 0 {
+			d.Status = "drift"
+		} else if found.Unknowns > 0 {
+			d.Status = "unknown"
+		}
+		all = append(all, d)
 	}
 	return all
 }

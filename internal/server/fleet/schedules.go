@@ -59,7 +59,7 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 	v := Schedule{
 		Site: s.info.Name, Name: state.Name, Runbook: state.Runbook, Cluster: state.Cluster, Cron: state.Cron, Timezone: state.Location.String(),
 		Read: state.read, ResumedBy: state.ResumedBy, Question: state.Question, History: slices.Clone(state.History),
-		Conflict: state.Conflict,
+		Conflict: state.Conflict, Drift: state.Drift,
 	}
 	slices.Reverse(v.History)
 	for _, item := range state.Undelivered {
@@ -95,7 +95,7 @@ func (s *site) setSchedule(reading scheduleState) {
 		}
 		if state.Err = reading.Err; state.Err == nil {
 			state.Entry, state.Now, state.read = reading.Entry, reading.Now, reading.read
-			state.Undelivered, state.Resuming = reading.Undelivered, reading.Resuming
+			state.Undelivered, state.Resuming, state.Found = reading.Undelivered, reading.Resuming, reading.Found
 		}
 	}
 }

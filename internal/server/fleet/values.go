@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/report"
@@ -74,8 +75,27 @@ type Cluster struct {
 	Report *health.Report `json:"report,omitempty"`
 	// Left are the temporary changes that runs have in place.
 	Left []event.Pending `json:"left,omitempty"`
+	// Drift is what its drift schedules have found.
+	Drift []Drift `json:"drift,omitempty"`
 	// Latest is the result of the last attempt, even if no node answered.
 	Latest report.Cluster `json:"-"`
+}
+
+// Drift is the last comparison of a schedule.
+type Drift struct {
+	Schedule string `json:"schedule"`
+	Runbook  string `json:"runbook"`
+	// Status is drift, unknown (parts could not be compared) or ok. Count includes the differences that are not listed.
+	Status  string `json:"status"`
+	Summary string `json:"summary"`
+	Count   int    `json:"count"`
+	// Checked is the time of the comparison, and Complete that of the last one in which nothing was unknown.
+	Checked     time.Time       `json:"checked"`
+	Complete    time.Time       `json:"complete,omitzero"`
+	Differences []drift.Known   `json:"differences,omitempty"`
+	Unknown     []drift.Unknown `json:"unknown,omitempty"`
+	// Caveats name what may declare objects that are listed as undeclared.
+	Caveats []string `json:"caveats,omitempty"`
 }
 
 // Run is one line of the list of runs.
@@ -243,6 +263,8 @@ type Schedule struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Cron     string `json:"cron"`
 	Timezone string `json:"timezone"`
+	// Drift says that it compares, and changes nothing.
+	Drift bool `json:"drift,omitempty"`
 	// State is unknown, running, interrupted, disabled, paused, overdue, blocked, waiting, approved, rejected or idle.
 	State  string    `json:"state"`
 	Detail string    `json:"detail,omitempty"`

@@ -8,13 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/internal/report"
 )
 
 func templateFuncs(a assets) template.FuncMap {
 	return template.FuncMap{
 		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
-		"count": report.Count, "duration": report.Duration, "clean": report.Clean,
+		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t, time.Now()) },

@@ -1,0 +1,169 @@
+// Package drift decides, from plans and listings, how a cluster differs from the files, and what is new since the last
+// look. It makes no calls.
+package drift
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// Report is the result of one comparison. It holds no secret.
+type Report struct {
+	Time time.Time `json:"time"`
+	// Runbooks were compared, with Tasks tasks that declare a state.
+	Runbooks []string `json:"runbooks,omitempty"`
+	Tasks    int      `json:"tasks"`
+	// LeftOut says which runbooks and tasks were not compared, and why.
+	LeftOut     []string     `json:"left_out,omitempty"`
+	Differences []Difference `json:"differences,omitempty"`
+	Unknown     []Unknown    `json:"unknown,omitempty"`
+	// Caveats name what may declare objects that are listed as undeclared.
+	Caveats []string `json:"caveats,omitempty"`
+}
+
+// Kind is the way in which something differs.
+type Kind string
+
+// The kinds.
+const (
+	Changed    Kind = "changed"
+	Missing    Kind = "missing"
+	Unwanted   Kind = "unwanted" // it exists, and a task declares it absent
+	Undeclared Kind = "undeclared"
+)
+
+// Place is where a finding belongs.
+type Place struct {
+	Cluster string `json:"cluster,omitempty"`
+	// Task is RUNBOOK/NAME; "" for undeclared objects. Item is its key of for_each.
+	Task   string `json:"task,omitempty"`
+	Item   string `json:"item,omitempty"`
+	Module string `json:"module,omitempty"`
+	// Host is "" for what concerns a whole cluster.
+	Host string `json:"host,omitempty"`
+}
+
+// Difference is one field that differs, or a whole object.
+type Difference struct {
+	Place
+	Kind   Kind   `json:"kind"`
+	Object string `json:"object"`
+	// Fix is what apply would do; "" for an undeclared object.
+	Fix string `json:"fix,omitempty"`
+	// Declared and Found are the values of Field; "" is not set.
+	Field    string `json:"field,omitempty"`
+	Declared string `json:"declared,omitempty"`
+	Found    string `json:"found,omitempty"`
+}
+
+// Unknown is something that could not be compared.
+type Unknown struct {
+	Place
+	Reason string `json:"reason"`
+	// Status is unreachable, refused, failed or deferred.
+	Status string `json:"status"`
+}
+
+// Label names a place for people.
+func (p Place) Label() string {
+	if p == (Place{}) {
+		return "everything"
+	}
+	text := cmp.Or(p.Task, strings.TrimSpace("undeclared objects "+parenthesized(p.Module)))
+	if p.Item != "" {
+		text += "[" + p.Item + "]"
+	}
+	if p.Host != "" {
+		text += " on " + p.Host
+	}
+	return text
+}
+
+func parenthesized(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "(" + text + ")"
+}
+
+// covers reports whether what is unknown at p includes another place.
+func (p Place) covers(other Place) bool {
+	within := func(whole, part string) bool { return whole == "" || whole == part }
+	return p.Task == other.Task && within(p.Module, other.Module) && within(p.Item, other.Item) &&
+		(other.Host == "" || within(p.Host, other.Host))
+}
+
+// Subject names the object, with its host.
+func (d Difference) Subject() string {
+	if d.Host == "" || d.Kind == Undeclared {
+		return d.Object
+	}
+	return d.Object + " on " + d.Host
+}
+
+// Text is the difference in one line.
+func (d Difference) Text() string {
+	switch {
+	case d.Hidden():
+		return fmt.Sprintf("%s: %s differs", d.Subject(), d.Field)
+	case d.Field != "":
+		return fmt.Sprintf("%s: %s is %s, declared %s", d.Subject(), d.Field, Quote(d.Found), Quote(d.Declared))
+	case d.Kind == Undeclared:
+		return d.Subject() + " exists, and no task declares it"
+	}
+	return fmt.Sprintf("%s: %s; apply would %s", d.Subject(), d.Kind, d.Fix)
+}
+
+// Hidden reports whether the values are secret.
+func (d Difference) Hidden() bool { return d.Declared == secret.Masked && d.Found == secret.Masked }
+
+// Quote shows a value in one line.
+func Quote(value string) string {
+	if value == "" {
+		return "not set"
+	}
+	return fmt.Sprintf("%q", value)
+}
+
+// ExitCode is that of pxrun drift. A difference counts before what is unknown.
+func (r *Report) ExitCode() int {
+	has := func(status string) bool {
+		return slices.ContainsFunc(r.Unknown, func(u Unknown) bool { return u.Status == status })
+	}
+	switch {
+	case len(r.Differences) > 0:
+		return engine.ExitChanges
+	case has(unreachable):
+		return engine.ExitUnreachable
+	case has(refused):
+		return engine.ExitRefused
+	case len(r.Unknown) > 0:
+		return engine.ExitFailed
+	}
+	return engine.ExitDone
+}
+
+// Summary is the verdict in a few words.
+func (r *Report) Summary() string { return summary(len(r.Differences), len(r.Unknown)) }
+
+func summary(differences, unknown int) string {
+	found := fmt.Sprintf("%d differences", differences)
+	if differences == 1 {
+		found = "1 difference"
+	}
+	switch {
+	case differences > 0 && unknown > 0:
+		return fmt.Sprintf("%s, %d unknown", found, unknown)
+	case differences > 0:
+		return found
+	case unknown > 0:
+		return fmt.Sprintf("%d unknown", unknown)
+	}
+	return "no drift"
+}

@@ -1,0 +1,120 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/drift"
+)
+
+// Drift writes a comparison: the differences by task, what is undeclared, what is unknown, and the verdict.
+func Drift(w io.Writer, r *drift.Report, l Look) error {
+	v := &driftView{Look: l}
+	var last drift.Difference
+	for _, d := range r.Differences {
+		v.difference(d, last)
+		last = d
+	}
+	v.list("These may declare some of the undeclared objects:", r.Caveats)
+	v.unknown(r.Unknown)
+	v.list("Not compared:", r.LeftOut)
+	status, verdict := event.OK, "No drift"
+	switch {
+	case len(r.Differences) > 0:
+		status, verdict = event.Changed, "Drift: "+r.Summary()
+	case len(r.Unknown) > 0:
+		status, verdict = event.Failed, "Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared"
+	}
+	v.heading(l.Title(verdict+".", status))
+	if len(r.Runbooks) > 0 {
+		v.text(2, dim, fmt.Sprintf("Compared %s of %s. Nothing was changed.", Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", ")))
+	}
+	_, err := io.WriteString(w, strings.Join(v.lines, "\n")+"\n")
+	return err
+}
+
+type driftView struct {
+	Look
+	lines []string
+}
+
+func (v *driftView) heading(text string) {
+	if len(v.lines) > 0 {
+		v.lines = append(v.lines, "")
+	}
+	v.lines = append(v.lines, text)
+}
+
+func (v *driftView) text(indent int, r role, text string) {
+	for _, line := range wrap(Clean(text), v.Width-indent) {
+		v.lines = append(v.lines, strings.Repeat(" ", indent)+v.paint(r, line))
+	}
+}
+
+func (v *driftView) list(title string, items []string) {
+	if len(items) > 0 {
+		v.heading(v.paint(dim, title))
+	}
+	for _, item := range items {
+		v.text(2, dim, item)
+	}
+}
+
+// difference leaves out the headings that it shares with the one before.
+func (v *driftView) difference(d, last drift.Difference) {
+	if d.Kind == drift.Undeclared {
+		if last.Kind != d.Kind || last.Cluster != d.Cluster {
+			v.heading(v.paint(strong, "Undeclared in cluster "+d.Cluster))
+		}
+		v.text(2, plain, d.Object)
+		return
+	}
+	if d.Place != last.Place {
+		v.heading(v.paint(strong, Clean(d.Label())) + "  " + v.paint(dim, d.Module))
+	}
+	switch {
+	case d.Field == "":
+		v.text(2, caution, fmt.Sprintf("%s: %s", d.Object, d.Kind))
+		v.text(4, dim, "apply would "+d.Fix)
+		return
+	case d.Place != last.Place || d.Object != last.Object:
+		v.text(2, caution, fmt.Sprintf("%s: %s", d.Object, d.Kind))
+	}
+	switch {
+	case d.Hidden():
+		v.text(4, plain, d.Field+": differs; the values are secret")
+	case strings.Contains(d.Declared+d.Found, "\n"):
+		v.text(4, plain, d.Field+" (- declared, + found)")
+		for _, line := range v.textDiff(d.Declared, d.Found) {
+			v.lines = append(v.lines, "      "+line)
+		}
+	default:
+		v.text(4, plain, d.Field)
+		for _, side := range [][2]string{{"declared", d.Declared}, {"found   ", d.Found}} {
+			v.lines = append(v.lines, hang("      "+v.paint(dim, side[0])+"  "+drift.Quote(side[1]), v.Width, 16)...)
+		}
+	}
+}
+
+// unknown names each reason once, with its places.
+func (v *driftView) unknown(all []drift.Unknown) {
+	var reasons []string
+	places := map[string][]string{}
+	for _, u := range all {
+		reasons, places[u.Reason] = appendNew(reasons, u.Reason), append(places[u.Reason], u.Label())
+	}
+	if len(reasons) > 0 {
+		v.heading(v.paint(strong, "Unknown"))
+	}
+	const few = 6
+	for _, reason := range reasons {
+		names := places[reason]
+		if len(names) > few {
+			names = append(names[:few], fmt.Sprintf("and %d more", len(names)-few))
+		}
+		v.text(2, bad, strings.Join(names, ", "))
+		v.text(4, plain, reason)
+	}
+}
