@@ -52,7 +52,7 @@ func announceOwn(c *module.Course, own rolling.Own, r module.Roll) {
 	if own.Container { // HA or the release of any node may move it
 		c.Restarts = fmt.Sprintf("ct %d", own.Guest)
 	}
-	if !slices.Contains(c.Order, own.Node) {
+	if h.CleanUp || !slices.Contains(c.Order, own.Node) {
 		return
 	}
 	var note string
