@@ -141,7 +141,14 @@ func planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []modul
 		if !t.Selected(name) {
 			continue
 		}
-		more, err := planNode(ctx, t, a, name)
+		n, err := plannedNode(ctx, t, name)
+		if err != nil {
+			return nil, err
+		}
+		more, err := n.planACME(ctx, t, a)
+		if err == nil {
+			more, err = n.writable(more)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -185,12 +192,8 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 	return nil
 }
 
-func planNode(ctx context.Context, t module.Target, a acmeArgs, name string) (changes []module.Change, err error) {
-	n, err := plannedNode(ctx, t, name)
-	if err != nil {
-		return nil, err
-	}
-	want := newACME(a.Account, a.Domains[name], a.defaultPlugin())
+func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []module.Change, err error) {
+	want := newACME(a.Account, a.Domains[n.name], a.defaultPlugin())
 	if a.Ensure == "absent" || len(want.domains) == 0 {
 		if len(n.acme.domains) > 0 {
 			changes = append(changes, n.domainsChange(acmeConfig{}, false))
@@ -224,10 +227,10 @@ func planNode(ctx context.Context, t module.Target, a acmeArgs, name string) (ch
 	case !n.custom.hasKey(n.key):
 		why = "the key of its certificate is missing"
 	case !n.serves(n.custom, a.Allow):
-		return append(changes, n.restartChange("acme_restart/"+name, n.custom, a.Allow)), nil
+		return append(changes, n.restartChange("acme_restart/"+n.name, n.custom, a.Allow)), nil
 	default:
 		if end := n.custom[0].NotAfter; module.WallTime(t).After(end) {
-			t.Warn(name, fmt.Sprintf("%s expired on %s: see why the node's task acmerenew fails", n.custom, day(end)))
+			t.Warn(n.name, fmt.Sprintf("%s expired on %s: see why the node's task acmerenew fails", n.custom, day(end)))
 		}
 		return changes, nil
 	}

@@ -81,7 +81,7 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 		return nil, err
 	}
 	if a.Ensure == "absent" {
-		return n.planRemoval(a.Allow), nil
+		return n.writable(n.planRemoval(a.Allow))
 	}
 	want, err := parseChain(a.Chain)
 	if err != nil {
@@ -122,7 +122,7 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 	if c.After = after; !n.hasCustom {
 		c.Action = module.Create
 	}
-	return []module.Change{c}, nil
+	return n.writable([]module.Change{c})
 }
 
 // keyFor returns the key to upload with a chain. It is empty if the node's is to be used.

@@ -33,7 +33,11 @@ type files struct {
 	acme      acmeConfig
 	// outdated is the fingerprint of a certificate that an order has still to replace: see outdatedFile.
 	outdated string
+	// readOnly says that the node through which they were read has no quorum.
+	readOnly bool
 }
+
+var notQuorate = regexp.MustCompile(`"quorate":\s*0`)
 
 func command(argv ...string) transport.Command { return transport.Command{Argv: argv} }
 
@@ -55,6 +59,7 @@ func readFiles(ctx context.Context, conn transport.Conn, node string) (f files, 
 		}
 	}
 	f.hasCustom, f.acme, f.outdated = rs[1].Exit == 0, parseACME(rs[3].Out()), rs[4].Out()
+	f.readOnly = notQuorate.Match(rs[0].Stdout)
 	f.custom, _ = parseChain(rs[1].Out()) // a damaged file is replaced like any other
 	f.own, _ = parseChain(rs[2].Out())
 	return f, nil
@@ -148,6 +153,16 @@ func earlier(t module.Target, id string) *module.Change {
 		}
 	}
 	return nil
+}
+
+// writable refuses changes on a node without quorum, where Proxmox VE even reports a failed deletion as done.
+func (n *node) writable(changes []module.Change) ([]module.Change, error) {
+	if len(changes) == 0 || !n.readOnly {
+		return changes, nil
+	}
+	r := n.refuse(flaw{"", "the node has no quorum, so /etc/pve is read-only", "a quorate node", "bring offline nodes back"})
+	r.Look = "pvecm status"
+	return nil, r
 }
 
 // onlyTask refuses a second task for the node's certificate: each run would undo the one with the other.
