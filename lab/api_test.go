@@ -261,3 +261,16 @@ func TestAPIIsReachedThroughSSH(t *testing.T) {
 	addFault(t, l, lab.Fault{Kind: "no-forwarding", Target: "pve1"})
 	c.expect("GET /version", "administratively prohibited")
 }
+
+func TestAPIGivesBackupJobsTheirTypes(t *testing.T) {
+	withAPI(t, func(t *testing.T, l *lab.Lab, c *apiClient) {
+		c.expect(`POST /cluster/backup {"id":"job","schedule":"03:00","vmid":"100","comment":"12","notes-template":"7","bwlimit":100,`+
+			`"quiet":1,"exclude-path":["/a","/b"],"fleecing":"storage=local,enabled=yes","prune-backups":"keep-last=3,keep-daily=2"}`, "200 OK")
+		c.expect("PUT /cluster/backup/job enabled=0", "200 OK")
+		c.expect("GET /cluster/backup/job", `{"bwlimit":100,"comment":"12","enabled":0,"exclude-path":["/a","/b"],`+
+			`"fleecing":{"enabled":"1","storage":"local"},"id":"job","notes-template":"7",`+
+			`"prune-backups":{"keep-daily":"2","keep-last":"3"},"quiet":1,"schedule":"03:00","type":"vzdump","vmid":"100"}`)
+		require.Contains(t, onNode(t, l, "pve1", "cat /etc/pve/jobs.cfg").out,
+			"\texclude-path /a\n\texclude-path /b\n\tfleecing 1,storage=local\n\tnotes-template 7\n\tprune-backups keep-daily=2,keep-last=3\n")
+	})
+}

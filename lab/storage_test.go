@@ -199,7 +199,7 @@ func TestBackups(t *testing.T) {
 	require.Contains(t, onNode(t, l, "pve1", "pvesh create /cluster/backup --id nightly --schedule 02:30 --storage nas --all 1").err, "Job 'nightly' already exists")
 	require.Contains(t, onNode(t, l, "pve1", "cat /etc/pve/jobs.cfg").out, "vzdump: nightly\n\tschedule */1\n\tenabled 1\n\tmode snapshot\n\tstorage nas\n\tvmid 100\n")
 	require.Contains(t, onNode(t, l, "pve1", "cat /var/lib/pve-manager/jobs/vzdump-nightly.json").out, `"state":"created"`)
-	require.Contains(t, onNode(t, l, "pve1", "pvesh set /cluster/backup/nope --mode stop").err, "id: No such job 'nope'")
+	require.Contains(t, onNode(t, l, "pve1", "pvesh set /cluster/backup/nope --mode stop").err, "no such vzdump job")
 	eventually(t, l, "the scheduler runs it", func() bool {
 		return strings.Contains(onNode(t, l, "pve1", "cat /var/lib/pve-manager/jobs/vzdump-nightly.json").out, `"msg":"OK"`)
 	})

@@ -34,7 +34,7 @@ func ReadSections(v *vfs.View, file string) (sections []Section, digest string, 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}
-	return parseSections(string(data), true), Digest(string(data)), nil
+	return parseSections(string(data), func(string) bool { return true }), Digest(string(data)), nil
 }
 
 // store answers the requests of a collection.

@@ -24,10 +24,12 @@ func (s Section) SetList(name string, list []string) {
 }
 
 // ParseSections reads a section config. Lines that belong to no section are skipped, as Proxmox does with a warning.
-func ParseSections(text string) []Section { return parseSections(text, false) }
+// The keys in arrays may be repeated; of any other key the last line wins.
+func ParseSections(text string, arrays ...string) []Section {
+	return parseSections(text, func(key string) bool { return slices.Contains(arrays, key) })
+}
 
-// parseSections makes an array of a repeated key if arrays is set. Otherwise the last line wins.
-func parseSections(text string, arrays bool) []Section {
+func parseSections(text string, isArray func(key string) bool) []Section {
 	var out []Section
 	open := false
 	for line := range strings.SplitSeq(text, "\n") {
@@ -40,7 +42,7 @@ func parseSections(text string, arrays bool) []Section {
 				continue
 			}
 			key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-			put(out[len(out)-1].Values, key, strings.TrimSpace(value), arrays)
+			put(out[len(out)-1].Values, key, strings.TrimSpace(value), isArray(key))
 		default:
 			kind, id, ok := strings.Cut(line, ":")
 			if open = ok; ok {

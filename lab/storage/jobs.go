@@ -23,7 +23,7 @@ const jobsFile = "/etc/pve/jobs.cfg"
 var backupOptions = map[string]pvetool.Option{
 	"vmid": {}, "node": {}, "all": {Kind: pvetool.Bool}, "stdexcludes": {Kind: pvetool.Bool}, "compress": {Check: oneOf("0", "1", "gzip", "lzo", "zstd")},
 	"pigz": {Kind: pvetool.Int}, "zstd": {Kind: pvetool.Int}, "quiet": {Kind: pvetool.Bool}, "mode": {Check: oneOf("snapshot", "suspend", "stop")},
-	"exclude": {}, "exclude-path": {}, "mailto": {}, "mailnotification": {Check: oneOf("always", "failure")}, "tmpdir": {}, "dumpdir": {}, "script": {},
+	"exclude": {}, "exclude-path": {Array: true}, "mailto": {}, "mailnotification": {Check: oneOf("always", "failure")}, "tmpdir": {}, "dumpdir": {}, "script": {},
 	"storage": {}, "bwlimit": {Kind: pvetool.Int}, "ionice": {Kind: pvetool.Int}, "performance": {}, "lockwait": {Kind: pvetool.Int}, "stopwait": {Kind: pvetool.Int},
 	"prune-backups": {}, "remove": {Kind: pvetool.Bool}, "pool": {}, "notes-template": {}, "protected": {Kind: pvetool.Bool}, "fleecing": {},
 	"notification-mode": {Check: oneOf("auto", "legacy-sendmail", "notification-system")}, "pbs-change-detection-mode": {Check: oneOf("legacy", "data", "metadata")},
@@ -56,7 +56,11 @@ func backupJobOptions(more ...string) map[string]pvetool.Option {
 // readBackupJobs reads the backup jobs of jobs.cfg, and what else stands there.
 func readBackupJobs(v *vfs.View) []pvetool.Section {
 	raw, _ := v.ReadFile(jobsFile) // none is fine
-	return parseJobs(raw)
+	jobs := parseJobs(raw)
+	for _, job := range jobs {
+		normaliseParts(job.Values)
+	}
+	return jobs
 }
 
 func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func([]pvetool.Section) ([]pvetool.Section, error)) error {
@@ -111,6 +115,7 @@ func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[
 		return err
 	}
 	maps.DeleteFunc(values, func(_, v string) bool { return v == "" })
+	normaliseParts(values)
 	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		if slices.ContainsFunc(jobs, func(s pvetool.Section) bool { return s.ID == id }) {
 			return nil, fmt.Errorf("Job '%s' already exists", id) //nolint:revive,staticcheck // Proxmox's words
@@ -136,7 +141,7 @@ func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, 
 	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		i := slices.IndexFunc(jobs, func(s pvetool.Section) bool { return s.ID == id && s.Type == "vzdump" })
 		if i < 0 {
-			return nil, paramError("id", "No such job '"+id+"'")
+			return nil, errors.New("no such vzdump job")
 		}
 		job := jobs[i].Values
 		for _, key := range remove {
@@ -209,20 +214,46 @@ func (n *Node) noteJob(id string, edit func(map[string]any)) {
 	_ = v.WriteFile(jobStateFile(id), raw, 0o644)
 }
 
+// backupProperties are the options of a job that have parts.
+var backupProperties = map[string]property{"fleecing": {bare: "enabled"}, "performance": {}, "prune-backups": {}}
+
+// backupParts takes such an option apart.
+func backupParts(name, text string) map[string]string {
+	parts := map[string]string{}
+	for part := range strings.SplitSeq(text, ",") {
+		key, value, named := strings.Cut(part, "=")
+		if !named {
+			key, value = backupProperties[name].bare, part
+		}
+		if key == "enabled" || key == "keep-all" {
+			value, _ = pvetool.Option{Kind: pvetool.Bool}.Normalise(value)
+		}
+		parts[key] = value
+	}
+	return parts
+}
+
+// normaliseParts gives such options the form in which Proxmox writes them. An update stores its own as they were typed.
+func normaliseParts(values map[string]string) {
+	for name, q := range backupProperties {
+		if text, ok := values[name]; ok {
+			values[name] = q.join(backupParts(name, text))
+		}
+	}
+}
+
 // backupJobObject is a job as the API shows it.
 func backupJobObject(s pvetool.Section) pvetool.Object {
-	o := pvetool.Object{"id": s.ID, "type": "vzdump"}
+	o, known := pvetool.Object{"id": s.ID, "type": "vzdump"}, backupJobOptions()
 	for key, value := range s.Values {
 		number, err := strconv.Atoi(value)
+		_, parted := backupProperties[key]
 		switch {
-		case key == "prune-backups" || key == "fleecing" || key == "performance":
-			parts := pvetool.Object{}
-			for part := range strings.SplitSeq(value, ",") {
-				k, v, _ := strings.Cut(part, "=")
-				parts[k] = v
-			}
-			o[key] = parts
-		case err == nil && key != "vmid" && key != "schedule" && key != "comment" && key != "compress":
+		case parted:
+			o[key] = backupParts(key, value)
+		case known[key].Array:
+			o[key] = s.List(key)
+		case err == nil && known[key].Kind != pvetool.String:
 			o[key] = number
 		default:
 			o[key] = value

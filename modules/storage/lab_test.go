@@ -356,7 +356,7 @@ func TestBackupJobs(t *testing.T) {
 	// Another way to choose guests takes the place of the first; what is not named stays.
 	require.Equal(t, []string{"change all, exclude, vmid of backup job nightly"}, target.Converge(m, job+"all = true\nexclude = [101]"))
 	cfg := target.Must("pve1", "cat /etc/pve/jobs.cfg")
-	require.Contains(t, cfg, "fleecing enabled=1,storage=local-lvm")
+	require.Contains(t, cfg, "fleecing 1,storage=local-lvm")
 	require.NotContains(t, cfg, "vmid")
 	target.Must("pve1", "pvesh set /cluster/backup/nightly --schedule sat --mode stop")
 	require.Equal(t, []string{"change mode, schedule of backup job nightly"}, target.Converge(m, job+"all = true\nexclude = [101]\nmode = \"snapshot\""))
