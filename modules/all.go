@@ -22,8 +22,11 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// All returns every built-in module.
+// All returns every built-in module. An import writes objects in this order, so a kind follows those that it refers to.
 func All() []module.Module {
-	return slices.Concat(access.All(), apiobject.All(), ceph.All(), certificate.All(), cluster.All(), guest.All(), ha.All(), major.All(), network.All(), scripts.All(), storage.All(), system.All(), upgrade.All(),
-		node.All(), notification.All())
+	return slices.Concat(
+		access.All(), notification.All(), storage.All(), node.All(), certificate.All(),
+		apiobject.All(), ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(),
+		network.All(), scripts.All(), system.All(), upgrade.All(),
+	)
 }

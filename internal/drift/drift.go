@@ -101,7 +101,7 @@ func (p Place) covers(other Place) bool {
 
 // Subject names the object, with its host.
 func (d Difference) Subject() string {
-	if d.Host == "" || d.Kind == Undeclared {
+	if d.Host == "" || strings.Contains(d.Object, "/"+d.Host+"/") {
 		return d.Object
 	}
 	return d.Object + " on " + d.Host

@@ -101,3 +101,19 @@ func TestManyDifferencesAreEachReportedOnceAndStaySmall(t *testing.T) {
 	require.Equal(t, maxMore, news.MoreGone)
 	require.Zero(t, state.Count())
 }
+
+func TestEachUnknownPartIsReportedOnce(t *testing.T) {
+	a, b := Unknown{Place: Place{Task: "site/a"}}, Unknown{Place: Place{Task: "site/b"}}
+	var state State
+	for i, step := range []struct {
+		unknown []Unknown
+		want    News
+	}{
+		{[]Unknown{a}, News{Unreadable: true}}, {[]Unknown{a}, News{}}, {[]Unknown{a, b}, News{Unreadable: true}},
+		{[]Unknown{b}, News{}}, {nil, News{Readable: true}}, {nil, News{}},
+	} {
+		var news News
+		state, news = state.After(&Report{Unknown: step.unknown}, time.Unix(1, 0))
+		require.Equal(t, step.want, news, i)
+	}
+}

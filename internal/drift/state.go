@@ -36,7 +36,7 @@ type News struct {
 	New, Gone []Difference
 	// MoreGone counts those of which only the key was kept.
 	MoreGone int
-	// Unreadable and Readable say that parts have begun, or ceased, to be unknown.
+	// Unreadable and Readable say that a further part is unknown, or none any more.
 	Unreadable, Readable bool
 }
 
@@ -89,7 +89,10 @@ func (s State) After(r *Report, now time.Time) (next State, news News) {
 	for _, text := range r.Caveats[:min(len(r.Caveats), maxUnknown)] {
 		next.Caveats = append(next.Caveats, brief(text, maxText))
 	}
-	news.Unreadable, news.Readable = s.Unknowns == 0 && next.Unknowns > 0, s.Unknowns > 0 && next.Unknowns == 0
+	news.Readable = s.Unknowns > 0 && next.Unknowns == 0
+	news.Unreadable = next.Unknowns >= s.Unknowns && slices.ContainsFunc(next.Unknown, func(u Unknown) bool {
+		return !slices.ContainsFunc(s.Unknown, func(old Unknown) bool { return old.Place == u.Place })
+	})
 
 	found, kept := map[string]Difference{}, map[string]bool{}
 	for _, d := range r.Differences {
@@ -132,7 +135,7 @@ func (s State) After(r *Report, now time.Time) (next State, news News) {
 	return next, news
 }
 
-// brief is a difference as it is stored and sent: without the contents of files.
+// brief is a difference as it is stored and sent: without texts of several lines, such as files.
 func (d Difference) brief() Difference {
 	if strings.Contains(d.Declared+d.Found, "\n") {
 		size := func(text string) string { return fmt.Sprintf("(%d bytes)", len(text)) }

@@ -20,14 +20,14 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 	v.list("These may declare some of the undeclared objects:", r.Caveats)
 	v.unknown(r.Unknown)
 	v.list("Not compared:", r.LeftOut)
-	status, verdict := event.OK, "No drift"
 	switch {
 	case len(r.Differences) > 0:
-		status, verdict = event.Changed, "Drift: "+r.Summary()
+		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "Drift: "+r.Summary()+"."))
 	case len(r.Unknown) > 0:
-		status, verdict = event.Failed, "Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared"
+		v.heading(l.Title("Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared.", event.Failed))
+	default:
+		v.heading(l.Title("No drift.", event.OK))
 	}
-	v.heading(l.Title(verdict+".", status))
 	if len(r.Runbooks) > 0 {
 		v.text(2, dim, fmt.Sprintf("Compared %s of %s. Nothing was changed.", Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", ")))
 	}

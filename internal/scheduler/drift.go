@@ -35,7 +35,7 @@ func (w *worker) compare(ctx context.Context, claim schedule.Claim) (schedule.Ou
 		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, o.Reason))
 	}
 	if claim.StartedBy != "" {
-		w.c.View.Info(strings.TrimSpace(found.Summary() + "\n" + lines(found.Differences, drift.Difference.Text)))
+		w.c.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), found.Summary(), w.command("schedule plan", w.sch.Name)))
 	}
 	return o, err
 }

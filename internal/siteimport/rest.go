@@ -18,16 +18,16 @@ import (
 // for a file that is imported, or that Proxmox VE keeps for itself. A file that is not listed is named by its path.
 var otherFiles = []struct{ patterns, holds string }{
 	{"firewall/* nodes/*/host.fw", "the firewall"},
-	{"domains.cfg priv/realm/*", "authentication realms"},
+	{"priv/realm/*", "bind passwords of realms"},
 	{"priv/tfa.cfg", "second factors"},
 	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
-	{"notifications.cfg status.cfg", ""},
+	{"domains.cfg notifications.cfg status.cfg", ""},
 	{"sdn/*", "SDN"},
 	{"mapping/*", "resource mappings"},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
-	{"priv/acme/*", "ACME accounts and plugins"},
-	{"nodes/*/pveproxy-ssl.*", "custom certificates"},
+	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and those that no node uses"},
+	{"nodes/*/pveproxy-ssl.key", "keys of certificates"},
 	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
 	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
 }
