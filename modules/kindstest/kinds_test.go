@@ -137,6 +137,7 @@ func (s *story) imported(step string) {
 	require.NotContains(s.t, string(text), "# Left out")
 	s.expected(step, "import", string(text))
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", file)
+	s.expect(0, "drift", "--undeclared", "-i", file)
 }
 
 func (s *story) foreign(script string) {
@@ -147,6 +148,7 @@ func (s *story) foreign(script string) {
 	code, out := s.run("apply", saved, "-i", s.dir)
 	require.NotZero(s.t, code, out)
 	s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)
+	s.expect(engine.ExitChanges, "drift", "-i", s.dir)
 	s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 }
