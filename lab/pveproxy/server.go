@@ -59,8 +59,13 @@ type Server struct {
 	mu sync.Mutex
 	// What pveproxy has read at its start.
 	cert, key []byte
+	custom    bool
 	listen    netip.Addr // invalid for all addresses
 	open      map[net.Conn]context.CancelFunc
+	// Until oldUntil, every second handshake is with a worker from before the last reload.
+	oldCert, oldKey []byte
+	oldUntil        time.Time
+	handshakes      int
 }
 
 // Install makes the node's unit pveproxy serve the API, and adds the calls of perl that clients need.
@@ -69,7 +74,7 @@ func Install(node *cluster.Node, o Options) *Server {
 	state, _ := s.m.Unit(Unit)
 	unit := state.Unit
 	unit.OnStart = func(context.Context) error { s.load(); return nil }
-	unit.OnReload = unit.OnStart
+	unit.OnReload = func(context.Context) error { s.reload(); return nil }
 	unit.OnStop = func(context.Context) error { s.dropAll(); return nil }
 	s.m.AddUnit(unit)
 	s.m.Register("perl", s.perl)
@@ -83,7 +88,8 @@ var listenIP = regexp.MustCompile(`(?m)^LISTEN_IP=["']?([^"'\s]+)`)
 func (s *Server) load() {
 	home := "nodes/" + s.node.Name()
 	cert, key := s.node.Peek(home+"/pveproxy-ssl.pem"), s.node.Peek(home+"/pveproxy-ssl.key")
-	if cert == nil || key == nil {
+	custom := cert != nil && key != nil
+	if !custom {
 		cert, key = s.node.Peek(home+"/pve-ssl.pem"), s.node.Peek(home+"/pve-ssl.key")
 	}
 	var listen netip.Addr
@@ -93,7 +99,21 @@ func (s *Server) load() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cert, s.key, s.listen = cert, key, listen
+	s.cert, s.key, s.custom, s.listen = cert, key, custom, listen
+}
+
+// reload lets the old workers go on for 5 s. The lab shows that only where a custom certificate comes or goes.
+func (s *Server) reload() {
+	s.mu.Lock()
+	cert, key, custom := s.cert, s.key, s.custom
+	s.mu.Unlock()
+	s.load()
+	until := s.m.Now().Add(5 * time.Second)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if cert != nil && (custom || s.custom) {
+		s.oldCert, s.oldKey, s.oldUntil, s.handshakes = cert, key, until, 0
+	}
 }
 
 // certificate is what the server shows. One that started without /etc/pve keeps trying.
@@ -106,7 +126,14 @@ func (s *Server) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if cert, _ := loaded(); cert == nil {
 		s.load()
 	}
-	pair, err := tls.X509KeyPair(loaded())
+	cert, key := loaded()
+	now := s.m.Now()
+	s.mu.Lock()
+	if s.handshakes++; s.handshakes%2 == 0 && now.Before(s.oldUntil) {
+		cert, key = s.oldCert, s.oldKey
+	}
+	s.mu.Unlock()
+	pair, err := tls.X509KeyPair(cert, key)
 	return &pair, err
 }
 

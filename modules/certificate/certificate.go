@@ -112,8 +112,12 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 	case installed:
 		return []module.Change{n.restartChange(certificateID(n.name), want, a.Allow)}, nil
 	}
-	call := api.Call{Method: http.MethodPost, Params: url.Values{"certificates": {want.pem()}, "force": {"1"}}}
-	c := n.change(call, key, want, a.Allow)
+	// The chain is no secret, but would fill every message about the call.
+	pair := map[string][]secret.String{"certificates": {secret.New(want.pem())}}
+	if !key.Empty() {
+		pair["key"] = []secret.String{key}
+	}
+	c := n.change(api.Call{Method: http.MethodPost, Params: url.Values{"force": {"1"}}, Secrets: pair}, want, a.Allow)
 	c.Summary = fmt.Sprintf("install %s on %s, and restart pveproxy", want, n.name)
 	after := want.shown()
 	if !want.hasKey(n.key) {
@@ -162,18 +166,15 @@ func (n *node) planRemoval(allow []string) []module.Change {
 		}
 		return []module.Change{n.restartChange(certificateID(n.name), n.own, allow)}
 	}
-	c := n.change(api.Call{Method: http.MethodDelete}, secret.String{}, n.own, allow)
+	c := n.change(api.Call{Method: http.MethodDelete}, n.own, allow)
 	c.Summary = fmt.Sprintf("remove the custom certificate of %s, and restart pveproxy with the node's own", n.name)
 	c.Action, c.Risk, c.Final = module.Delete, module.RiskDestructive, "the removal of a certificate's private key"
 	return []module.Change{c}
 }
 
 // change writes the files with a call, and then makes pveproxy serve a chain.
-func (n *node) change(call api.Call, key secret.String, want chain, allow []string) module.Change {
+func (n *node) change(call api.Call, want chain, allow []string) module.Change {
 	call.Path = api.Join("/nodes", n.name, "certificates", "custom")
-	if !key.Empty() {
-		call.Secrets = map[string][]secret.String{"key": {key}}
-	}
 	c := module.Change{ID: certificateID(n.name), Host: n.name, Action: module.Update, Predicted: n.forecast, Setting: true}
 	if n.custom != nil {
 		c.Before = n.custom.shown()

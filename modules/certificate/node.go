@@ -218,9 +218,13 @@ func (n *node) serves(c chain, allow []string) bool {
 
 // restartChange finishes a change of the files after which pveproxy was not restarted.
 func (n *node) restartChange(id string, want chain, allow []string) module.Change {
+	what := want.String()
+	if want.equal(n.own) {
+		what = "the node's own certificate"
+	}
 	return module.Change{
 		ID: id, Host: n.name, Action: module.Update, Predicted: n.forecast, Setting: true,
-		Summary: fmt.Sprintf("restart pveproxy on %s, which does not serve %s yet", n.name, want),
+		Summary: fmt.Sprintf("restart pveproxy on %s, which does not serve %s yet", n.name, what),
 		Before:  map[string]any{"served": n.served.fingerprint()}, After: map[string]any{"served": want.fingerprint()},
 		Apply: func(ctx context.Context, t module.Target) error { return n.restart(ctx, t, want, allow) },
 	}
@@ -235,7 +239,10 @@ func (n *node) restart(ctx context.Context, t module.Target, want chain, allow [
 	return n.await(ctx, t, want, allow)
 }
 
+// await waits until every handshake shows a chain. After a restart, pveproxy's old workers go on accepting connections
+// beside the new ones for 5 seconds.
 func (n *node) await(ctx context.Context, t module.Target, want chain, allow []string) error {
+	const handshakes, pause = 5, 2 * time.Second
 	return t.WaitFor(ctx, module.Condition{
 		Name: fmt.Sprintf("port 8006 of %s serves %s", n.name, want), Timeout: servedWait,
 		Check: func(ctx context.Context) (err error) {
@@ -243,10 +250,19 @@ func (n *node) await(ctx context.Context, t module.Target, want chain, allow []s
 			if now.conn, err = t.Conn(ctx, n.name); err != nil {
 				return err
 			}
-			if now.served, err = now.handshake(ctx); err != nil || now.serves(want, allow) {
-				return err
+			for left := handshakes; ; left-- {
+				switch now.served, err = now.handshake(ctx); {
+				case err != nil:
+					return err
+				case !now.serves(want, allow):
+					return fmt.Errorf("it serves %s; see journalctl -u pveproxy", now.served)
+				case left == 1:
+					return nil
+				}
+				if err := t.Sleep(ctx, pause); err != nil {
+					return err
+				}
 			}
-			return fmt.Errorf("it serves %s; see journalctl -u pveproxy", now.served)
 		},
 	})
 }

@@ -118,15 +118,16 @@ func (n *node) order(ctx context.Context, t module.Target, a acmeArgs, want acme
 			return err
 		}
 	}
+	if err := n.await(ctx, t, now.custom, a.Allow); err != nil {
+		return err
+	}
 	if why := now.whyOrder(want, a.Issuer); why != "" {
 		return fmt.Errorf("%s: the order has ended, but %s: correct the task, or each run will order again", n.name, why)
 	}
-	if now.outdated != "" {
-		if err := n.write(ctx, t, "", "rm", "-f", outdatedFile(n.name)); err != nil {
-			return err
-		}
+	if now.outdated == "" {
+		return nil
 	}
-	return n.await(ctx, t, now.custom, a.Allow)
+	return n.write(ctx, t, "", "rm", "-f", outdatedFile(n.name))
 }
 
 // awaitOrders waits for orders that are under way, such as that of an interrupted run: CAs limit their number.
