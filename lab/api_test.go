@@ -262,15 +262,26 @@ func TestAPIIsReachedThroughSSH(t *testing.T) {
 	c.expect("GET /version", "administratively prohibited")
 }
 
-func TestAPIGivesBackupJobsTheirTypes(t *testing.T) {
+func TestAPIGivesJobsAndOptionsTheirTypes(t *testing.T) {
 	withAPI(t, func(t *testing.T, l *lab.Lab, c *apiClient) {
 		c.expect(`POST /cluster/backup {"id":"job","schedule":"03:00","vmid":"100","comment":"12","notes-template":"7","bwlimit":100,`+
 			`"quiet":1,"exclude-path":["/a","/b"],"fleecing":"storage=local,enabled=yes","prune-backups":"keep-last=3,keep-daily=2"}`, "200 OK")
 		c.expect("PUT /cluster/backup/job enabled=0", "200 OK")
 		c.expect("GET /cluster/backup/job", `{"bwlimit":100,"comment":"12","enabled":0,"exclude-path":["/a","/b"],`+
-			`"fleecing":{"enabled":"1","storage":"local"},"id":"job","notes-template":"7",`+
+			`"fleecing":{"enabled":1,"storage":"local"},"id":"job","notes-template":"7",`+
 			`"prune-backups":{"keep-daily":"2","keep-last":"3"},"quiet":1,"schedule":"03:00","type":"vzdump","vmid":"100"}`)
 		require.Contains(t, onNode(t, l, "pve1", "cat /etc/pve/jobs.cfg").out,
 			"\texclude-path /a\n\texclude-path /b\n\tfleecing 1,storage=local\n\tnotes-template 7\n\tprune-backups keep-daily=2,keep-last=3\n")
+		c.expect("PUT /cluster/backup/job delete=quiet&delete=comment", "200 OK")
+		c.expect("DELETE /cluster/backup/other", "500 400 Parameter verification failed.")
+
+		c.expect(`PUT /cluster/options {"max_workers":3,"next-id":"lower=200","registered-tags":"a;b","description":"12",`+
+			`"user-tag-access":"user-allow=list,user-allow-list=x;y","tag-style":"case-sensitive=1"}`, "200 OK")
+		c.expect("GET /cluster/options", `{"allowed-tags":["a","b","x","y"],"description":"12\n","keyboard":"en-us",`+
+			`"mac_prefix":"BC:24:11","max_workers":"3","next-id":{"lower":"200"},"registered-tags":["a","b"],`+
+			`"tag-style":{"case-sensitive":1},"user-tag-access":{"user-allow":"list","user-allow-list":["x","y"]}}`)
+		c.expect("GET /nodes/pve2/qemu/100/migrate?target=pve2", `"allowed_nodes":["pve1","pve3"]`)
+		c.expect("POST /nodes/pve2/qemu/100/migrate target=pve3", "500 can't migrate running VM without --online")
+		c.expect("POST /nodes/pve2/qemu/100/migrate target=pve2", `400 Parameter verification failed.|{"data":null,"errors":{"target":"target is local node."}`)
 	})
 }

@@ -40,7 +40,7 @@ func (h *Host) addPaths() {
 	handle("create", "/startall", map[string]pvetool.Option{"force": flag, "vms": text}, h.apiStartAll)
 	handle("create", "/stopall", map[string]pvetool.Option{"timeout": num, "force-stop": flag, "max-workers": num, "vms": text}, h.apiStopAll)
 	handle("create", "/migrateall", map[string]pvetool.Option{"target": text, "max-workers": num, "maxworkers": num, "vms": text, "with-local-disks": flag}, h.migrateAll)
-	h.node.API().Handle(pvetool.Route{Verb: "get", Path: "/cluster/resources", Options: map[string]pvetool.Option{"type": text}, Do: h.apiResources})
+	h.node.API().Handle(pvetool.Route{Verb: "get", Path: "/cluster/resources", Options: map[string]pvetool.Option{"type": {Check: pvetool.OneOf("vm", "storage", "node", "sdn")}}, Do: h.apiResources})
 }
 
 // proxied lets the path of another node be answered there: pvesh asks it over SSH (reference §1.6).
@@ -89,7 +89,7 @@ func (h *Host) create(k *kind, path string, options map[string]pvetool.Option, r
 			c := &call{actor: h.byProgram(&p), k: k, id: id, o: r.Options, p: &p}
 			code := do(ctx, c)
 			if c.upid == "" && code != 0 {
-				return nil, fmt.Errorf("%s", errs.String())
+				return nil, refusalIn(errs.String())
 			}
 			if ctx.Err() != nil || code == pvetool.ExitKilled {
 				return nil, pvetool.ErrKilled
@@ -98,6 +98,15 @@ func (h *Host) create(k *kind, path string, options map[string]pvetool.Option, r
 			return c.upid, nil
 		}),
 	})
+}
+
+// refusalIn is the error that a command has printed. One of parameters loses its last line, the command's synopsis.
+func refusalIn(printed string) error {
+	lines := strings.Split(strings.TrimSpace(printed), "\n")
+	if head, ok := strings.CutPrefix(lines[0], "400 "); ok && len(lines) > 1 {
+		return &pvetool.ParamError{Head: head, Lines: lines[1 : len(lines)-1]}
+	}
+	return fmt.Errorf("%s", printed)
 }
 
 func (h *Host) apiList(r pvetool.Request, k *kind) any {

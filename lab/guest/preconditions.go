@@ -23,9 +23,7 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 	if err := locked(k, conf); err != nil {
 		return nil, err
 	}
-	if target := r.Options.Values["target"]; target == h.name {
-		return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"target: target is local node."}}
-	} else if target != "" && !slices.Contains(h.node.Members(), target) {
+	if target := r.Options.Values["target"]; target != "" && !slices.Contains(h.node.Members(), target) {
 		return nil, fmt.Errorf("no such cluster node '%s'", target)
 	}
 	a := h.byProgram(r.Proc)
@@ -74,8 +72,8 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 		"running": running, "allowed_nodes": allowed, "not_allowed_nodes": not, "local_disks": a.localDisks(k, id, conf),
 		"local_resources": append([]string{}, local...), "mapped-resources": append([]string{}, mapped...), "mapped-resource-info": info,
 	}
-	if len(rules.together) > 0 {
-		out["dependent-ha-resources"] = rules.together
+	if len(rules.together) > 0 || h.node.Release().Major() >= 9 && a.managed(k, id) {
+		out["dependent-ha-resources"] = append([]string{}, rules.together...)
 	}
 	if h.node.Release().Major() >= 9 {
 		out["has-dbus-vmstate"] = 1

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
 )
@@ -61,6 +62,9 @@ func (a *API) Call(ctx context.Context, p *machine.Proc, verb, path string, para
 
 // take stores the values of one parameter, or says what is wrong with them.
 func (d Option) take(values map[string]string, name string, given []string) (problem string) {
+	if len(given) > 1 && !d.Array && name == "delete" { // a list in a string may come as an array too
+		given = []string{strings.Join(given, ",")}
+	}
 	if len(given) > 1 && !d.Array {
 		return fmt.Sprintf("type check ('%s') failed - got ARRAY", [...]string{String: "string", Int: "integer", Bool: "boolean"}[d.Kind])
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -196,26 +195,44 @@ func (n *Node) setDatacenter(ctx context.Context, p *machine.Proc, values map[st
 	})
 }
 
+// booleanParts are the parts of property strings that are numbers in JSON. Other numbers stay strings.
+var booleanParts = strings.Fields("enabled keep-all case-sensitive allow-subdomains ha-rebalance-on-start ha-auto-rebalance")
+
+// partsObject is a property string as the API shows it.
+func partsObject(parts map[string]string) pvetool.Object {
+	o := pvetool.Object{}
+	for key, value := range parts {
+		o[key] = value
+		if slices.Contains(booleanParts, key) {
+			normal, _ := pvetool.Option{Kind: pvetool.Bool}.Normalise(value)
+			o[key] = map[string]int{"1": 1}[normal]
+		}
+	}
+	return o
+}
+
 // getDatacenter is GET /cluster/options.
 func getDatacenter(v *vfs.View) pvetool.Object {
-	out := pvetool.Object{"mac_prefix": "BC:24:11", "allowed-tags": []string{}, "description": ""}
+	out, allowed := pvetool.Object{"mac_prefix": "BC:24:11", "description": ""}, []string{}
 	for key, value := range readDatacenter(v) {
 		q, parted := properties[key]
-		parts, problem := map[string]string(nil), ""
-		if parted {
-			parts, problem = q.split(value)
-		}
-		number, err := strconv.Atoi(value)
+		parts, problem := q.split(value)
 		switch {
 		case parted && problem == "":
-			out[key] = parts
+			o := partsObject(parts)
+			if tags, ok := parts["user-allow-list"]; ok {
+				o["user-allow-list"], allowed = list(tags), append(allowed, list(tags)...)
+			}
+			out[key] = o
 		case key == "registered-tags":
-			out[key] = list(value)
-		case err == nil:
-			out[key] = number
+			out[key], allowed = list(value), append(allowed, list(value)...)
+		case key == "description":
+			out[key] = value + "\n"
 		default:
 			out[key] = value
 		}
 	}
+	slices.Sort(allowed)
+	out["allowed-tags"] = slices.Compact(allowed)
 	return out
 }

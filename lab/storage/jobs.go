@@ -56,11 +56,7 @@ func backupJobOptions(more ...string) map[string]pvetool.Option {
 // readBackupJobs reads the backup jobs of jobs.cfg, and what else stands there.
 func readBackupJobs(v *vfs.View) []pvetool.Section {
 	raw, _ := v.ReadFile(jobsFile) // none is fine
-	jobs := parseJobs(raw)
-	for _, job := range jobs {
-		normaliseParts(job.Values)
-	}
-	return jobs
+	return parseJobs(raw)
 }
 
 func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func([]pvetool.Section) ([]pvetool.Section, error)) error {
@@ -68,6 +64,9 @@ func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func(
 		sections, err := edit(readBackupJobs(p.View()))
 		if err != nil {
 			return err
+		}
+		for _, s := range sections {
+			normaliseParts(s.Values)
 		}
 		return cluster.ReplaceFile(p.View(), jobsFile, formatJobs(sections, map[string][]string{"vzdump": {"schedule"}}))
 	})
@@ -115,7 +114,6 @@ func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[
 		return err
 	}
 	maps.DeleteFunc(values, func(_, v string) bool { return v == "" })
-	normaliseParts(values)
 	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		if slices.ContainsFunc(jobs, func(s pvetool.Section) bool { return s.ID == id }) {
 			return nil, fmt.Errorf("Job '%s' already exists", id) //nolint:revive,staticcheck // Proxmox's words
@@ -186,7 +184,7 @@ func (n *Node) deleteBackupJob(ctx context.Context, p *machine.Proc, id string) 
 	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		rest := slices.DeleteFunc(slices.Clone(jobs), func(s pvetool.Section) bool { return s.ID == id && s.Type == "vzdump" })
 		if len(rest) == len(jobs) {
-			return nil, paramError("id", "No such job '"+id+"'")
+			return nil, fmt.Errorf("%w", paramError("id", "No such job '"+id+"'")) // over HTTPS, its status is 500
 		}
 		return rest, nil
 	})
@@ -233,7 +231,7 @@ func backupParts(name, text string) map[string]string {
 	return parts
 }
 
-// normaliseParts gives such options the form in which Proxmox writes them. An update stores its own as they were typed.
+// normaliseParts gives such options the form in which Proxmox writes them.
 func normaliseParts(values map[string]string) {
 	for name, q := range backupProperties {
 		if text, ok := values[name]; ok {
@@ -250,7 +248,7 @@ func backupJobObject(s pvetool.Section) pvetool.Object {
 		_, parted := backupProperties[key]
 		switch {
 		case parted:
-			o[key] = backupParts(key, value)
+			o[key] = partsObject(backupParts(key, value))
 		case known[key].Array:
 			o[key] = s.List(key)
 		case err == nil && known[key].Kind != pvetool.String:
