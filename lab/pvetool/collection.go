@@ -182,7 +182,9 @@ func (c Collection) assign(verb string, s Section, given Options) error {
 		case !option.Secret && strings.ContainsAny(value, "\r\n"):
 			return fmt.Errorf("property '%s' contains a line feed", name)
 		}
-		s.Values[name] = value
+		if s.Values[name] = value; c.Secrets.Files[name] != "" {
+			s.Values[name] = Unencoded(value)
+		}
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ type realmArgs struct {
 	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: where users are searched."`
 	UserAttr string                   `hcl:"user_attr,optional" pve:"user_attr" doc:"LDAP, AD: the attribute with the user's name."`
 	BindDN   *string                  `hcl:"bind_dn,optional" pve:"bind_dn" doc:"LDAP, AD: the account that searches."`
-	Password secret.String            `hcl:"password,optional" pve:"password" doc:"LDAP, AD: that account's password."`
+	Password secret.String            `hcl:"password,optional" pve:"password,raw" doc:"LDAP, AD: that account's password."`
 	Sync     map[string]config.Scalar `hcl:"sync_defaults,optional" pve:"sync-defaults-options,props" doc:"LDAP, AD: the defaults of a sync." example:"{ scope = \"both\" }"`
 	Check    bool                     `hcl:"check_connection,optional" default:"false" doc:"LDAP, AD: bind to the server after each change."`
 

@@ -31,7 +31,7 @@ type metricArgs struct {
 	Path         *string                  `hcl:"path,optional" pve:"path" doc:"For graphite: the root of the metrics' names. For influxdb: a prefix of the API's path. For opentelemetry: the endpoint's path."`
 	Organization *string                  `hcl:"organization,optional" pve:"organization" doc:"For influxdb: the organization."`
 	Bucket       *string                  `hcl:"bucket,optional" pve:"bucket" doc:"For influxdb: the bucket or database."`
-	Token        secret.String            `hcl:"token,optional" pve:"token" doc:"For influxdb: the access token, or USER:PASSWORD for version 1.8."`
+	Token        secret.String            `hcl:"token,optional" pve:"token,raw" doc:"For influxdb: the access token, or USER:PASSWORD for version 1.8."`
 	Headers      map[string]secret.String `hcl:"headers,optional" doc:"For opentelemetry: all further HTTP headers. They count as secrets."`
 	Verify       *bool                    `hcl:"verify_certificate,optional" pve:"verify,unset=1" doc:"For https: whether the server's certificate is checked."`
 	Disabled     *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`

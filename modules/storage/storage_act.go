@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -97,11 +98,7 @@ func command(verb []string, options map[string]string, remove []string, secrets 
 func (a *storageArgs) secretsForPvesm() map[string]secret.String {
 	secrets := a.secrets()
 	if password, ok := secrets["password"]; ok && a.Type == "cifs" {
-		var text strings.Builder
-		for _, b := range []byte(password.Reveal()) {
-			text.WriteRune(rune(b))
-		}
-		secrets["password"] = secret.New(text.String())
+		secrets["password"] = secret.New(config.Bytewise(password.Reveal()))
 	}
 	return secrets
 }

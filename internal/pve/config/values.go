@@ -27,6 +27,16 @@ func Number(value string) string {
 	return strconv.FormatFloat(n, 'f', -1, 64)
 }
 
+// Bytewise makes a character of each byte. Perl writes text without an encoding as Latin-1 if it can, so this is what
+// to send for a file to hold the text in UTF-8.
+func Bytewise(text string) string {
+	characters := make([]rune, len(text))
+	for i := range len(text) {
+		characters[i] = rune(text[i])
+	}
+	return string(characters)
+}
+
 // Value returns an option as Proxmox reads it: a key without a value is 1.
 func (s Section) Value(key string) string {
 	if value, given := s.Values[key]; !given || value != "" {

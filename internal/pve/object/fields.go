@@ -18,13 +18,14 @@ import (
 //	props     a property string; props=KEY names the key that may be left out
 //	fixed     it cannot be changed after creation
 //	always    every update must send it
+//	raw       a secret that Proxmox VE writes to a file of its own: see config.Bytewise
 //	unset=V   the value that it has when it is not set
 //
 // The argument's type makes it a flag, a number or a secret. A nil argument and an empty string leave the field alone;
 // a pointer to an empty string and an empty list clear it.
 type Field struct {
-	Name, Unset, Bare                                           string
-	Key, Set, Array, Props, Fixed, Always, Flag, Number, Secret bool
+	Name, Unset, Bare                                                string
+	Key, Set, Array, Props, Fixed, Always, Flag, Number, Secret, Raw bool
 	// Arg is the name of the argument; "" for a field that is only reached through options.
 	Arg string
 
@@ -61,7 +62,7 @@ func Tagged(tag string) Field {
 	f := Field{Name: words[0]}
 	switches := map[string]*bool{
 		"key": &f.Key, "set": &f.Set, "array": &f.Array, "props": &f.Props, "fixed": &f.Fixed, "always": &f.Always,
-		"flag": &f.Flag, "number": &f.Number, "secret": &f.Secret,
+		"flag": &f.Flag, "number": &f.Number, "secret": &f.Secret, "raw": &f.Raw,
 	}
 	for _, word := range words[1:] {
 		switch word, value, _ := strings.Cut(word, "="); {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
 )
@@ -84,6 +85,14 @@ func (p *Planner[A]) call(node string, step Step) api.Call {
 			c.Params[name] = strings.Split(value, "\n")
 		}
 	}
+	setSecret := func(name string) {
+		for _, value := range step.Want.Secrets[name] {
+			if p.fields().Named(name).Raw {
+				value = secret.New(config.Bytewise(value.Reveal()))
+			}
+			c.Secrets[name] = append(c.Secrets[name], value)
+		}
+	}
 	switch step.Action {
 	case module.Create:
 		c.Method = http.MethodPost
@@ -96,8 +105,8 @@ func (p *Planner[A]) call(node string, step Step) api.Call {
 				set(name, value)
 			}
 		}
-		for name, value := range step.Want.Secrets {
-			c.Secrets[name] = value
+		for name := range step.Want.Secrets {
+			setSecret(name)
 		}
 	case module.Update:
 		c.Method = http.MethodPut
@@ -125,7 +134,7 @@ func (p *Planner[A]) call(node string, step Step) api.Call {
 			}
 		}
 		for _, name := range step.Secrets {
-			c.Secrets[name] = step.Want.Secrets[name]
+			setSecret(name)
 		}
 		if digest := step.Have["digest"]; digest != "" {
 			set("digest", digest)
