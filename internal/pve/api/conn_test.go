@@ -166,6 +166,12 @@ func TestParametersArriveAsTheyWereGiven(t *testing.T) {
 	require.Len(t, params, 3)
 }
 
+func TestAPathOutsideASCIIGoesToPvesh(t *testing.T) {
+	n := newNode(t, https)
+	n.do(t, Get(Join("/access/users", "zoë@pve"), nil))
+	require.Equal(t, []string{"pvesh get /access/users/zoë@pve --output-format json"}, n.seen())
+}
+
 func TestATicketIsRenewedWhenItIsOldOrRefused(t *testing.T) {
 	n := newNode(t, https)
 	n.do(t, read)

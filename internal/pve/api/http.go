@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -28,8 +29,12 @@ func hasBody(r *transport.Request) bool {
 	return r.Method == http.MethodPost || r.Method == http.MethodPut
 }
 
-// sendable reports whether a request suits pveproxy, which writes every query to its access log.
-func sendable(r *transport.Request) bool { return !oversized(r) && (hasBody(r) || len(r.Secrets) == 0) }
+// sendable reports whether a request suits pveproxy. It writes every query to its access log, and unlike pvesh it does
+// not decode a path as UTF-8.
+func sendable(r *transport.Request) bool {
+	ascii := !strings.ContainsFunc(r.Path, func(c rune) bool { return c > unicode.MaxASCII })
+	return ascii && !oversized(r) && (hasBody(r) || len(r.Secrets) == 0)
+}
 
 // response is an answer of pveproxy.
 type response struct {
