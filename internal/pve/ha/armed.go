@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -17,7 +18,7 @@ func (s *State) Armed() string {
 		return "the HA state cannot be read"
 	}
 	if len(s.Resources) > 0 {
-		return "HA manages " + s.Resources[0].SID
+		return "HA manages " + slices.MinFunc(s.Resources, func(a, b Resource) int { return cmp.Compare(a.SID, b.SID) }).SID
 	}
 	if m := s.Manager; m != nil && s.Now.Sub(m.Time) < writesWithin {
 		return "the HA master on " + m.Master + " is still active"
