@@ -54,12 +54,11 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	}
 	l.doc = doc
 	b.runner.Secrets.Add(doc.Secrets...)
-	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed)}
+	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed), Updates: o.Updates}
 	if copied != nil {
 		l.made, _, err = labsite.Copy(ctx, copied, doc.Site, options)
 		return err
 	}
-	options.Updates = o.Updates
 	if options.Release, err = testRelease(o.PVE); err != nil {
 		return err
 	}

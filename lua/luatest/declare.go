@@ -78,7 +78,7 @@ var labOptions = []lua.Param{
 	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the host of that name, or a generated one"},
 	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node` and what `pxrun lab guest add` takes: `type = \"lxc\"`, `name`, `memory`, `tags`, `disk = \"shared:32\"` …; they run unless `running = false`. With `ha = true`, or `ha = {group = \"a\"}`, the HA manager keeps them"},
 	{Name: "files", Type: "table", Optional: true, Doc: "texts of files below /etc/pve, by their paths: \"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
-	{Name: "updates", Type: "string[]", Optional: true, Doc: "what the repositories have that is not installed, as `pxrun lab updates add` takes it; otherwise the next release. {} is nothing"},
+	{Name: "updates", Type: "string[]", Optional: true, Doc: "what the repositories have that is not installed, as `pxrun lab updates add` takes it; otherwise the next release. {} is nothing. With a snapshot, these are added to its own"},
 	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults with a chance"},
 }
 
@@ -97,7 +97,7 @@ func options(t map[string]lua.Value) (Options, error) {
 			o.QDevice = "arbiter"
 		}
 	}
-	if updates, ok := t["updates"].([]string); ok {
+	if updates, ok := t["updates"].([]string); ok || o.Snapshot != "" { // a snapshot has updates of its own
 		o.Updates = updates
 	}
 	var err error
