@@ -56,7 +56,7 @@ func (o *runOptions) arguments(a *app, args []string) error {
 		case o.Runbook == "" && !looksLikePath(arg):
 			o.Runbook = arg
 		default:
-			return invalid("%s: no such file or folder", arg)
+			return invalid("%s: no such file or folder\nCheck the path, or write a first site: pxrun init", arg)
 		}
 	}
 	return nil

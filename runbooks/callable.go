@@ -51,7 +51,11 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 				if at == (hcl.Range{}) {
 					continue // nobody runs it now
 				}
-				l.report(diag.Error("Missing argument", fmt.Sprintf("The runbook %q needs the argument %q: %s", runbook, v.Name, v.Description), at))
+				detail := fmt.Sprintf("The runbook %q needs the argument %q: %s", runbook, v.Name, v.Description)
+				if l.opts.CommandLine && runbook == l.opts.Runbook {
+					detail += fmt.Sprintf("\nGive it with --arg %s=VALUE", v.Name)
+				}
+				l.report(diag.Error("Missing argument", detail, at))
 				continue
 			}
 		}
