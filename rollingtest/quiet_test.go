@@ -32,9 +32,9 @@ func TestWhatOnlyLooksWritesNothing(t *testing.T) {
 			code   int
 			says   string
 		}{
-			{args: []string{"plan", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container"}, says: "Rollout plan"},
+			{args: []string{"plan", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container"}, says: "What happens"},
 			{args: []string{"plan", "rolling_upgrade", "-i", site}, code: refused, says: "ct 102 (guest102)"},
-			{args: []string{"apply", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container"}, answer: "no\n", code: nothingDone, says: "Rollout plan"},
+			{args: []string{"apply", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container"}, answer: "no\n", code: nothingDone, says: "What happens"},
 			{args: []string{"apply", "--auto-approve", "rolling_upgrade", "-i", site}, code: refused, says: "ct 102 (guest102)"},
 			{args: []string{"status", "-i", site}, says: "Ceph"},
 			{args: []string{"snapshot", "-i", site, "-o", snapshot}},

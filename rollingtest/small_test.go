@@ -232,6 +232,7 @@ func TestScenarioTwoNodesWithoutAQDevice(t *testing.T) {
 		require.Contains(w.t, out, "--arg allow_quorum_loss=true")
 
 		code, out = c.upgrade("--arg", "allow_quorum_loss=true")
+		require.Regexp(w.t, `What stops .*\n +quorum, while a node is down`, out)
 		require.Zero(w.t, code, out)
 		for _, node := range w.shape.names() {
 			require.Contains(w.t, w.must(node, "pveversion"), nineNext)

@@ -2,10 +2,12 @@ package event
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 func (c BusConfig) redacted(body Body) Body {
@@ -186,6 +188,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 		c.Facts[i] = redactValue(fact, redact)
 	}
 	c.Impact.Warnings, c.Impact.Effects = redactAll(c.Impact.Warnings, redact), redactAll(c.Impact.Effects, redact)
+	c.Impact.Outages = redactAll(c.Impact.Outages, redact)
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	if c.Undo != nil {
@@ -201,7 +204,20 @@ func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	u.Command.Argv = redactAll(u.Command.Argv, redact)
 	u.Command.Script = redact(u.Command.Script)
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))
+	u.Command.Request = redactRequest(u.Command.Request, redact)
 	return u
+}
+
+func redactRequest(r *transport.Request, redact func(string) string) *transport.Request {
+	if r == nil {
+		return nil
+	}
+	clean := *r
+	clean.Method, clean.Path, clean.Params = redact(r.Method), redact(r.Path), maps.Clone(r.Params)
+	for name, values := range clean.Params {
+		clean.Params[name] = redactAll(values, redact)
+	}
+	return &clean
 }
 
 func redactMove(m *module.Moved, redact func(string) string) *module.Moved {

@@ -11,6 +11,8 @@ type Impact struct {
 	Excludes []string
 	// Stops are the guests that stop. A guest that is named twice in a plan is listed once, with the longer time.
 	Stops []Stop
+	// Outages name what else stops, besides guests: "quorum, while a node is down".
+	Outages []string
 	// Moves is the number of migrations.
 	Moves int
 	// Packages are those that are downloaded, installed or removed. A plan lists them once, instead of Before and After,

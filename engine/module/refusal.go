@@ -20,6 +20,8 @@ type Refusal struct {
 	Override string `json:"override,omitempty"`
 	// Decision, if set, says that this is a question for the admin. It is the name under which the argument decided takes the answer.
 	Decision string `json:"decision,omitempty"`
+	// Guest, if set, is the guest that Saw begins with: "ct 200 (dns)". A plan shows alike refusals of several guests as one.
+	Guest string `json:"-"`
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.

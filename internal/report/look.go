@@ -4,6 +4,7 @@
 package report
 
 import (
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -103,7 +104,7 @@ func pad(text string, columns int) string {
 func wrap(text string, columns int) []string {
 	var lines []string
 	for paragraph := range strings.SplitSeq(text, "\n") {
-		if columns <= 0 || textWidth(paragraph) <= columns {
+		if columns <= 0 || textWidth(paragraph) <= columns || toPaste.MatchString(paragraph) {
 			lines = append(lines, paragraph)
 			continue
 		}
@@ -127,6 +128,9 @@ func wrap(text string, columns int) []string {
 	}
 	return lines
 }
+
+// toPaste matches an override with a flag or a map. A line break would be copied with it, so it is left to the terminal.
+var toPaste = regexp.MustCompile(`^ +override: (--|\w+ = \{)`)
 
 // Fold breaks a text at spaces where the terminal's lines end.
 func (l Look) Fold(text string) string { return strings.Join(wrap(text, l.Width), "\n") }

@@ -60,7 +60,11 @@ func (v *planView) heading() {
 		text += " on cluster " + v.plan.Cluster
 	}
 	if len(hosts) > 0 {
-		text += v.paint(dim, " ("+hostList(hosts, 5)+")")
+		names := hostList(hosts, 5)
+		if v.Width > 0 && len(hosts) > 1 && textWidth(text+" ("+names+")") > v.Width {
+			names = Count(len(hosts), "host")
+		}
+		text += v.paint(dim, " ("+names+")")
 	}
 	v.line("%s\n", text)
 }
@@ -291,7 +295,11 @@ func (v *planView) problems() {
 		}
 	}
 	for _, b := range v.plan.Blocks {
-		for _, r := range b.Refused {
+		refused := b.Refused
+		if v.short {
+			refused = mergeGuests(refused)
+		}
+		for _, r := range refused {
 			add(Problem{r.Host, r.Error()})
 		}
 		if b.Error != "" && len(b.Refused) == 0 {

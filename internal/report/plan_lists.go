@@ -127,4 +127,5 @@ func (v *planView) answers(decisions []PlanItem) {
 		v.line(`      %s = ""`, pad(key, width))
 	}
 	v.line("    }")
+	v.line("\n  Keep your earlier answers in the same map: a second one replaces the first.")
 }

@@ -46,6 +46,8 @@ You decide
       "plugin:nas" = ""
     }
 
+  Keep your earlier answers in the same map: a second one replaces the first.
+
 Final: cannot be undone
   ! The packages stay. (pve1, pve2)
 

@@ -15,6 +15,9 @@ import (
 // shortStops is how many guests that stop are named without -v.
 const shortStops = 8
 
+// longHostList is the length from which the hosts of the run are not named a second time.
+const longHostList = 60
+
 // outlook is what the last lines of a plan say. It is made of the fields of changes and courses, never of their texts or
 // the names of modules.
 type outlook struct {
@@ -28,6 +31,7 @@ type outlook struct {
 	excludes        []string // what the time leaves out
 	untimed         []string // tasks
 	stops           map[string]time.Duration
+	outages         []string
 	placed          bool     // a course has decided what happens to each guest
 	disruptive      []string // tasks
 	opaque          []string // tasks
@@ -63,7 +67,7 @@ func outlookOf(p *engine.Plan) outlook {
 
 func (o *outlook) add(i module.Impact) {
 	o.moves += i.Moves
-	o.excludes = appendNew(o.excludes, i.Excludes...)
+	o.excludes, o.outages = appendNew(o.excludes, i.Excludes...), appendNew(o.outages, i.Outages...)
 	for _, s := range i.Stops {
 		o.stops[s.Guest] = max(o.stops[s.Guest], cmp.Or(s.For, unknownTime))
 	}
@@ -178,7 +182,7 @@ func (o outlook) stopping(most int) []string {
 		if o.stops[guests[i]] == unknownTime {
 			return "an unknown time"
 		}
-		return "about " + roughly(o.stops[guests[i]])
+		return strings.ReplaceAll("about "+roughly(o.stops[guests[i]]), " ", hard)
 	}
 	var text strings.Builder
 	if len(guests) > 1 {
@@ -205,6 +209,7 @@ func (o outlook) stopping(most int) []string {
 	case len(o.disruptive) == 0:
 		lines = append(lines, "nothing that pxrun knows of")
 	}
+	lines = append(lines, o.outages...)
 	if len(o.disruptive) > 0 {
 		lines = append(lines, "tasks that interrupt service: "+strings.Join(o.disruptive, ", "))
 	}
@@ -217,8 +222,14 @@ func (o outlook) irreversible() []string {
 	}
 	lines := make([]string, len(o.final))
 	for i, item := range o.final {
-		if lines[i] = item.Text; len(item.Hosts) > 0 {
-			lines[i] += " (" + hostList(item.Hosts, 3) + ")"
+		all := slices.Equal(slices.Sorted(slices.Values(item.Hosts)), slices.Sorted(slices.Values(o.order)))
+		switch names := hostList(item.Hosts, 3); {
+		case len(item.Hosts) == 0:
+			lines[i] = item.Text
+		case len(item.Hosts) > 1 && len(names) > longHostList && all && len(o.order) <= 4: // sequence names four
+			lines[i] = item.Text + " (all " + Count(len(item.Hosts), "host") + " above)"
+		default:
+			lines[i] = item.Text + " (" + names + ")"
 		}
 	}
 	return lines
@@ -252,7 +263,7 @@ func (v *planView) outlook(o outlook) {
 	if v.short {
 		most = shortStops
 	}
-	if len(o.stops) > 0 {
+	if len(o.stops)+len(o.outages) > 0 {
 		stops = caution
 	}
 	if len(o.final) > 0 {

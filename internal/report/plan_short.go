@@ -131,7 +131,10 @@ func (v *planView) shortShowing(s module.Showing) {
 	for _, text := range s.Lead {
 		v.hanging("", plain, text)
 	}
-	for i, t := range slices.DeleteFunc(slices.Clone(s.Tables), func(t module.Table) bool { return t.Detail }) {
+	hidden := func(t module.Table) bool { // what blocks the run is listed at the end of the plan
+		return t.Detail || slices.ContainsFunc(t.Columns, func(c module.Column) bool { return c.Name == "override" })
+	}
+	for i, t := range slices.DeleteFunc(slices.Clone(s.Tables), hidden) {
 		if blocking := slices.Contains(slices.Collect(maps.Values(t.Marks)), "block"); i > 0 || blocking {
 			v.paragraph()
 			v.hanging("", strong, t.Title)

@@ -57,6 +57,29 @@ func TestTheShortPlanOfALargeClusterFitsAScreen(t *testing.T) {
 	require.NotContains(t, text, "a detail")
 }
 
+func TestAnOverrideIsNotBrokenIntoLines(t *testing.T) {
+	for _, override := range []string{
+		`--arg containers=restart_container or --arg guests='{ "402" = "shutdown", "405" = "shutdown" }'`,
+		`guests = { "402" = "shutdown", "405" = "shutdown", "408" = "shutdown", "411" = "shutdown" }`,
+	} {
+		p := rollout(3, 0)
+		p.Blocks[0].Refused = []*module.Refusal{{Host: "pve1", Gate: "drain", Override: override}}
+		require.Contains(t, shortPlan(t, p, 60), "override: "+override+"\n")
+	}
+}
+
+func TestLongHostNamesAreNotRepeated(t *testing.T) {
+	p := rollout(3, 0)
+	for i := range 3 {
+		host := fmt.Sprint("fra1-rack12-hypervisor-prod-0", i)
+		p.Blocks[0].Order[i], p.Tasks[0].Hosts[i].Host = host, host
+		p.Tasks[0].Hosts[i].Changes[0].Impact.Permanent = "package upgrades"
+	}
+	text := shortPlan(t, p, 100)
+	require.Contains(t, text, "Plan for own (3 hosts)\n")
+	require.Contains(t, text, "Cannot be undone  package upgrades (all 3 hosts above)\n")
+}
+
 func TestTheShortPlanHidesNothingThatWarns(t *testing.T) {
 	p := rollout(32, 0)
 	p.Blocks[0].Impact.Warnings = []string{"a pool has size 2"}

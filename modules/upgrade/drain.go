@@ -266,7 +266,10 @@ func refusalsOf(gate string, blocks []rolling.Block) module.Refusals {
 		if b.Guest != "" {
 			saw = b.Guest + ": " + saw
 		}
-		out = append(out, &module.Refusal{Host: b.Node, Gate: gate + " (" + string(b.Gate) + ")", Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Override: b.Override})
+		out = append(out, &module.Refusal{
+			Host: b.Node, Gate: gate + " (" + string(b.Gate) + ")", Guest: b.Guest,
+			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Override: b.Override,
+		})
 	}
 	return out
 }

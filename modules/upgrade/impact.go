@@ -27,6 +27,9 @@ func packageVersions(s packages.Simulation) []module.Version {
 func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 	impact := module.Impact{Takes: duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
+	if p.LosesQuorum {
+		impact.Outages = []string{"quorum, while a node is down: no guest can start, and backups fail"}
+	}
 	var guests, notes []string
 	down, open, noted := map[string]float64{}, map[string]bool{}, map[string][]string{}
 	for _, r := range p.Rounds {
@@ -60,7 +63,11 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 		impact.Stops = append(impact.Stops, stop)
 	}
 	for _, note := range notes {
-		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+note)
+		text := note
+		if rest, ok := strings.CutPrefix(note, "it "); ok && len(noted[note]) > 1 {
+			text = "each " + rest
+		}
+		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+text)
 	}
 	return impact
 }

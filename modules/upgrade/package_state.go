@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -133,11 +134,15 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 	if len(uris) == 0 {
 		return nil
 	}
+	var allowed []string // the override replaces the whole list
+	for _, uri := range slices.Compact(slices.Concat(l.Repositories, uris)) {
+		allowed = append(allowed, strconv.Quote(uri))
+	}
 	return module.Refusals{{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "repositories that answer", Look: "pvesubscription get",
 		Fix:      "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
-		Override: `allow_repositories = ["ADDRESS"]: if a proxy supplies the credentials`,
+		Override: "allow_repositories = [" + strings.Join(allowed, ", ") + "]: if a proxy supplies the credentials",
 	}}
 }
 

@@ -70,7 +70,8 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "release " + node, Saw: "the node is unavailable: the cluster does not see it, or it does not answer", Want: "a node that is online and healthy",
-			Look: "pvecm status; cat /etc/pve/.members", Fix: "bring it back; then pxrun resume",
+			Look: "pvecm status; cat /etc/pve/.members",
+			Fix:  "bring it back; then pxrun resume. After a reboot task, add node_healthy before release: it waits for the node",
 		}}
 	}
 	if refusals := w.refuseHeld(node, t.Run(), t.Planned()); len(refusals) > 0 {

@@ -22,6 +22,7 @@ type leaving struct {
 	fixed     bool    // what keeps it where it is does so wherever it would go
 	moves     bool    // it is to move
 	ha        bool
+	named     map[int]Policy // of all guests that have one by their ID
 }
 
 // earlier is what a move changes of a guest.
@@ -66,7 +67,7 @@ func (m *sim) drainAlike(nodes []int) []leaving {
 // sort decides by a guest's state and policy whether it is to move.
 func (m *sim) sort(i int) leaving {
 	r := &m.guests[i]
-	l := leaving{i: i, to: -1, policy: r.policy, otherwise: Refuse, ha: r.ByHA(), plan: Plan{
+	l := leaving{i: i, to: -1, policy: r.policy, otherwise: Refuse, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), Policy: r.policy,
 		MemoryBytes: r.Memory, Again: r.moved,
 	}}
@@ -136,6 +137,7 @@ func (m *sim) read(at int) bool {
 func (l *leaving) block(b Block) {
 	b.Node, b.Guest = l.plan.From, l.plan.Guest
 	b.Override = strings.ReplaceAll(b.Override, theID, fmt.Sprintf("%q", fmt.Sprint(l.plan.ID)))
+	b.Fix, b.Override = withPolicies(b.Fix, l.named), withPolicies(b.Override, l.named)
 	l.plan.Fate, l.plan.To = Blocked, ""
 	l.plan.Blocks = append(l.plan.Blocks, b)
 	if l.plan.Why == "" {

@@ -260,10 +260,15 @@ func (m *sim) own(at int, plans []Plan) *Block {
 		switch {
 		case g.ID != own.Guest || g.ID == 0:
 		case m.single() && (g.Fate != Stays || g.Policy == Leave):
-			return &Block{
+			b := &Block{
 				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop with the only node",
-				Want: "pxrun outside the guests", Fix: "run pxrun on " + p.name + " itself, or on another machine",
+				Want: "pxrun outside the guests",
+				Fix:  "install pxrun on " + p.name + " itself, where pxrun init writes the site, or use another machine",
 			}
+			if m.s.DeferStops {
+				b.Fix += "; from this guest, only an upgrade without the reboot is possible (the argument reboot=never)"
+			}
+			return b
 		case g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart && !own.Container:
 			return &Block{
 				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop", Want: "a guest that migrates",

@@ -55,7 +55,7 @@ func (m *sim) displaced(at int) (found []int) {
 // comeBack brings one guest home, or says why it stays where it is. told is false if nobody wants it home.
 func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	r := &m.guests[i]
-	l := leaving{i: i, to: -1, policy: r.policy, ha: r.ByHA(), plan: Plan{
+	l := leaving{i: i, to: -1, policy: r.policy, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), MemoryBytes: r.Memory,
 	}}
 	if l.policy != RestartContainer && l.policy != MigrateWithDisks {

@@ -36,7 +36,7 @@ func (m *sim) warnings(p *Proof) []string {
 	out = append(out, m.schedulerWarnings()...)
 	out = append(out, m.nobody()...)
 	out = append(out, m.autostartWarnings(p)...)
-	if m.s.Ballot.Pair() && m.s.QuorumLoss && slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed }) {
+	if p.LosesQuorum {
 		out = append(out, "no QDevice: "+pve.QuorumLossCost)
 	}
 	for i := range m.places {

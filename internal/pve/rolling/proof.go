@@ -32,6 +32,8 @@ type Proof struct {
 	Again   int     `json:"moves_again"`
 	Stops   int     `json:"stops"`
 	Seconds float64 `json:"duration_seconds"`
+	// LosesQuorum says that one of two nodes is left without quorum, as the admin has allowed.
+	LosesQuorum bool `json:"-"`
 }
 
 // Skipped is a node on which nothing is to be done.

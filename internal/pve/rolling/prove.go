@@ -44,6 +44,8 @@ func prove(s *Situation) *Proof {
 	}
 	p.sum()
 	m.window(p)
+	p.LosesQuorum = m.s.Ballot.Pair() && m.s.QuorumLoss &&
+		slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed })
 	p.Warnings = m.warnings(p)
 	p.MayChange = m.mayChange(p)
 	return p

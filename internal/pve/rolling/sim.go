@@ -13,6 +13,7 @@ import (
 
 // sim is the cluster at a moment of the run.
 type sim struct {
+	named   map[int]Policy // see namedPolicies
 	s       *Situation
 	x       *guest.Index
 	places  []place // all nodes of the cluster, by name
@@ -72,6 +73,7 @@ type version struct{ qemu, manager string }
 
 func newSim(s *Situation) *sim {
 	m := &sim{s: s, x: s.Site.Index(), at: map[string]int{}, refused: map[processors]bool{}}
+	m.named = m.namedPolicies().Guests
 	names := slices.Clone(s.Site.Names())
 	slices.Sort(names)
 	for i, name := range slices.Compact(names) {
