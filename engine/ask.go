@@ -35,6 +35,9 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 			c.ID += "[" + asked.item + "]" // the same change for another item is another change
 		}
 	}
+	if t.madeBefore = t.madeBeforeRestart(changes); t.madeBefore {
+		return nil, nil
+	}
 	return changes, nil
 }
 

@@ -73,7 +73,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err := act.keepError(); err != nil {
 		return err
 	}
-	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0, o)
+	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0 || look.madeBefore, o)
 }
 
 func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item) (*call, error) {

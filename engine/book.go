@@ -19,6 +19,8 @@ type book struct {
 	byName map[string]*inventory.Host
 	hosts  []string // every host that a task may run on, as far as that is known before the run
 	before int      // tasks that came before those of this book: see Series
+	// scripted says that the tasks come from a script, which is resumed from its beginning.
+	scripted bool
 
 	proposed proposedPackages
 }

@@ -351,6 +351,9 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		setFailure(&hp, cause(ctx, err))
 		return hp, nil
 	}
+	if t.madeBefore {
+		return hp, &HostResult{Status: event.Changed, Changed: true, Outputs: n.encode(outputs)}
+	}
 	return hp, &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -69,4 +70,17 @@ func (e *Engine) restartingMachine() string {
 // cancelled, a reboot would seem not to happen.
 func (e *Engine) continuesAfterRestart(status event.Status) bool {
 	return status == event.Cancelled && e.restartingMachine() != "" && e.handingOver()
+}
+
+// madeBeforeRestart reports whether a task's changes act, cannot be read back, and were all made before the run restarted
+// its own machine. A run from another machine would make them once, so this one does not repeat them. Checks are repeated.
+func (t *target) madeBeforeRestart(changes []module.Change) bool {
+	past := t.e.cfg.Past
+	if past == nil || t.b.scripted {
+		return false
+	}
+	acts := func(c module.Change) bool { return c.Impact.Opaque || c.Risk != module.RiskNone }
+	return slices.ContainsFunc(changes, acts) && !slices.ContainsFunc(changes, func(c module.Change) bool {
+		return provable(c) || !slices.Contains(past.BeforeRestart, event.Completed{Step: t.n.task.Path, Host: c.Host, ID: c.ID})
+	})
 }

@@ -143,7 +143,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		return TaskResult{}, problems
 	}
 	s.mu.Lock()
-	b.before = s.tasks
+	b.before, b.scripted = s.tasks, true
 	s.tasks += len(b.nodes)
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)

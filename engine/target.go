@@ -18,6 +18,9 @@ import (
 // target is what a module acts on and with. run is nil until a plan is performed; acts is set only while a change is
 // being made.
 type target struct {
+	// madeBefore says that the last plan is empty because of madeBeforeRestart: for later tasks, the task has changed its host.
+	madeBefore bool
+
 	e       *Engine
 	b       *book
 	n       *node

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/service"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -240,6 +241,80 @@ func TestScenarioAMajorUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) 
 		code, out = m.follow()
 		require.Zero(t, code, out)
 		n.upgraded(n.hosts...)
+	})
+}
+
+// around reboots between commands. The last one runs only if the first counts as changed.
+const around = `
+runbook "around" {
+  cluster = cluster.pve
+  task "command" "first" { run = "echo -n F >>/root/visits" }
+  %s
+    task "command" "before" { run = "echo -n b >>/root/visits" }
+    task "reboot" "restart" { mode = "always" }
+    task "node_healthy" "verify" {}
+    task "command" "after" {
+      run  = "echo -n a >>/root/visits"
+      when = task.before.changed
+    }
+  %s
+  task "command" "last" {
+    run  = "echo -n L >>/root/visits"
+    when = task.first.changed
+  }
+}
+`
+
+func TestCommandsAroundTheRebootOfItsOwnNodeRunOnce(t *testing.T) {
+	t.Run("typed on a single node", func(t *testing.T) {
+		at(t, sunday, func(t *testing.T, n *night) {
+			n.cluster("pve", 1)
+			n.site += fmt.Sprintf(around, "", "")
+			m := n.onNode("pve1", false)
+			code, out := m.typed("apply", "around", "--auto-approve")()
+			require.Equal(t, 8, code, out)
+			code, out = m.follow()
+			require.Zero(t, code, out)
+			require.Equal(t, "FbaL", n.visits())
+		})
+	})
+	t.Run("in a rolling block that another node takes over", func(t *testing.T) {
+		at(t, sunday, func(t *testing.T, n *night) {
+			n.cluster("pve", 3)
+			n.site += fmt.Sprintf(around, "rolling \"r\" {\n over = cluster.nodes\n task \"drain\" \"d\" {}", "task \"release\" \"r\" {}\n}")
+			n.nightly("around")
+			n.onNode("pve1", true)
+			n.until(func() bool { return n.drained("pve1") })
+			n.onNode("pve2", true)
+			n.ends("nightly", "changed")
+			require.Equal(t, "FbaL,FbaL,FbaL", n.visits())
+		})
+	})
+}
+
+func TestAGuestOfASingleNodeCanOnlyUpgradeItWithoutTheReboot(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		const uuid = "5a0b0000-0000-4000-8000-000000000110"
+		n.cluster("pve", 1, "release")
+		for _, g := range []guest.Spec{
+			{ID: 110, Running: true, OnBoot: true, Options: map[string]string{"smbios1": "uuid=" + uuid}},
+			{ID: 111, Running: true},
+			{ID: 112, OnBoot: true},
+		} {
+			require.NoError(t, n.labs[0].AddGuest(t.Context(), "pve1", g))
+		}
+		files := map[string]string{"/sys/class/dmi/id/product_uuid": uuid + "\n"}
+		m := n.install(&computer{name: "vm", files: func(name string) string { return files[name] }, boot: func() string { return "up" }})
+		for _, policy := range []string{`guests={ "110" = "leave" }`, "containers=shutdown"} {
+			code, out := m.run("plan", "rolling_upgrade", "--arg", "policy=shutdown", "--arg", policy)
+			require.Equal(t, 6, code, out)
+			require.Regexp(t, `(?s)pxrun itself runs in this guest.*pxrun init.*reboot=never`, out)
+			require.Contains(t, out, "onboot is off until pve1 is released for vm 112")
+		}
+		code, out := m.typed("apply", "rolling_upgrade", "--auto-approve", "--arg", "reboot=never")()
+		require.Zero(t, code, out)
+		require.False(t, n.hasManager("pve1", "9.1.8"))
+		require.Equal(t, map[int][]string{110: {"pve1"}, 111: {"pve1"}}, n.labs[0].Guests().Places())
 	})
 }
 

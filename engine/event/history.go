@@ -88,7 +88,13 @@ type History struct {
 	Terms    Terms
 	// HandedOver is set if the latest process left the run to another.
 	HandedOver *HandedOver
+	// BeforeRestart are the imperative changes that were completed before the run restarted its own machine. It is empty
+	// once the run has ended.
+	BeforeRestart []Completed
 }
+
+// Completed names a change that was made without an error.
+type Completed struct{ Step, Host, ID string }
 
 // Turn is that of a host in a rolling block.
 type Turn struct{ Block, Host string }
@@ -121,6 +127,8 @@ type Folding struct {
 	owed    map[Owed]bool
 	hooks   map[Owed]HookState
 	stages  map[string]any
+
+	imperative []Completed // since the run last ended
 }
 
 // Add takes the next event in.
@@ -164,6 +172,9 @@ func (f *Folding) Add(e Event) {
 		if c := f.open[key].Change; c.Action == module.Reboot && b.Error == "" && len(h.InTurn) > 0 {
 			h.Rebooted = append(slices.Clip(h.Rebooted), Unfinished{Step: e.Step, Since: e.Time, Change: c})
 		}
+		if f.open[key].Change.Imperative && b.Error == "" {
+			f.imperative = append(f.imperative, Completed{e.Step, e.Host, b.ID})
+		}
 		if b.GoesOn {
 			h.GoesOn = append(h.GoesOn, f.open[key])
 		}
@@ -200,7 +211,11 @@ func (f *Folding) Add(e Event) {
 		f.undone(e, b)
 	case HandedOver:
 		h.HandedOver = &b
+		if b.Restart != "" {
+			h.BeforeRestart = slices.Clone(f.imperative)
+		}
 	case RunDone:
+		h.BeforeRestart, f.imperative = nil, nil
 		h.Ended, h.Status, h.Summary, h.Duration = true, b.Status, b.Summary, b.Duration
 	}
 }
