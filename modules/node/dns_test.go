@@ -27,6 +27,7 @@ func TestInvalidArguments(t *testing.T) {
 		"is not a domain name":   {DNSSearch: []string{"a b"}},
 		"an argument of its own": {Remove: []string{"timezone"}},
 		"from 0 to 300":          {Options: map[string]config.Scalar{"startall-onboot-delay": "301"}},
+		"Latin-1":                {Options: map[string]config.Scalar{"location": "name=Łódź,latitude=1,longitude=1"}},
 		"MAC address":            {Options: map[string]config.Scalar{"wakeonlan": "on"}},
 	} {
 		require.ErrorContains(t, a.Validate(), want)

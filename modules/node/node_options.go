@@ -49,6 +49,7 @@ var ownPaths = []string{dnsServers, dnsSearch, "timezone"}
 var (
 	acmeKey        = regexp.MustCompile(`^acme(domain\d+)?$`)
 	trailingBlanks = regexp.MustCompile(`(?m) +$`)
+	notStorable    = regexp.MustCompile(`\n|[^\x00-\xff]`)
 	macAddress     = regexp.MustCompile(`(?i)^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$`)
 	maxima         = map[string]int{"startall-onboot-delay": 300, "ballooning-target": 100}
 )
@@ -66,8 +67,8 @@ func (a *optionsArgs) Validate() error {
 			return schema.At("options", fmt.Errorf("%s must be a whole number from 0 to %d", name, maxima[name]))
 		case name == "wakeonlan" && value != "" && !macAddress.MatchString(config.ParseProperties(value, "mac")["mac"]):
 			return schema.At("options", errors.New("wakeonlan needs the MAC address of a network card"))
-		case name != "description" && strings.Contains(value, "\n"):
-			return schema.At("options", fmt.Errorf("%s must be one line", name))
+		case name != "description" && notStorable.MatchString(value):
+			return schema.At("options", fmt.Errorf("%s must be one line of Latin-1 characters: Proxmox VE garbles others", name))
 		}
 	}
 	if a.DNSServers != nil && len(a.DNSServers) == 0 {
@@ -94,6 +95,10 @@ func nodeOptions() module.Module {
 			return []object.Object{o}
 		},
 		Check: checkOptions, Calls: optionCalls, Omit: omitDNS,
+		Import: func(_ *reconcile.Session, _ object.Objects, usual []object.Declared) []object.Declared {
+			usual[0].IDs = nil // every node has settings, so they are never an undeclared object
+			return usual
+		},
 	})
 }
 
@@ -145,13 +150,8 @@ func checkOptions(ctx context.Context, s *reconcile.Session, _ optionsArgs, step
 	return nil
 }
 
-// listZones leaves out the zone $1 if it has no file: Debian 13 lists old names such as US/Eastern, but cannot set them.
-const listZones = `zones=$(timedatectl list-timezones) || exit
-dir=/usr/share/zoneinfo
-if [ -d $dir ] && [ ! -f "$dir/$1" ]; then echo "$zones" | grep -vxF -e "$1"; else echo "$zones"; fi`
-
 func checkZone(ctx context.Context, s *reconcile.Session, zone string) error {
-	text, err := output(ctx, s, transport.Command{Script: listZones, Argv: []string{zone}})
+	text, err := output(ctx, s, transport.Command{Argv: []string{"timedatectl", "list-timezones"}})
 	if zones := strings.Fields(text); err == nil && !slices.Contains(zones, zone) {
 		refusal := s.Refuse(fmt.Sprintf("%s has no time zone %q.%s", s.Node, zone, diag.DidYouMean(zone, zones)),
 			"a time zone that the node knows", "correct timezone")

@@ -56,6 +56,7 @@ var metricTypes = map[string]struct {
 
 var (
 	metricFields = append(object.FieldsOf[metricArgs](), object.Field{Name: "otel-headers", Arg: "headers", Secret: true})
+	notASCII     = regexp.MustCompile(`[^ -~]`)
 	graphitePath = format{regexp.MustCompile(`^` + hostName + `$`), "words of letters, digits and - with dots between them"}
 )
 
@@ -148,6 +149,8 @@ func checkMetricServer(ctx context.Context, s *reconcile.Session, a metricArgs, 
 	case step.Action == "" || step.Want.Absent:
 	case v["server"] == "" || v["port"] == "":
 		return s.Refuse("server or port is missing", "both of them", "add them to the task")
+	case notASCII.MatchString(a.Token.Reveal() + step.Want.Values["bucket"] + step.Want.Values["organization"]):
+		return s.Refuse("token, bucket or organization is not ASCII", "ASCII: Proxmox VE does not store UTF-8 here", "use another")
 	case step.Want.Secrets["token"] != nil && !strings.HasPrefix(v["influxdbproto"], "http"):
 		return s.Refuse("it has a token, but would send by UDP, which uses none", "HTTP or HTTPS", `add protocol = "https" or "http"`)
 	case a.Type == "opentelemetry":
