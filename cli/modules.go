@@ -122,6 +122,9 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 		return err
 	}
 	m, ok := all.Get(name)
+	if _, builtIn := a.Modules.Get(name); builtIn && !ok {
+		return invalid("In this site, %q is a runbook. See the built-in module without -i: pxrun modules show %s", name, name)
+	}
 	if !ok {
 		hint := "pxrun modules"
 		if len(a.global.inventory) == 0 {

@@ -21,9 +21,12 @@ type ModuleDecl struct {
 
 var moduleSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "source"}}}
 
-// declareModules adds the modules of the files to those that tasks can be.
+// declareModules adds the modules of the files to those that tasks can be, and leaves out the built-in ones whose names
+// the files have taken.
 func (l *loader) declareModules() {
-	l.tasks = l.opts.Modules
+	l.tasks = module.NewRegistry(slices.DeleteFunc(l.opts.Modules.All(), func(m module.Module) bool {
+		return l.shadows(m.Spec().Name)
+	})...)
 	for _, name := range l.decls.modules.order {
 		b := l.decls.modules.byName[name]
 		content, diags := contentOf(b, moduleSchema)
@@ -45,9 +48,41 @@ func (l *loader) declareModules() {
 	}
 }
 
-// taken says what else tasks can be that has a name already; "" if nothing does. A runbook of the files may have the name of a
-// module, which tasks then mean.
+// shadows reports whether a runbook or module of the files hides anything built in of that name.
+func (l *loader) shadows(name string) bool {
+	_, isRunbook := l.decls.runbooks.get(name)
+	_, isModule := l.decls.modules.get(name)
+	return (isRunbook || isModule) && !isReserved(name)
+}
+
+// resolve finds the module, or else the runbook, that a task's first label names; neither if there is none.
+func (bu *builder) resolve(task *hcl.Block) (module.Module, *hcl.Block) {
+	l, name := bu.l, task.Labels[0]
+	builtIn, isBuiltIn := l.opts.Modules.Get(name)
+	if l.shadows(name) && l.isBuiltIn(task.DefRange.Filename) {
+		if isBuiltIn {
+			return builtIn, nil
+		}
+		if b, ok := l.stockRunbook(name); ok {
+			return nil, b
+		}
+	}
+	if m, ok := l.tasks.Get(name); ok {
+		return m, nil
+	}
+	if isBuiltIn && name == bu.hooksOf { // a runbook cannot mean itself
+		return builtIn, nil
+	}
+	b, _ := l.callable(name)
+	return nil, b
+}
+
+// taken says what has a name that no module of the files can have; "" if nothing does. A runbook of the files may have
+// the name of such a module, which tasks then mean.
 func (l *loader) taken(name string) string {
+	if !isReserved(name) {
+		return ""
+	}
 	if _, is := l.opts.Modules.Get(name); is {
 		return "built-in module"
 	}

@@ -307,10 +307,8 @@ func (bu *builder) calledBy(b *hcl.Block) (*hcl.Block, bool) {
 	if b.Type != "task" {
 		return nil, false
 	}
-	if _, module := bu.l.tasks.Get(b.Labels[0]); module {
-		return nil, false
-	}
-	return bu.l.callable(b.Labels[0])
+	_, called := bu.resolve(b)
+	return called, called != nil
 }
 
 func (bu *builder) step(b *hcl.Block, p position) (engine.Step, map[string]taskInfo) {

@@ -77,7 +77,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 
 func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 	name := b.Labels[0]
-	if m, ok := bu.l.tasks.Get(name); ok {
+	if m, _ := bu.resolve(b); m != nil {
 		return m, true
 	}
 	if _, declared := bu.l.decls.modules.get(name); declared {

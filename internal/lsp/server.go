@@ -103,8 +103,9 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	for _, m := range doc.ModuleDecls {
 		s.names.Places["module."+m.Name] = hcl.Range{Filename: m.Source}
 	}
-	if len(doc.ModuleDecls) > 0 || s.own {
-		s.language, s.own = runbooks.Language(doc.Modules), len(doc.ModuleDecls) > 0
+	own := len(doc.ModuleDecls) > 0 || !slices.Equal(doc.Modules.Names(), s.controller.Modules.Names())
+	if own || s.own {
+		s.language, s.own = runbooks.Language(doc.Modules), own
 	}
 	found := map[string][]diagnostic{path: {}}
 	for _, d := range problems {

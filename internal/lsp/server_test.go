@@ -188,6 +188,18 @@ func TestEditorsKnowTheSitesOwnModulesAndFilesThatAreNotSavedYet(t *testing.T) {
 	require.Equal(t, "greet", items[0].Label)
 }
 
+func TestEditorsDoNotOfferTheArgumentsOfAHiddenModule(t *testing.T) {
+	const task = "runbook \"all\" {\n  hosts = host.web1\n  task \"user\" \"u\" {\n    ema\n  }\n}\n"
+	for own, offers := range map[string]int{"": 1, "runbook \"user\" { hosts = host.web1 }\n": 0} {
+		e := startEditor(t, map[string]string{"site.hcl": oneHost + own})
+		e.open("new.hcl", task)
+		require.NotEmpty(t, e.until("new.hcl"))
+		var items []completionItem
+		e.ask("textDocument/completion", "new.hcl", 3, 7, &items)
+		require.Len(t, items, offers, own)
+	}
+}
+
 func TestMistakesInModulesAreToldAtTheirBlock(t *testing.T) {
 	e := startEditor(t, map[string]string{"site.hcl": oneHost, "greet.lua": "return {\n  sumary = 'Greet',\n}"})
 	e.open("site.hcl", oneHost+"module \"greet\" { source = \"greet.lua\" }\n")

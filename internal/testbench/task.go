@@ -65,7 +65,11 @@ func taskFile(doc *runbooks.Document, t luatest.Task, place func(string) string)
 			}
 			names[i] = cty.StringVal(name)
 		}
-		task.SetAttributeValue("hosts", cty.TupleVal(names))
+		if _, isModule := doc.Modules.Get(t.Module); isModule || len(t.Hosts) > 0 {
+			task.SetAttributeValue("hosts", cty.TupleVal(names))
+		} else { // a runbook takes its hosts from the one that uses it
+			book.SetAttributeValue("hosts", cty.TupleVal(names))
+		}
 	}
 	w := taskWriter{place}
 	var args *schema.Body
