@@ -24,12 +24,16 @@ type call struct {
 	node   *cluster.Node
 }
 
-// get returns a parameter from the path or the options.
+// get returns a parameter from the options or the path. Proxmox takes the bytes of a path for Latin-1.
 func (c call) get(name string) string {
-	if value, ok := c.Path[name]; ok {
+	if value, ok := c.Options.Values[name]; ok {
 		return value
 	}
-	return c.Options.Values[name]
+	var text []rune
+	for _, b := range []byte(c.Path[name]) {
+		text = append(text, rune(b))
+	}
+	return string(text)
 }
 
 // handler answers a call, or changes its config.

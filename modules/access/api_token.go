@@ -102,8 +102,8 @@ func listTokens(ctx context.Context, s *reconcile.Session) (object.Objects, erro
 }
 
 func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step reconcile.Step) error {
-	if step.Want.Absent {
-		return nil
+	if err := refuseNonASCII(s, step); err != nil || step.Want.Absent {
+		return err
 	}
 	if err := refuseExpired(s, step); err != nil {
 		return err

@@ -88,8 +88,8 @@ func listUsers(ctx context.Context, s *reconcile.Session) (object.Objects, error
 
 // checkUser judges only what is written: an existing user may have what a new one cannot get.
 func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step reconcile.Step) error {
-	if step.Want.Absent {
-		return nil
+	if err := refuseNonASCII(s, step); err != nil || step.Want.Absent {
+		return err
 	}
 	if email := step.Want.Values["email"]; email != step.Have["email"] && email != "" && !emailAddress.MatchString(email) {
 		return s.Refuse(fmt.Sprintf("Proxmox VE does not take %q for an email address", email), "one plain address", "correct email")
@@ -100,6 +100,15 @@ func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step recon
 		}
 	}
 	return s.Needs(ctx, groups, a.Groups...)
+}
+
+// refuseNonASCII refuses to write a user or token that the API could create, but not find again: it does not decode paths.
+func refuseNonASCII(s *reconcile.Session, step reconcile.Step) error {
+	if step.Action == "" || utf8.RuneCountInString(step.Want.Key) == len(step.Want.Key) {
+		return nil
+	}
+	return s.Refuse("the API of Proxmox VE cannot change or remove a user whose name is not ASCII", "a name in ASCII",
+		"choose another name; change an existing user with pveum on a node")
 }
 
 func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
