@@ -4,6 +4,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Unlike those of rules, comments of resources and groups are not percent-encoded (pve-ha-manager 5.2.0, Resources.pm and Groups.pm).
@@ -14,22 +16,14 @@ func parseComment(stored string) string {
 	if utf8.ValidString(stored) {
 		return stored
 	}
-	return fromLatin1(stored)
+	return config.Bytewise(stored)
 }
 
 // CommentArgument is the value of --comment for a resource or group. A comment beyond Latin-1 is passed as one character per UTF-8 byte:
 // it is stored exactly as it would be otherwise, and the other comments in the file stay intact.
 func CommentArgument(comment string) string {
 	if strings.ContainsFunc(comment, func(r rune) bool { return r > unicode.MaxLatin1 }) {
-		return fromLatin1(comment)
+		return config.Bytewise(comment)
 	}
 	return comment
-}
-
-func fromLatin1(bytes string) string {
-	runes := make([]rune, len(bytes))
-	for i := range runes {
-		runes[i] = rune(bytes[i])
-	}
-	return string(runes)
 }
