@@ -1,12 +1,14 @@
 package module
 
+import "errors"
+
 // Lifetime says what makes a remembered value outdated, apart from its age.
 type Lifetime int
 
 const (
 	// UntilWrite ends with any command that changes any host.
 	UntilWrite Lifetime = iota
-	// AcrossSettings outlasts changes that are marked Change.Setting.
+	// AcrossSettings outlasts changes that are marked Change.Setting, except deletions.
 	AcrossSettings
 )
 
@@ -27,3 +29,16 @@ func Remember[T any](t Target, key string, lifetime Lifetime, read func() (T, er
 	value, _ := v.(T)
 	return value, err
 }
+
+// Note remembers a fact across settings, for Noted.
+func Note(t Target, fact string) {
+	_, _ = Remember(t, fact, AcrossSettings, func() (bool, error) { return true, nil }) // it cannot fail
+}
+
+// Noted reports whether a fact is remembered.
+func Noted(t Target, fact string) bool {
+	noted, _ := Remember(t, fact, AcrossSettings, func() (bool, error) { return false, errNotNoted })
+	return noted
+}
+
+var errNotNoted = errors.New("not noted")

@@ -81,9 +81,12 @@ func checkPool(ctx context.Context, s *reconcile.Session, a poolArgs, step recon
 	if step.Action == "" {
 		return nil
 	}
-	st, err := foresee(ctx, s, pools)
-	if err != nil {
-		return err
+	var st state
+	if step.Action == module.Delete || step.Want.Values["vms"] != "" {
+		var err error
+		if st, err = foresee(ctx, s, pools); err != nil {
+			return err
+		}
 	}
 	id, all := step.Want.Key, st[pools.Name]
 	switch first := path.Base(id)[0] | ' '; {

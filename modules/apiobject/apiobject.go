@@ -83,7 +83,7 @@ func apiObject() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			declared(t, a.Path, true)
+			module.Note(t, declared+a.Path)
 			return reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
 		},
 		Read: func(ctx context.Context, t module.Target, a args) (outputs, error) {
@@ -214,8 +214,5 @@ func lists(list []object.Values, key, name string) bool {
 // noNames are fields whose value may equal the name of another object of the list by chance.
 var noNames = []string{"type", "comment", "description", "alias", "zone"}
 
-// declared reports whether a task of this plan has declared a path so far; a task that does passes true.
-func declared(t module.Target, path string, now bool) bool {
-	is, _ := module.Remember(t, "declared "+path, module.AcrossSettings, func() (bool, error) { return now, nil })
-	return is
-}
+// declared starts the note that an earlier task of the plan declares a path.
+const declared = "declared "

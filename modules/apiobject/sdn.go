@@ -50,7 +50,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	}
 	// While the plan is carried out, the engine refuses what has become pending since: these paths are the change's fields.
 	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(pending)), func(path string) bool {
-		return module.Performing(t) || slices.Contains(a.Include, path) || declared(t, path, false)
+		return module.Performing(t) || slices.Contains(a.Include, path) || module.Noted(t, declared+path)
 	})
 	if len(foreign) > 0 {
 		refusal := s.Refuse("changes are pending that no earlier task declares: "+strings.Join(foreign, ", "),

@@ -53,6 +53,9 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 		if err != nil {
 			return nil, err
 		}
+		if step.Have != nil {
+			s.saw(p.Collection, want.Key)
+		}
 		step = p.afterEarlierTasks(s, step)
 		if err := p.check(ctx, s, a, step); err != nil {
 			return nil, err

@@ -131,9 +131,16 @@ func (s *Session) Planned(c *Collection, key string) *module.Change {
 // Needs refuses unless objects exist when the earlier tasks of the plan are done.
 func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) error {
 	for _, key := range keys {
-		all, err := s.List(ctx, c)
-		if err != nil {
-			return err
+		var all object.Objects
+		exists := s.stillExists(c, key)
+		if !exists {
+			var err error
+			if all, err = s.List(ctx, c); err != nil {
+				return err
+			}
+			if exists = all[key] != nil; exists {
+				s.saw(c, key)
+			}
 		}
 		var action module.Action
 		if planned := s.Planned(c, key); planned != nil {
@@ -145,13 +152,21 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep it, or name another")
 		case action == module.Create:
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
-		case all[key] == nil:
+		case !exists:
 			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))
 			return s.Refuse(fmt.Sprintf("there is no %s %s.%s", c.Noun, key, hint), want,
 				fmt.Sprintf("put a %s task before this one, or correct the name", c.Name))
 		}
 	}
 	return nil
+}
+
+// saw notes that an object exists. That holds for a few seconds unless something is deleted, and spares Needs a read
+// after each write.
+func (s *Session) saw(c *Collection, key string) { module.Note(s.Target, "exists "+c.ID(s.Node, key)) }
+
+func (s *Session) stillExists(c *Collection, key string) bool {
+	return module.Noted(s.Target, "exists "+c.ID(s.Node, key))
 }
 
 // Refuse makes a refusal of the object at hand. Its fields can still be set.
