@@ -25,7 +25,7 @@ var backupOptions = map[string]pvetool.Option{
 	"pigz": {Kind: pvetool.Int}, "zstd": {Kind: pvetool.Int}, "quiet": {Kind: pvetool.Bool}, "mode": {Check: oneOf("snapshot", "suspend", "stop")},
 	"exclude": {}, "exclude-path": {Array: true}, "mailto": {}, "mailnotification": {Check: oneOf("always", "failure")}, "tmpdir": {}, "dumpdir": {}, "script": {},
 	"storage": {}, "bwlimit": {Kind: pvetool.Int}, "ionice": {Kind: pvetool.Int}, "performance": {}, "lockwait": {Kind: pvetool.Int}, "stopwait": {Kind: pvetool.Int},
-	"prune-backups": {}, "remove": {Kind: pvetool.Bool}, "pool": {}, "notes-template": {}, "protected": {Kind: pvetool.Bool}, "fleecing": {},
+	"prune-backups": {Check: noBlankInKeys}, "remove": {Kind: pvetool.Bool}, "pool": {}, "notes-template": {}, "protected": {Kind: pvetool.Bool}, "fleecing": {},
 	"notification-mode": {Check: oneOf("auto", "legacy-sendmail", "notification-system")}, "pbs-change-detection-mode": {Check: oneOf("legacy", "data", "metadata")},
 	"stop": {Kind: pvetool.Bool},
 }
@@ -214,6 +214,14 @@ func (n *Node) noteJob(id string, edit func(map[string]any)) {
 
 // backupProperties are the options of a job that have parts.
 var backupProperties = map[string]property{"fleecing": {bare: "enabled"}, "performance": {}, "prune-backups": {}}
+
+// noBlankInKeys checks a property string, which Proxmox splits at commas without trimming.
+func noBlankInKeys(text string) string {
+	if strings.Contains(text, ", ") {
+		return "invalid format - format error"
+	}
+	return ""
+}
 
 // backupParts takes such an option apart.
 func backupParts(name, text string) map[string]string {

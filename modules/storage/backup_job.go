@@ -34,7 +34,7 @@ type backupJobArgs struct {
 	Node         inventory.NodeRef        `hcl:"node,optional" pve:"node" doc:"The only node on which it runs (default: every node backs up its own guests)."`
 	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"How a running guest is treated (default: unchanged; at creation snapshot)."`
 	Compress     string                   `hcl:"compress,optional" pve:"compress" oneof:"0 1 gzip lzo zstd" doc:"How backups are compressed; backup servers do it themselves."`
-	PruneBackups string                   `hcl:"prune_backups,optional" pve:"prune-backups" doc:"Which older backups are kept (default: what the storage says)." example:"\"keep-daily=7,keep-weekly=4\""`
+	PruneBackups string                   `hcl:"prune_backups,optional" pve:"prune-backups,props" doc:"Which older backups are kept (default: what the storage says)." example:"\"keep-daily=7,keep-weekly=4\""`
 	Notes        string                   `hcl:"notes,optional" pve:"notes-template" max:"1024" doc:"The notes of each backup; {{guestname}}, {{node}}, {{vmid}} and {{cluster}} are filled in." example:"\"{{guestname}}\""`
 	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Whether writes of the guest go to a fast storage first: enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
 	Protected    *bool                    `hcl:"protected,optional" pve:"protected" doc:"Whether backups are protected from removal."`

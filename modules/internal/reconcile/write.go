@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +20,8 @@ import (
 
 // digestTries bounds how often a write gives way to changes of other objects in the same file.
 const digestTries = 5
+
+var blanksAtComma = regexp.MustCompile(` *, *`)
 
 // write carries a step out, unless the object has changed since. The engine proves it by planning again.
 func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a A, planned Step) error {
@@ -80,6 +83,9 @@ func (p *Planner[A]) call(node string, step Step) api.Call {
 		Params: url.Values{}, Secrets: map[string][]secret.String{},
 	}
 	set := func(name, value string) {
+		if p.fields().Named(name).Props { // Proxmox VE takes a blank for a part of the key
+			value = blanksAtComma.ReplaceAllString(value, ",")
+		}
 		c.Params.Set(name, value)
 		if p.fields().Named(name).Array || slices.Contains(step.Want.Arrays, name) {
 			c.Params[name] = strings.Split(value, "\n")
