@@ -54,6 +54,8 @@ var neverShown = map[string]string{
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state",
+	// Its objects are never removed, and have no fixed field.
+	"node_options": "ensure",
 	// Not in a rolling block, not in this mode, not without a window.
 	"handover":               "guests allow_quorum_loss",
 	"maintenance/handover":   "guests=[%q]",

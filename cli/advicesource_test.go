@@ -36,6 +36,7 @@ type goSource struct {
 
 	uses   map[types.Object][]types.Object // by declaration
 	specs  []ownedExpr                     // the names of modules
+	inFile map[string]types.Object         // what declares a module in a file, for kinds, whose Spec has no name
 	values map[types.Object][]ownedExpr    // all that is assigned to a variable, field or parameter, or that a function returns
 }
 
@@ -47,7 +48,7 @@ type ownedExpr struct {
 func readGoSource(t *testing.T) *goSource {
 	t.Helper()
 	s := &goSource{
-		files: token.NewFileSet(), packages: map[string]*types.Package{},
+		files: token.NewFileSet(), packages: map[string]*types.Package{}, inFile: map[string]types.Object{},
 		uses: map[types.Object][]types.Object{}, values: map[types.Object][]ownedExpr{},
 		info: &types.Info{
 			Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
@@ -169,6 +170,9 @@ func (s *goSource) indexLiteral(owner types.Object, n *ast.CompositeLit, assign 
 		if typ.String() == ownPath+"engine/module.Spec" && field.Name() == "Name" {
 			s.specs = append(s.specs, ownedExpr{e, owner})
 		}
+		if typ.String() == ownPath+"engine/module.Spec" && field.Name() == "Doc" {
+			s.inFile[filepath.Base(s.files.File(e.Pos()).Name())] = owner
+		}
 	}
 }
 
@@ -284,6 +288,9 @@ func (s *goSource) reach(module string) map[types.Object]bool {
 				visit(name.owner)
 			}
 		}
+	}
+	if len(seen) == 0 {
+		visit(s.inFile[module+".go"])
 	}
 	return seen
 }

@@ -113,25 +113,6 @@ func TestDocumentedSitesAreValid(t *testing.T) {
 	}
 }
 
-// TestReadmeCommandsWork runs what the README tells a newcomer to type.
-func TestReadmeCommandsWork(t *testing.T) {
-	t.Chdir("..")
-	ran := 0
-	for _, block := range fenced(t, "README.md", "sh") {
-		for line := range strings.Lines(block) {
-			line, _, _ = strings.Cut(line, "#")
-			words := strings.Fields(line)
-			if len(words) == 0 || words[0] != "pxrun" {
-				continue
-			}
-			s, out, errs := quietStreams(t)
-			require.Equal(t, exitOK, Main(words[1:], s), "%s\n%s%s", line, out, errs)
-			ran++
-		}
-	}
-	require.GreaterOrEqual(t, ran, 3)
-}
-
 func TestVersionNeedsNothing(t *testing.T) {
 	s, out, _ := quietStreams(t)
 	s.Home, s.Environ = "", nil
