@@ -10,40 +10,19 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
-	// A lock of pmxcfs whose holder was killed goes away by itself after two minutes: a command that did not get it is worth
-	// repeating for a little longer (reference §1.8).
-	lockWait  = 130 * time.Second
-	lockPause = 5 * time.Second
 	// quickTimeout is for commands that write something and end, daemonTimeout for those that make or start a daemon.
 	quickTimeout  = 60 * time.Second
 	daemonTimeout = 5 * time.Minute
 	statusTimeout = 25 * time.Second
 )
 
-// locked reports whether a command failed only because somebody else held a lock.
-func locked(err error) bool {
-	return strings.Contains(err.Error(), "got lock request timeout") || strings.Contains(err.Error(), "got timeout")
-}
-
-// patiently repeats something that failed for a lock.
-func patiently(ctx context.Context, t module.Target, do func() error) error {
-	for waited := time.Duration(0); ; waited += lockPause {
-		err := do()
-		if err == nil || !locked(err) || waited >= lockWait {
-			return err
-		}
-		if err := t.Sleep(ctx, lockPause); err != nil {
-			return err
-		}
-	}
-}
-
 // run runs a command that ends soon. Its exit status is an error, and no more than a hint: the caller reads the state.
 func run(ctx context.Context, t module.Target, host string, argv ...string) error {
-	return patiently(ctx, t, func() error {
+	return members.WhileLocked(ctx, t, host+": "+strings.Join(argv, " "), func() error {
 		_, err := output(ctx, t, host, transport.Command{Argv: argv, Mutates: true, Timeout: quickTimeout})
 		return err
 	})
@@ -80,7 +59,7 @@ func output(ctx context.Context, t module.Target, host string, c transport.Comma
 // work runs a command detached from the connection: tasks of Proxmox die with the session that started them
 // (reference §1.4).
 func work(ctx context.Context, t module.Target, host string, j module.Job) error {
-	return patiently(ctx, t, func() error {
+	return members.WhileLocked(ctx, t, host+": "+j.Name, func() error {
 		r, err := t.Detach(ctx, host, j)
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ceph_fs.md
@@ -140,10 +141,10 @@ func makeFS(ctx context.Context, t module.Target, actor, name string, argv []str
 	var printed string
 	want := ceph.Wanted{Autoscale: orDefault(s.Autoscale, "on")}
 	job := module.Job{Name: "ceph-fs-" + name, Timeout: daemonTimeout, Command: transport.Command{Script: fsScript, Argv: append([]string{name, want.Autoscale}, argv...), Mutates: true}}
-	failed := patiently(ctx, t, func() error {
+	failed := members.WhileLocked(ctx, t, actor+": pveceph fs create "+name, func() error {
 		r, err := t.Detach(ctx, actor, job)
 		if err == nil {
-			if printed = lastWords(string(r.Stdout), string(r.Stderr)); locked(errors.New(printed)) {
+			if printed = lastWords(string(r.Stdout), string(r.Stderr)); members.Locked(printed) {
 				err = errors.New(printed)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 func keys[V any](m map[string]V) iter.Seq[string] { return maps.Keys(m) }
@@ -88,13 +89,13 @@ func makePool(ctx context.Context, t module.Target, actor, name string, argv []s
 	if made, err := appeared(ctx, t, actor, name, parts, s); made || err != nil {
 		return err
 	}
-	failed := patiently(ctx, t, func() error {
+	failed := members.WhileLocked(ctx, t, actor+": pveceph pool create "+name, func() error {
 		r, err := t.Detach(ctx, actor, tool("ceph-pool-"+name, daemonTimeout, argv...))
 		if err != nil {
 			return err
 		}
 		printed = lastWords(string(r.Stdout), string(r.Stderr))
-		if r.Exit != 0 || locked(errors.New(printed)) {
+		if r.Exit != 0 || members.Locked(printed) {
 			return fmt.Errorf("exit %d: %s", r.Exit, printed)
 		}
 		return nil
@@ -218,10 +219,10 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 // applySettings sets what differs and reads the pool until it is so: the exit status tells nothing.
 func applySettings(ctx context.Context, t module.Target, actor, name string, argv []string, want ceph.Wanted) error {
 	var printed string
-	err := patiently(ctx, t, func() error {
+	err := members.WhileLocked(ctx, t, actor+": pveceph pool set "+name, func() error {
 		r, err := t.Detach(ctx, actor, tool("ceph-pool-"+name, daemonTimeout, argv...))
 		if err == nil {
-			if printed = lastWords(string(r.Stdout), string(r.Stderr)); locked(errors.New(printed)) {
+			if printed = lastWords(string(r.Stdout), string(r.Stderr)); members.Locked(printed) {
 				err = errors.New(printed)
 			}
 		}

@@ -11,41 +11,15 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// A lock of pmxcfs whose holder was killed goes away by itself after two minutes: a command that did not get it is worth
-// repeating for a little longer (reference §1.8).
-const (
-	lockWait       = 130 * time.Second
-	commandTimeout = 60 * time.Second
-)
+const commandTimeout = 60 * time.Second
 
 // manager runs ha-manager on the acting node. Its own exit status can be relied on: it works in the foreground.
 func manager(ctx context.Context, t module.Target, host string, args ...string) error {
-	argv := append([]string{"ha-manager"}, args...)
-	var failed error // for good: no wait would mend it, and it needs no word about one
-	err := t.WaitFor(ctx, module.Condition{
-		Name: host + ": " + strings.Join(argv, " "), Timeout: lockWait,
-		Check: func(ctx context.Context) error {
-			conn, err := t.Conn(ctx, host)
-			if err != nil {
-				return err
-			}
-			command := transport.Command{Argv: argv, Mutates: true, Timeout: commandTimeout}
-			r, err := conn.Run(ctx, command)
-			if err == nil {
-				err = r.Err(command)
-			}
-			if err == nil || strings.Contains(err.Error(), "got lock request timeout") || strings.Contains(err.Error(), "got timeout") {
-				return err
-			}
-			failed = fmt.Errorf("%s: %w", host, err)
-			return nil
-		},
-	})
-	if err == nil {
-		err = failed
-	}
+	c := transport.Command{Argv: append([]string{"ha-manager"}, args...), Timeout: commandTimeout}
+	_, err := members.Run(ctx, t, host, strings.Join(c.Argv, " "), c)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -30,28 +31,41 @@ func Run(ctx context.Context, t module.Target, host, name string, c transport.Co
 // known is never run again.
 func whileLocked(ctx context.Context, t module.Target, host, name string, c transport.Command, judge func(transport.Result) error) (transport.Result, error) {
 	var result transport.Result
-	var failed error // for good: no wait would mend it, and it needs no word about one
-	err := t.WaitFor(ctx, module.Condition{
-		Name: host + ": " + name, Timeout: lockWait,
-		Check: func(waiting context.Context) error {
-			conn, err := t.Conn(waiting, host)
-			if err != nil {
-				return err
-			}
-			// The command has its own limit: the end of the wait must not cut a change off.
-			if result, failed = conn.Run(ctx, c); failed != nil {
-				return nil
-			}
-			if failed = judge(result); failed != nil && locked(failed.Error()) {
-				return failed
-			}
-			return nil
-		},
+	err := retry(ctx, t, host+": "+name, func(waiting context.Context) (again bool, err error) {
+		conn, err := t.Conn(waiting, host)
+		if err != nil {
+			return true, err
+		}
+		// The command has its own limit: the end of the wait must not cut a change off.
+		if result, err = conn.Run(ctx, c); err != nil {
+			return false, err
+		}
+		err = judge(result)
+		return err != nil && Locked(err.Error()), err
 	})
-	if err == nil {
-		err = failed
-	}
 	return result, err
+}
+
+// WhileLocked repeats do for as long as it fails for a lock of pmxcfs. It is for work that Run cannot do, such as a
+// detached job. name is what it is called in messages.
+func WhileLocked(ctx context.Context, t module.Target, name string, do func() error) error {
+	return retry(ctx, t, name, func(context.Context) (again bool, err error) {
+		err = do()
+		return err != nil && Locked(err.Error()), err
+	})
+}
+
+func retry(ctx context.Context, t module.Target, name string, try func(context.Context) (again bool, err error)) error {
+	var final error // no wait would mend it, and it needs no word about one
+	err := t.WaitFor(ctx, module.Condition{Name: name, Timeout: lockWait, Check: func(waiting context.Context) error {
+		again, err := try(waiting)
+		if again {
+			return err
+		}
+		final = err
+		return nil
+	}})
+	return cmp.Or(err, final)
 }
 
 // said is what a tool of Proxmox said of its failure, in one line: without the usage that it prints after it, and without the
@@ -72,7 +86,7 @@ func said(text string) string {
 	return strings.Join(kept, "; ")
 }
 
-// locked reports whether a command failed because somebody else held a lock.
-func locked(text string) bool {
+// Locked reports whether a command's output says that somebody else held a lock.
+func Locked(text string) bool {
 	return strings.Contains(text, "got lock request timeout") || strings.Contains(text, "got timeout")
 }
