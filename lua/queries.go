@@ -52,7 +52,7 @@ func query(run Func, object string) Func {
 
 func clusterAPI() Func {
 	return Func{
-		Name: "api", Doc: "Reads a path of the Proxmox VE API, as `pvesh get` does. A call takes about a second: prefer one list to a call for each guest.",
+		Name: "api", Doc: "Reads a path of the Proxmox VE API, as `pvesh get` does. Prefer one list to a call for each guest.",
 		Params: []Param{
 			{Name: "path", Type: typeText, Doc: `the path, such as "/cluster/resources"`},
 			{Name: "parameters", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its parameters"},

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -205,7 +208,7 @@ func displayOption(name, value string) string {
 }
 
 // unsupported refuses values that Proxmox would reject. Every node parses the file, so every node must know them. Where a
-// version could not be read, pvesh decides.
+// version could not be read, Proxmox VE decides.
 func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 	var out module.Refusals
 	for _, d := range diffs {
@@ -238,22 +241,36 @@ func setDatacenter(ctx context.Context, t module.Target, host string, a datacent
 	if err != nil || len(diffs) == 0 {
 		return err
 	}
-	argv, gone := []string{"pvesh", "set", "/cluster/options"}, []string(nil)
-	for _, d := range diffs {
-		if d.Want == "" {
-			gone = append(gone, d.Option)
-		} else {
-			argv = append(argv, "--"+d.Option, d.Want)
-		}
-	}
-	if len(gone) > 0 {
-		argv = append(argv, "--delete", strings.Join(gone, ","))
-	}
-	if _, err := members.Run(ctx, t, host, "pvesh set /cluster/options", transport.Command{Argv: argv, Timeout: time.Minute}); err != nil {
-		return err
+	// An answer is lost if pveproxy restarts just then, as it does when a cluster is formed: the file tells the outcome.
+	failed := members.Call(ctx, t, host, optionsCall(diffs), nil)
+	if _, lost := errors.AsType[*transport.LostError](failed); failed != nil && !lost {
+		return failed
 	}
 	if diffs, err = differ(); err != nil || len(diffs) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: pvesh succeeded, but %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
+	if failed != nil {
+		return failed
+	}
+	return fmt.Errorf("%s: the call succeeded, but %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
+}
+
+// optionsCall sets and removes options.
+func optionsCall(diffs []pve.DatacenterDiff) api.Call {
+	c := api.Call{Method: http.MethodPut, Path: "/cluster/options", Params: url.Values{}, Timeout: time.Minute}
+	var gone []string
+	for _, d := range diffs {
+		switch {
+		case d.Want == "":
+			gone = append(gone, d.Option)
+		case d.Option == "http_proxy": // it may hold a password
+			c.Secrets = map[string][]secret.String{d.Option: {secret.New(d.Want)}}
+		default:
+			c.Params.Set(d.Option, d.Want)
+		}
+	}
+	if len(gone) > 0 {
+		c.Params.Set("delete", strings.Join(gone, ","))
+	}
+	return c
 }

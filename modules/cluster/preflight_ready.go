@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -291,33 +290,12 @@ func readBackups(ctx context.Context, t module.Target, host, id string) (map[str
 	if err != nil {
 		return nil, err
 	}
-	r, err := conn.Run(ctx, transport.Command{
-		Script: `exec pvesh get "/nodes/$(hostname)/storage/$1/content" --content backup --output-format json`, Argv: []string{id}, Timeout: 2 * time.Minute,
-	})
-	if err != nil {
-		return nil, err
-	}
-	if r.Exit != 0 {
-		return nil, fmt.Errorf("exit %d: %s", r.Exit, lastLineOf(r.Stderr))
-	}
-	return parseBackups(r.Stdout)
-}
-
-func parseBackups(text []byte) (map[string]time.Time, error) {
-	var list []struct {
-		Made  int64       `json:"ctime"`
-		Guest json.Number `json:"vmid"`
-	}
-	if err := json.Unmarshal(text, &list); err != nil {
-		return nil, err
-	}
+	backups, err := storage.ReadBackups(ctx, conn, "localhost", id)
 	out := map[string]time.Time{}
-	for _, b := range list {
-		if at := time.Unix(b.Made, 0); at.After(out[b.Guest.String()]) {
-			out[b.Guest.String()] = at
-		}
+	for guest, b := range storage.Newest(backups) {
+		out[strconv.Itoa(guest)] = b.Time
 	}
-	return out, nil
+	return out, err
 }
 
 // nodeClock is the time by the clock of the first node that tells it: backups bear the times of nodes.

@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 )
-
-// listTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
-const listTimeout = 90 * time.Second
 
 // ages is what is known of the backups of a job's guests.
 type ages struct {
@@ -40,20 +38,14 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	if err != nil {
 		return out, err
 	}
-	path := "/nodes/" + host + "/storage/" + a.Storage + "/content"
-	c := transport.Command{Argv: []string{"timeout", "-k", "2", "75", "pvesh", "get", path, "--content", "backup", "--output-format", "json"}, Timeout: listTimeout, Own: true}
-	r, err := conn.Run(ctx, c)
-	_, killed := errors.AsType[*transport.TimeoutError](err)
-	switch {
-	case killed || err == nil && (r.Exit == 124 || r.Exit == 137):
+	all, err := storage.ReadBackups(ctx, conn, host, a.Storage)
+	_, hung := errors.AsType[*transport.TimeoutError](err)
+	switch refusal, refused := errors.AsType[*api.Error](err); {
+	case hung:
 		return out, fmt.Errorf("%s: storage %s does not respond (look on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
+	case refused:
+		return out, fmt.Errorf("%s: the backups on storage %s could not be listed: %s", host, a.Storage, refusal.Message)
 	case err != nil:
-		return out, err
-	case r.Exit != 0:
-		return out, fmt.Errorf("%s: the backups on storage %s could not be listed: %s", host, a.Storage, strings.Join(strings.Fields(string(r.Stderr)), " "))
-	}
-	all, err := storage.ParseBackups(r.Stdout)
-	if err != nil {
 		return out, fmt.Errorf("%s: storage %s: %w", host, a.Storage, err)
 	}
 	out.newest = storage.Newest(all)

@@ -119,7 +119,7 @@ func TestProxmoxVEIsAskedWhatCanMove(t *testing.T) {
 	require.NotContains(t, err.Error(), "vm 100")
 }
 
-// Several VMs share a command. One that hangs must not cost the others their answers.
+// A check that hangs must not cost the others their answers.
 func TestAHungPreconditionCheckRefusesOnlyItsVM(t *testing.T) {
 	t.Parallel()
 	tgt := drainLab(t, nil)
@@ -128,7 +128,7 @@ func TestAHungPreconditionCheckRefusesOnlyItsVM(t *testing.T) {
 	}
 	tgt.Fault(lab.Fault{Kind: "hang", Target: "pve2", Match: "^pvesh get /nodes/pve2/qemu/100/migrate"})
 	_, err := tgt.Plan(drainModule(), "")
-	require.ErrorContains(t, err, "the migration of 100: pvesh timed out after 60 s")
+	require.ErrorContains(t, err, "the migration of 100: timed out after 60 s")
 	require.NotContains(t, err.Error(), "vm 101")
 }
 

@@ -18,7 +18,7 @@ const (
 	// parallelReads bounds the GETs of one batch that are under way at once.
 	parallelReads = 8
 	// parallelPvesh bounds those of a connection that run pvesh: each takes a session, a processor and 130 MB.
-	parallelPvesh = 2
+	parallelPvesh = 4
 )
 
 // Serve makes a connection send API calls to the host's pveproxy, and run pvesh where that is not possible. slow is
@@ -26,6 +26,7 @@ const (
 func Serve(next transport.Conn, host string, slow func(why error)) transport.Conn {
 	return &conn{
 		Conn: next, host: host, slow: slow, proxy: newProxy(next), pveshReads: make(chan struct{}, parallelPvesh),
+		workers: workers{taken: make(chan struct{}, workersTaken)},
 	}
 }
 
@@ -33,6 +34,7 @@ type conn struct {
 	transport.Conn
 	host       string
 	proxy      *proxy
+	workers    workers
 	pveshReads chan struct{}
 	slow       func(error)
 	told       sync.Once
@@ -56,7 +58,7 @@ func (c *conn) Run(ctx context.Context, cmd transport.Command) (transport.Result
 		return c.pvesh(ctx, cmd)
 	}
 	began, limit := time.Now(), cmp.Or(cmd.Timeout, transport.DefaultTimeout)
-	r, err := c.proxy.send(ctx, cmd.Request, limit)
+	r, err := c.send(ctx, cmd.Request, limit)
 	_, unsent := errors.AsType[*unsentError](err)
 	_, unreachable := errors.AsType[*transport.UnreachableError](err)
 	left := limit - time.Since(began)
@@ -106,15 +108,7 @@ func (c *conn) pvesh(ctx context.Context, cmd transport.Command) (transport.Resu
 			return transport.Result{}, ctx.Err()
 		}
 	}
-	r, err := c.Conn.Run(ctx, Pvesh(cmd))
-	// Name the call, not the Perl program.
-	if lost, ok := errors.AsType[*transport.LostError](err); ok {
-		lost.Command = cmd.String()
-	}
-	if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
-		late.Command = cmd.String()
-	}
-	return r, err
+	return RunPvesh(ctx, c.host, cmd, c.Conn.Run)
 }
 
 // report hands an answer to the listener that pvesh would have had.

@@ -2,12 +2,17 @@ package api
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -51,6 +56,34 @@ func Pvesh(c transport.Command) transport.Command {
 	}
 	c.Argv, c.Stdin = []string{"perl", "-e", fromStdin}, []byte(strings.Join(words, "\x00"))
 	return c
+}
+
+// killAfter is how many seconds a pvesh gets to end, after its time is over.
+const killAfter = 2
+
+// RunPvesh makes an API call by pvesh, which run starts on the host. A read that may hang is ended by the host itself,
+// even if the connection is gone by then.
+func RunPvesh(ctx context.Context, host string, call transport.Command,
+	run func(context.Context, transport.Command) (transport.Result, error),
+) (transport.Result, error) {
+	c, limit, guarded := Pvesh(call), cmp.Or(call.Timeout, transport.DefaultTimeout), mayHang(call.Request)
+	if guarded {
+		seconds := strconv.Itoa(int(math.Ceil(limit.Seconds())))
+		c.Argv = append([]string{"timeout", "-k", strconv.Itoa(killAfter), seconds}, c.Argv...)
+		c.Own, c.Timeout = true, limit+2*killAfter*time.Second
+	}
+	r, err := run(ctx, c)
+	// Name the call, not the Perl program.
+	if lost, ok := errors.AsType[*transport.LostError](err); ok {
+		lost.Command = call.String()
+	}
+	if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
+		late.Command = call.String()
+	}
+	if guarded && err == nil && (r.Exit == 124 || r.Exit == 137) {
+		return r, &transport.TimeoutError{Host: host, Command: call.String(), After: limit}
+	}
+	return r, err
 }
 
 var (

@@ -3,93 +3,85 @@ package guest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
 )
 
 const (
-	// checksAtOnce bounds the questions that a node answers at a time: each starts an interpreter that loads the whole API.
+	// checksAtOnce bounds the questions to a node that are under way at a time.
 	checksAtOnce = 4
-	// checksPerCommand keeps the answers far below the limit of a command's output.
-	checksPerCommand = 64
-	checkSeconds     = 60
+	checkTimeout = time.Minute
 )
 
 // ReadPreconditions asks a node about its machines, by id. The node must be the one that conn leads to: about others, Proxmox VE
-// would ask by SSH itself. If an answer is missing, the error says why. Answers may share their maps and slices.
+// would ask that node itself. If an answer is missing, the error says why. Answers may share their maps and slices.
 func ReadPreconditions(ctx context.Context, node string, conn transport.Conn, ids []int) (map[int]Preconditions, error) {
-	answers := map[string]frame.Answer{}
+	// Equal answers are parsed once: most VMs of a node get the same, and it lists every other node twice.
+	out, parsed := map[int]Preconditions{}, map[reply]Preconditions{}
+	var failed error
 	var mu sync.Mutex
-	asking := pool.New().WithErrors().WithMaxGoroutines(checksAtOnce)
-	share := (len(ids) + checksAtOnce - 1) / checksAtOnce
-	for some := range slices.Chunk(ids, min(max(share, 1), checksPerCommand)) {
-		asking.Go(func() error {
-			said, err := ask(ctx, conn, checks(node, some))
+	// A check that hangs costs only its own answer. Any other failure is the whole node's.
+	asking, stop := context.WithCancel(ctx)
+	defer stop()
+	checks := pool.New().WithMaxGoroutines(checksAtOnce)
+	for _, id := range ids {
+		checks.Go(func() {
+			r, err := check(asking, conn, node, id)
 			mu.Lock()
 			defer mu.Unlock()
-			maps.Copy(answers, said)
-			return err
+			if failed = cmp.Or(failed, err); err != nil {
+				if _, hung := errors.AsType[*transport.TimeoutError](err); !hung {
+					stop()
+				}
+				return
+			}
+			if _, known := parsed[r]; !known {
+				parsed[r] = ParsePreconditions(r.text, r.exit)
+			}
+			out[id] = parsed[r]
 		})
 	}
-	failed := asking.Wait()
-	out, unanswered := preconditionsOf(ids, answers)
-	if len(unanswered) > 0 {
-		return out, fmt.Errorf("ask %s about the migration of %s: %w", node, idList(unanswered), cmp.Or(failed, fmt.Errorf("pvesh timed out after %d s", checkSeconds)))
+	checks.Wait()
+	if failed == nil {
+		return out, nil
 	}
-	return out, nil
+	if _, hung := errors.AsType[*transport.TimeoutError](failed); hung {
+		failed = fmt.Errorf("timed out after %.0f s", checkTimeout.Seconds())
+	}
+	unanswered := slices.DeleteFunc(slices.Clone(ids), func(id int) bool { _, answered := out[id]; return answered })
+	return out, fmt.Errorf("ask %s about the migration of %s: %w", node, idList(unanswered), failed)
 }
 
-// checks is the command that asks a node about some of its machines, one after the other.
-func checks(node string, ids []int) transport.Command {
-	reads := make([]frame.Read, len(ids))
-	for i, id := range ids {
-		reads[i] = frame.Read{Name: strconv.Itoa(id), Seconds: checkSeconds, Command: fmt.Sprintf(`pvesh get "/nodes/$1/qemu/%d/migrate" --output-format json`, id)}
-	}
-	const toKill = 5 // seconds
-	return transport.Command{
-		Script:  "# ask pvesh for the migration preconditions of " + idList(ids) + "\n" + frame.Script(reads...),
-		Argv:    []string{node},
-		Timeout: time.Duration(len(ids)*(checkSeconds+toKill)) * time.Second,
-	}
+// reply is the JSON of a check, or what it failed with.
+type reply struct {
+	text string
+	exit int
 }
 
-func ask(ctx context.Context, conn transport.Conn, c transport.Command) (map[string]frame.Answer, error) {
-	r, err := conn.Run(ctx, c)
-	if err = cmp.Or(err, r.Err(c)); err != nil {
-		return nil, err
+func check(ctx context.Context, conn transport.Conn, node string, id int) (reply, error) {
+	if ctx.Err() != nil {
+		return reply{}, context.Cause(ctx)
 	}
-	return frame.Parse(r.Stdout)
-}
-
-// preconditionsOf parses equal answers once: most VMs of a node get the same, and it lists every other node twice.
-func preconditionsOf(ids []int, answers map[string]frame.Answer) (out map[int]Preconditions, unanswered []int) {
-	type reply struct {
-		text string
-		exit int
+	call := api.Get(api.Join("/nodes", node, "qemu", strconv.Itoa(id), "migrate"), nil)
+	call.Timeout = checkTimeout
+	r, err := conn.Run(ctx, call.Command())
+	if err != nil {
+		return reply{}, err
 	}
-	out, parsed := map[int]Preconditions{}, map[reply]Preconditions{}
-	for _, id := range ids {
-		a, answered := answers[strconv.Itoa(id)]
-		if !answered || a.Hung() {
-			unanswered = append(unanswered, id)
-			continue
-		}
-		r := reply{string(a.Text), a.RC}
-		if _, known := parsed[r]; !known {
-			parsed[r] = ParsePreconditions(r.text, r.exit)
-		}
-		out[id] = parsed[r]
+	_, err = call.Answer(r)
+	if refusal, ok := errors.AsType[*api.Error](err); ok {
+		return reply{refusal.Message, r.Exit}, nil
 	}
-	return out, unanswered
+	return reply{text: string(r.Stdout)}, err
 }
 
 func idList(ids []int) string {

@@ -3,22 +3,27 @@ package guest
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
 func TestEachVMGetsItsOwnPreconditions(t *testing.T) {
-	got, unanswered := preconditionsOf([]int{100, 101, 102, 103, 104, 105}, map[string]frame.Answer{
-		"100": {Text: []byte(`{"running":1}`)},
-		"101": {Text: []byte(`Use of uninitialized value $conf{"cpu"}` + "\n" + `{"running":1,"local_resources":["usb0"]}` + "\na late warning\n")},
-		"102": {Text: []byte(`{"running":1}`), RC: 255},
-		"103": {Text: []byte(`{"running":1}`), RC: 124},
-		"104": {Text: []byte("VM is locked (backup)\n"), RC: 255},
-	})
+	conn := testkit.NewConn(t, "pve1")
+	for id, r := range map[string]testkit.Reply{
+		"100": {Stdout: `{"running":1}`},
+		"101": {Stdout: `Use of uninitialized value $conf{"cpu"}` + "\n" + `{"running":1,"local_resources":["usb0"]}` + "\na late warning\n"},
+		"102": {Stdout: `{"running":1}`, Exit: 255},
+		"103": {Err: &transport.TimeoutError{}},
+		"104": {Stderr: "VM is locked (backup)\n", Exit: 255},
+	} {
+		conn.On("pvesh get /nodes/pve1/qemu/"+id+"/migrate", r)
+	}
+	got, err := ReadPreconditions(t.Context(), "pve1", conn, []int{100, 101, 102, 103, 104})
+	require.EqualError(t, err, "ask pve1 about the migration of 103: timed out after 60 s")
 	none := map[string][]string{}
 	require.Equal(t, map[int]Preconditions{
 		100: {Running: true, Not: none}, 101: {Running: true, Not: none, LocalResources: []string{"usb0"}},
-		102: {Refused: `{"running":1}`}, 104: {Refused: "VM is locked (backup)"},
+		102: {Refused: "exit 255 without a message"}, 104: {Refused: "VM is locked (backup)"},
 	}, got)
-	require.Equal(t, []int{103, 105}, unanswered)
 }

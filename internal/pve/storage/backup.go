@@ -1,16 +1,20 @@
 package storage
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // Backup is a backup of a guest on a storage.
@@ -20,7 +24,21 @@ type Backup struct {
 	Time   time.Time
 }
 
-// ParseBackups reads what `pvesh get /nodes/…/storage/…/content --content backup` prints.
+// listTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
+const listTimeout = api.ProxyPatience + 90*time.Second
+
+// ReadBackups lists the backups on a storage. The node must be the one that conn leads to.
+func ReadBackups(ctx context.Context, conn transport.Conn, node, id string) ([]Backup, error) {
+	call := api.Get(api.Join("/nodes", node, "storage", id, "content"), url.Values{"content": {"backup"}})
+	call.Timeout = listTimeout
+	var answer json.RawMessage
+	if err := api.Do(ctx, conn, call, &answer); err != nil {
+		return nil, err
+	}
+	return ParseBackups(answer)
+}
+
+// ParseBackups reads the API's list of a storage's content.
 func ParseBackups(text []byte) ([]Backup, error) {
 	var raw []struct {
 		Volid string          `json:"volid"`

@@ -1,14 +1,14 @@
 package storage
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -65,12 +65,14 @@ func NodeLocal(s config.Section) bool {
 // Incomplete reports whether a storage leaves its sharing or its content to a plugin's defaults.
 func Incomplete(s config.Section) bool { return !Shared(s) && !NodeLocal(s) || len(Content(s)) == 0 }
 
-var listCommand = transport.Command{Argv: []string{"pvesh", "get", "/storage", "--output-format", "json"}, Timeout: time.Minute, Own: true}
-
 // AskDefaults fills in the sharing and content of Incomplete storages from a node, which has the plugins loaded. A storage that it does not
-// confirm to be shared counts as local, after an error too. It starts Perl: do not poll with it.
+// confirm to be shared counts as local, after an error too. It may start Perl: do not poll with it.
 func AskDefaults(ctx context.Context, conn transport.Conn, sections []config.Section) error {
-	listed, err := listStorages(ctx, conn)
+	var listed []listedStorage
+	err := api.Do(ctx, conn, api.Get("/storage", nil), &listed)
+	if err == nil && listed == nil {
+		err = errors.New("the answer is empty")
+	}
 	for _, s := range sections {
 		if !Incomplete(s) {
 			continue
@@ -95,18 +97,4 @@ type listedStorage struct {
 	ID      string          `json:"storage"`
 	Content string          `json:"content"`
 	Shared  json.RawMessage `json:"shared"`
-}
-
-func listStorages(ctx context.Context, conn transport.Conn) ([]listedStorage, error) {
-	r, err := conn.Run(ctx, listCommand)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.Err(listCommand); err != nil {
-		return nil, err
-	}
-	out := bytes.TrimSpace(r.Stdout)
-	var listed []listedStorage
-	err = json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &listed) // plugins may print while they load
-	return listed, err
 }

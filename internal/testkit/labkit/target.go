@@ -57,7 +57,7 @@ func New(t testing.TB, n int, change func(*lab.Spec)) *Target {
 		TB: t, Whole: site, In: cluster, Conns: map[string]transport.Conn{}, RunID: "run1", Named: "task",
 	}}
 	for _, h := range site.Hosts {
-		target.Conns[h.Name] = conn{l.Machine(h.Name)}
+		target.Conns[h.Name] = conn{h.Name, l.Machine(h.Name)}
 		if h.Node != nil {
 			target.All = append(target.All, h)
 		}
@@ -202,10 +202,15 @@ func Only(t testing.TB, all []module.Module, name string) module.Module {
 }
 
 // conn runs commands on a simulated machine.
-type conn struct{ m *machine.Machine }
+type conn struct {
+	host string
+	m    *machine.Machine
+}
 
 func (c conn) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
-	cmd = api.Pvesh(cmd)
+	if cmd.Request != nil {
+		return api.RunPvesh(ctx, c.host, cmd, c.Run)
+	}
 	argv := cmd.Argv
 	if cmd.Script != "" {
 		argv = append([]string{"/bin/sh", "-c", cmd.Script, "sh"}, cmd.Argv...)

@@ -4,13 +4,11 @@
 -- the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
 local volumes = {}
 
--- pvesh needs a second or more, and a storage may have to be mounted first.
-local patience = "90s"
-
 local function get(node, path)
-  local ok, r = pcall(node.run, node, {"pvesh", "get", "/nodes/" .. node.name .. path, "--output-format", "json"}, {changes = false, timeout = patience})
-  if not ok then return nil, tostring(r) end
-  return json.decode(r.stdout)
+  local c = cluster()
+  local ok, data = pcall(c.api, c, "/nodes/" .. node.name .. path)
+  if not ok then return nil, tostring(data) end
+  return data, "the answer is empty"
 end
 
 local function holds(storage, kinds)
