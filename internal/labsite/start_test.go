@@ -25,9 +25,9 @@ func TestAnInventoryThatCannotBeSimulatedIsInvalidInput(t *testing.T) {
 	}
 }
 
-func TestSampleGuestsRunOnlyIfTheyCanMigrate(t *testing.T) {
+func TestSampleVMsRunAndHAIsOnlyForSeveralNodes(t *testing.T) {
 	for _, g := range sampleGuests([]string{"pve1"}, 100) {
-		require.False(t, g.Spec.Running)
+		require.Equal(t, g.Spec.Type != "lxc", g.Spec.Running)
 		require.Nil(t, g.HA)
 	}
 	for _, g := range sampleGuests([]string{"pve1", "pve2"}, 100) {
