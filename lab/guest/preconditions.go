@@ -37,13 +37,14 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 	}
 	rules := a.affinity(fmt.Sprintf("%s:%d", k.sid, id))
 	local, mapped := localDevices(conf, running == 1)
+	storages, drives := a.storages(), k.drivesOf(conf.Values)
 	allowed, not := []string{}, pvetool.Object{}
 	for _, node := range h.node.Members() {
 		if node == h.name {
 			continue
 		}
 		why := pvetool.Object{}
-		if missing := a.lackingStorages(k, conf, node); len(missing) > 0 {
+		if missing := lackingStorages(storages, drives, node); len(missing) > 0 {
 			why["unavailable_storages"] = missing
 		}
 		if missing := a.unmapped(conf, mapped, node); len(missing) > 0 {
@@ -123,10 +124,9 @@ func (a *actor) affinity(sid string) affinity {
 }
 
 // lackingStorages are the storages of a guest that are not configured or enabled for a node.
-func (a *actor) lackingStorages(k *kind, conf *Config, node string) []string {
-	all := a.storages()
+func lackingStorages(all map[string]*storage, drives []drive, node string) []string {
 	var out []string
-	for _, d := range k.drivesOf(conf.Values) {
+	for _, d := range drives {
 		sid, _, ok := d.volume()
 		if !ok || d.cdrom && !d.cloud || slices.Contains(out, sid) {
 			continue
