@@ -19,9 +19,9 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// requestLimit is the length of parameters that every pveproxy takes: 64 KiB in older versions, 512 KiB in newer ones.
-// Beyond it pveproxy may hang up without an answer.
-const requestLimit = 60 << 10
+// requestLimit is the length of parameters that fits one TLS record of 16 KiB with the headers. On Debian 13, checking
+// the ticket leaves an error in OpenSSL's queue, and pveproxy hangs up if it then has to wait for the rest of a request.
+const requestLimit = 12 << 10
 
 func oversized(r *transport.Request) bool { return len(r.Reveal().Encode()) > requestLimit }
 
@@ -73,7 +73,11 @@ func roundTrip(ctx context.Context, t *tunnel, s *session, r *transport.Request)
 	if err != nil {
 		return nil, err
 	}
-	if err := request.Write(t.tls); err != nil {
+	var whole bytes.Buffer // one record: see requestLimit
+	if err := request.Write(&whole); err != nil {
+		return nil, err
+	}
+	if _, err := t.tls.Write(whole.Bytes()); err != nil {
 		return nil, err
 	}
 	answer, err := http.ReadResponse(t.in, request) //nolint:bodyclose // Close would read on; the caller closes the tunnel

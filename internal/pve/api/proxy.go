@@ -139,6 +139,8 @@ func (p *proxy) tunnel(ctx context.Context, s *session, reuse bool) (t *tunnel, 
 	secure := tls.Client(raw, &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // verify compares the certificate with the one read over SSH
 		VerifyConnection:   s.verify, MinVersion: tls.VersionTLS12,
+
+		DynamicRecordSizingDisabled: true, // see requestLimit
 	})
 	ctx, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
