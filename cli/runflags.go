@@ -99,7 +99,7 @@ func (a *app) commandsWith(names []string, o runOptions) string {
 	text := ""
 	for i, name := range names {
 		if i == most {
-			return text + fmt.Sprintf("\n  and %d more: %s", len(names)-most, list(names[most:]))
+			return text + fmt.Sprintf("\n  and %d more: %s", len(names)-i, list(names[i:]))
 		}
 		text += fmt.Sprintf("\n  pxrun %s %s%s", a.command, name, files)
 	}

@@ -33,7 +33,7 @@ func metricServers(node *cluster.Node) pvetool.Collection {
 				"otel-max-body-size": {Kind: pvetool.Int, Check: pvetool.AtLeast(1024)}, "otel-resource-attributes": {},
 				"otel-compression": oneOf("none", "gzip")},
 		},
-		Secrets: pvetool.SecretStore{Files: map[string]string{"token": "/etc/pve/priv/metricserver/%s.pw"}},
+		Secrets: pvetool.SecretStore{Files: map[string]string{"token": "/etc/pve/priv/metricserver/%s.pw"}}, //nolint:gosec // a path
 		Check: func(_ context.Context, _ pvetool.Request, e *pvetool.Edit) error {
 			return testMetricServer(node, e.New)
 		},

@@ -38,7 +38,7 @@ func realms(node *cluster.Node) pvetool.Collection {
 			{Type: "pam", ID: "pam", Values: map[string]string{"comment": "Linux PAM standard authentication"}},
 			{Type: "pve", ID: "pve", Values: map[string]string{"comment": "Proxmox VE authentication server"}},
 		},
-		Secrets:    pvetool.SecretStore{Files: map[string]string{"password": "/etc/pve/priv/realm/%s.pw"}},
+		Secrets:    pvetool.SecretStore{Files: map[string]string{"password": "/etc/pve/priv/realm/%s.pw"}}, //nolint:gosec // a path
 		Parameters: map[string]options{"create": {"check-connection": flag}, "set": {"check-connection": flag}},
 		Check: func(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
 			for _, other := range e.Others {

@@ -37,7 +37,7 @@ func openssl(dial func(netip.Addr, int) (net.Conn, error)) machine.Program {
 		if err != nil {
 			return p.Fail(1, "connect:errno=111")
 		}
-		defer raw.Close()
+		defer func() { _ = raw.Close() }()
 		conn := tls.Client(raw, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // s_client goes on after any certificate
 		if err := conn.HandshakeContext(ctx); err != nil {
 			return p.Fail(1, "no peer certificate available")

@@ -170,8 +170,9 @@ func (s *Server) dropAll() {
 func (s *Server) serve(ctx context.Context, raw net.Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer raw.Close()
-	defer context.AfterFunc(ctx, func() { raw.Close() })()
+	hangUp := func() { _ = raw.Close() }
+	defer hangUp()
+	defer context.AfterFunc(ctx, hangUp)()
 	s.mu.Lock()
 	s.open[raw] = cancel
 	s.mu.Unlock()

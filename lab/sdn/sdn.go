@@ -107,10 +107,12 @@ func readRunning(v *vfs.View) (all running, err error) {
 func commit(v *vfs.View) error {
 	all := running{}
 	for kind := range collections {
-		entry, err := all[kind], error(nil)
-		if entry.IDs, err = configured(v, kind); err != nil {
+		objects, err := configured(v, kind)
+		if err != nil {
 			return err
 		}
+		entry := all[kind]
+		entry.IDs = objects
 		all[kind] = entry
 	}
 	data, err := json.Marshal(all)

@@ -27,6 +27,8 @@ func checkPassword(user string, password secret.String) error {
 
 // comparePassword hashes standard input with the salt of user $1. Neither hash leaves the node. Proxmox VE writes only
 // the scheme $5$.
+//
+//nolint:gosec // a script, not a password
 const comparePassword = `set -e
 cd /etc/pve/priv
 stored=

@@ -113,6 +113,8 @@ func targetCalls(step reconcile.Step, c api.Call) []api.Call {
 }
 
 // compareSecret exits with 0 if the values of key $2 in section $1 are the lines of its input, and with 1 if not.
+//
+//nolint:gosec // a script, not a secret
 const compareSecret = `file=/etc/pve/priv/notifications.cfg
 want=$(sort)
 [ -e $file ] || exit 1
