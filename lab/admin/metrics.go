@@ -56,10 +56,19 @@ func metricServers(node *cluster.Node) pvetool.Collection {
 	}
 }
 
-// testMetricServer connects to a server that is reached by TCP. Every other host of the lab answers while it runs.
+// answers reports whether a server can be reached: another host of the lab while it runs, and any name outside the lab
+// except under .invalid.
+func answers(node *cluster.Node, server string) bool {
+	if host := node.World().Find(server); host != nil {
+		return host != node.Machine() && host.Up()
+	}
+	return !strings.HasSuffix(server, ".invalid")
+}
+
+// testMetricServer connects to a server that is reached by TCP.
 func testMetricServer(node *cluster.Node, s pvetool.Section) error {
 	v := s.Values
-	if host := node.World().Find(v["server"]); v == nil || host != nil && host != node.Machine() && host.Up() {
+	if v == nil || answers(node, v["server"]) {
 		return nil
 	}
 	disable, set := v["disable"]

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,7 +13,9 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// realms is /access/domains (libpve-access-control 9.1.1). Any other running host of the lab accepts a bind.
+var realmName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]+$`)
+
+// realms is /access/domains (libpve-access-control 9.1.1). Every server that answers accepts a bind.
 func realms(node *cluster.Node) pvetool.Collection {
 	with := func(required, texts string, more options) options {
 		all := options{"default": flag, "comment": {}}
@@ -28,6 +31,12 @@ func realms(node *cluster.Node) pvetool.Collection {
 		"mode": {Check: pvetool.OneOf("ldap", "ldaps", "ldap+starttls")}}
 	return pvetool.Collection{
 		Path: "/access/domains", Key: "realm", File: "/etc/pve/domains.cfg", Delete: true, Digest: true, ShowDigest: true,
+		KeyCheck: func(id string) string {
+			if !realmName.MatchString(id) {
+				return "invalid format - value does not look like a valid realm"
+			}
+			return ""
+		},
 		Types: map[string]options{
 			"pam": with("", "tfa", nil), "pve": with("", "tfa", nil),
 			"ldap": with("server1 base_dn user_attr", texts, directory), "ad": with("server1 domain", texts, directory),
@@ -46,7 +55,7 @@ func realms(node *cluster.Node) pvetool.Collection {
 					delete(other.Values, "default")
 				}
 			}
-			if host := node.World().Find(e.New.Values["server1"]); r.Options.Is("check-connection") && (host == nil || !host.Up()) {
+			if r.Options.Is("check-connection") && !answers(node, e.New.Values["server1"]) {
 				return errors.New("Connection refused") //nolint:staticcheck // Proxmox's words
 			}
 			return nil
