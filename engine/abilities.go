@@ -14,6 +14,7 @@ var (
 	_ module.Teller     = (*target)(nil)
 	_ module.Guarded    = (*target)(nil)
 	_ module.Phased     = (*target)(nil)
+	_ module.Situated   = (*target)(nil)
 )
 
 // TaskHosts are the names of all hosts of the task.
@@ -50,4 +51,11 @@ func (t *target) WallTime() time.Time {
 		return wall()
 	}
 	return time.Now()
+}
+
+// Situation implements module.Situated.
+func (t *target) Situation() module.Situation {
+	return module.Situation{
+		Beside: t.beside, Deferred: t.deferred, Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare,
+	}
 }

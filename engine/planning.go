@@ -57,6 +57,9 @@ type planner struct {
 	idle map[string]string
 	// weighs says that this only finds out whether there is something to do: no check is asked.
 	weighs bool
+	// beside and deferred are those of module.Situation for the task at hand.
+	beside   []module.Planned
+	deferred []string
 
 	mu       sync.Mutex
 	problems diag.List
@@ -75,11 +78,13 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 				planned = append(planned, p.task(ctx, n, planned)...)
 			}
 		case *Parallel:
-			before := slices.Clip(planned)
+			before, outer := slices.Clip(planned), p.beside
 			for _, child := range s.Steps {
 				all := p.steps(ctx, []Step{child}, before, wanted)
 				planned = append(planned, all[len(before):]...)
+				p.beside = slices.Concat(outer, planned[len(before):])
 			}
+			p.beside = outer
 		case *Rolling:
 			if p.e.cfg.Compare {
 				planned = p.steps(ctx, s.Steps, planned, wanted)
@@ -113,6 +118,9 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		if len(outcomes) > 0 && (len(outcomes) == len(hosts) || n.block != nil) {
 			p.results.put(n.task.Name, outcomes) // nothing will change here, so later tasks can rely on it; in a block each host for itself
 		}
+	}
+	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
+		p.deferred = append(p.deferred, n.spec.Name)
 	}
 	p.told.follow(path, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
@@ -301,7 +309,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 			_ = p.e.gather(ctx, k) // told as a warning; the expression that needs them fails
 		}
 	}
-	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}}
+	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
 	defer func() { hp.Gates = t.gates.said() }()
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}

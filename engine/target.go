@@ -31,6 +31,9 @@ type target struct {
 	block   *module.Block // of a task in a rolling block
 
 	gates *gateLog // of a task that is being planned
+	// beside and deferred are those of module.Situation.
+	beside   []module.Planned
+	deferred []string
 
 	mu   sync.Mutex
 	used []*link // hosts that the task talks to

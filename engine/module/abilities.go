@@ -61,3 +61,27 @@ func GoOn(ctx context.Context, t Target, host string) error {
 	}
 	return nil
 }
+
+// Situation is what a task must know of its run beyond Target.Planned.
+type Situation struct {
+	// Beside are the changes of earlier tasks of the same parallel block. They may be made before or after the task's own.
+	// Empty while applying.
+	Beside []Planned
+	// Deferred are the modules of earlier tasks whose changes are not known yet. Empty while applying.
+	Deferred []string
+	// Rehearsal says that the run must leave the files of the controller alone.
+	Rehearsal bool
+	// Comparing says that the plan only serves to show differences, and will not be applied.
+	Comparing bool
+}
+
+// Situated is a Target that knows its Situation.
+type Situated interface{ Situation() Situation }
+
+// SituationOf returns the Situation of a target; the zero value if it has none.
+func SituationOf(t Target) Situation {
+	if s, ok := t.(Situated); ok {
+		return s.Situation()
+	}
+	return Situation{}
+}

@@ -136,6 +136,7 @@ func shareFiles(a, b []string) bool {
 
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
 func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
+	cfg.Rehearsal = s.req.Rehearsal
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)

@@ -31,6 +31,11 @@ func keepAdministrators[A interface{ allowed() []string }](
 	}
 	after, now := before.after(changes), module.WallTime(s.Target).Unix()
 	lost, none := lockout(before, after, now)
+	if beside := module.SituationOf(s.Target).Beside; len(lost) == 0 && len(beside) > 0 { // these may come first
+		before = before.after(changesOf(beside))
+		after = before.after(changes)
+		lost, none = lockout(before, after, now)
+	}
 	names := strings.Join(lost, ", ")
 	const fix = "let an earlier task give another user the role Administrator on /"
 	switch {

@@ -108,6 +108,11 @@ func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step rec
 	if step.Want.Absent {
 		return nil
 	}
+	for _, name := range slices.Sorted(maps.Keys(step.Want.Values)) {
+		if strings.ContainsAny(step.Want.Values[name], "\r\n") {
+			return s.Refuse(name+" has a line break", "a single line", "remove the line break")
+		}
+	}
 	values := object.Values{}
 	maps.Copy(values, step.Have)
 	maps.Copy(values, step.Want.Values)

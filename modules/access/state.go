@@ -23,11 +23,15 @@ func foresee(ctx context.Context, s *reconcile.Session, collections ...*reconcil
 			return nil, err
 		}
 	}
-	var earlier []module.Change
-	for _, p := range s.Target.Planned() {
-		earlier = append(earlier, p.Change)
+	return st.after(changesOf(s.Target.Planned())), nil
+}
+
+func changesOf(planned []module.Planned) []module.Change {
+	changes := make([]module.Change, len(planned))
+	for i, p := range planned {
+		changes[i] = p.Change
 	}
-	return st.after(earlier), nil
+	return changes
 }
 
 // after returns the state that changes lead to. st stays as it is.

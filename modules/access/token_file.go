@@ -43,12 +43,28 @@ func inspect(path string) (secretFile, error) {
 	return secretFile{secret.New(strings.TrimSpace(string(text))), info.Mode().Perm()}, err
 }
 
-func fileID(a tokenArgs) string { return "api_token_file/" + string(a.SecretFile) }
+// fileID leaves the path out: its spelling depends on the folder in which pxrun is started.
+func fileID(a tokenArgs) string { return "api_token_file/" + a.ID }
+
+// filePath is the Intent of a change of a secret's file.
+type filePath string
+
+func pathOf(a tokenArgs) filePath {
+	path, err := filepath.Abs(string(a.SecretFile))
+	if err != nil {
+		return filePath(a.SecretFile)
+	}
+	return filePath(path)
+}
 
 // planFile writes the secret to its file. It destroys no other secret, such as that of another token or cluster.
 func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates bool) ([]module.Change, error) {
 	path := string(a.SecretFile)
 	if path == "" {
+		return nil, nil
+	}
+	if module.SituationOf(s.Target).Rehearsal {
+		s.Target.Warn(s.Node, "a rehearsal neither checks nor writes "+path)
 		return nil, nil
 	}
 	file, err := inspect(path)
@@ -63,22 +79,24 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if err != nil {
 		return nil, s.Refuse(err.Error(), "a file that can be written", "create the folder, or correct secret_file")
 	}
-	for _, earlier := range slices.Backward(s.Target.Planned()) {
-		if earlier.ID == fileID(a) && earlier.Action != module.Delete {
-			return nil, s.Refuse("an earlier task writes "+path+" too", "a file for each token", "correct secret_file")
-		} else if earlier.ID == fileID(a) {
-			file = secretFile{}
-			break
+	for _, earlier := range slices.Backward(slices.Concat(s.Target.Planned(), module.SituationOf(s.Target).Beside)) {
+		if other, ok := earlier.Intent.(filePath); !ok || other != pathOf(a) {
+			continue
 		}
+		if earlier.Action != module.Delete {
+			return nil, s.Refuse("an earlier task writes "+path+" too", "a file for each token", "correct secret_file")
+		}
+		file = secretFile{}
+		break
 	}
 	node := s.Node
 	c := module.Change{
-		ID: fileID(a), Host: node, Action: module.Update, Setting: true, Predicted: s.Forecast,
+		ID: fileID(a), Host: node, Action: module.Update, Setting: true, Predicted: s.Forecast, Intent: pathOf(a),
 		Summary: fmt.Sprintf("write the secret of API token %s to %s, with mode 0600", a.ID, path), Facts: []any{a.ID},
 		Apply: func(ctx context.Context, t module.Target) error { return writeFile(ctx, t, node, a) },
 	}
 	if !file.text.Empty() && !file.holds(current) {
-		if !a.ReplaceFile {
+		if !a.ReplaceFile && !module.SituationOf(s.Target).Comparing { // a refusal would hide that the token is gone
 			return nil, overridable(s.Refuse(path+" holds something else than the token's secret", "that secret, or no file",
 				"remove the file if it is outdated, or correct secret_file"), "replace_file = true")
 		}
@@ -121,7 +139,7 @@ func planFileRemoval(s *reconcile.Session, a tokenArgs, current secret.String) [
 		return nil
 	}
 	return []module.Change{{
-		ID: fileID(a), Host: s.Node, Action: module.Delete, Setting: true, Predicted: s.Forecast,
+		ID: fileID(a), Host: s.Node, Action: module.Delete, Setting: true, Predicted: s.Forecast, Intent: pathOf(a),
 		Summary: fmt.Sprintf("remove %s, which holds the secret of API token %s", a.SecretFile, a.ID),
 		Apply:   func(context.Context, module.Target) error { return removeFile(a, current) },
 	}}

@@ -78,8 +78,13 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if err := readyForReload(ctx, s, view.Nodes); err != nil {
 		return nil, err
 	}
+	applied := map[string]string{}
+	for path := range pending {
+		applied[path] = "applied"
+	}
 	return []module.Change{{
-		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast, After: pending,
+		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
+		Before: pending, After: applied,
 		Summary: "apply the pending SDN changes, which reloads the network of all nodes",
 		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
 	}}, nil

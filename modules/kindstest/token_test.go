@@ -62,3 +62,34 @@ func TestATokensSecretReachesOnlyItsFileAndLaterTasks(t *testing.T) {
 		s.shell("cmp /etc/pve/user.cfg /root/user.cfg")
 	})
 }
+
+func TestATokensFileInSavedPlansAndDrift(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		file, saved := filepath.Join(s.dir, "ci.token"), filepath.Join(s.home, "saved.plan")
+		s.declare(fmt.Sprintf(tokenTasks, ""))
+		here, err := os.Getwd()
+		require.NoError(t, err)
+		relative, err := filepath.Rel(here, s.dir)
+		require.NoError(t, err)
+		s.expect(0, "plan", "site", "-i", relative, "-o", saved)
+		s.expect(0, "apply", saved, "-i", s.dir)
+		require.FileExists(t, file)
+
+		s.shell("pveum user token remove root@pam ci")
+		require.Contains(t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "api_token/root@pam!ci: missing")
+		s.expect(engine.ExitRefused, "plan", "site", "-i", s.dir)
+	})
+}
+
+// A rehearsal's lab listens on real sockets, so time is not simulated here.
+func TestARehearsalWritesNoTokenFile(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 100)
+	defer s.close()
+	s.declare(fmt.Sprintf(tokenTasks, ""))
+	require.Contains(t, s.expect(0, "rehearse", "site", "-i", s.dir), "add API token root@pam!ci")
+	require.NoFileExists(t, filepath.Join(s.dir, "ci.token"))
+}

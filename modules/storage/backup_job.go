@@ -241,7 +241,8 @@ func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Se
 			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
 		}
 	}
-	coming := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == "pool/"+a.Pool })
+	coming := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == "pool/"+a.Pool }) ||
+		slices.Contains(module.SituationOf(t).Deferred, "pool")
 	if _, known := w.Pools[a.Pool]; a.Pool != "" && !known && !coming {
 		t.Warn(w.Actors[0], fmt.Sprintf("backup job %s backs up pool %s, which does not exist", a.ID, a.Pool))
 	}

@@ -83,11 +83,8 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 	case want.Absent:
 		step.Action = module.Delete
 		return step, nil
-	case p.Diff != nil:
-		step.Diffs = p.Diff(have, want.Values)
-	default:
-		step.Diffs = p.fields().Diff(have, want.Values)
 	}
+	step.Diffs = p.diff(have, want.Values)
 	for _, name := range slices.Sorted(maps.Keys(want.Secrets)) {
 		same := true
 		if p.Holds != nil {
@@ -105,6 +102,13 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 	return step, nil
 }
 
+func (p *Planner[A]) diff(have, want object.Values) []object.Difference {
+	if p.Diff != nil {
+		return p.Diff(have, want)
+	}
+	return p.fields().Diff(have, want)
+}
+
 // afterEarlierTasks takes into account that an earlier task of the plan changes the same object.
 func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
 	earlier := s.Planned(p.Collection, step.Want.Key)
@@ -119,6 +123,33 @@ func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
 		return Step{Want: step.Want, Action: module.Create}
 	case step.Want.Absent:
 		step.Action = module.Delete
+	default:
+		return p.overriding(s, step)
+	}
+	return step
+}
+
+// overriding adds the fields to which earlier tasks give other values. That may be meant, as for a job that is disabled
+// for a while, so it is a warning.
+func (p *Planner[A]) overriding(s *Session, step Step) Step {
+	id, set := p.ID(s.Node, step.Want.Key), object.Values{}
+	for _, earlier := range s.Target.Planned() {
+		if values, ok := earlier.Intent.(object.Values); ok && earlier.ID == id {
+			maps.Copy(set, values)
+		}
+	}
+	then := object.Values{}
+	maps.Copy(then, step.Have)
+	maps.Copy(then, set)
+	for _, d := range p.diff(then, step.Want.Values) {
+		if value, ok := set[d.Name]; !ok || value == step.Want.Values[d.Name] {
+			continue
+		}
+		s.Target.Warn(s.Node, fmt.Sprintf("an earlier task gives %s of %s another value: each run changes it twice", d.Name, s.gate))
+		if step.Have != nil {
+			step.Diffs = append(slices.DeleteFunc(step.Diffs, func(was object.Difference) bool { return was.Name == d.Name }), d)
+			step.Action = module.Update
+		}
 	}
 	return step
 }
@@ -148,7 +179,8 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 	node, name := s.Node, p.Noun+" "+step.Want.Key
 	c := module.Change{
 		ID: p.ID(node, step.Want.Key), Host: node, Action: step.Action, Predicted: s.Forecast, Setting: true,
-		Apply: func(ctx context.Context, t module.Target) error { return p.write(ctx, t, node, a, step) },
+		Intent: step.Want.Values,
+		Apply:  func(ctx context.Context, t module.Target) error { return p.write(ctx, t, node, a, step) },
 	}
 	switch step.Action {
 	case module.Create:

@@ -128,7 +128,8 @@ func (s *Session) Planned(c *Collection, key string) *module.Change {
 	return nil
 }
 
-// Needs refuses unless objects exist when the earlier tasks of the plan are done.
+// Needs refuses unless objects exist when the earlier tasks of the plan are done. If one of these is deferred and
+// could add the object, the run decides.
 func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) error {
 	for _, key := range keys {
 		var all object.Objects
@@ -152,6 +153,8 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep it, or name another")
 		case action == module.Create:
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
+		case !exists && slices.Contains(module.SituationOf(s.Target).Deferred, c.Name):
+			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that is planned later adds %s %s", c.Noun, key))
 		case !exists:
 			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))
 			return s.Refuse(fmt.Sprintf("there is no %s %s.%s", c.Noun, key, hint), want,

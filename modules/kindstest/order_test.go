@@ -1,0 +1,40 @@
+package kindstest_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestALaterTaskTakesBackWhatAnEarlierOneChanges(t *testing.T) {
+	t.Parallel()
+	const tasks = `
+task "user" "off" {
+  id      = "ann@pve"
+  enabled = false
+  comment = "same"
+}
+task "user" "on" {
+  id      = "ann@pve"
+  enabled = %t
+  comment = "same"
+}`
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		apply := func(enabled bool) string {
+			s.declare(fmt.Sprintf(tasks, enabled))
+			return strings.Join(strings.Fields(s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)), " ")
+		}
+		for range 2 { // the user is new, then it exists
+			out := apply(true)
+			require.Contains(t, out, "gives enable of user ann@pve another value")
+			require.NotContains(t, out, "gives comment")
+			s.shell("grep -q '^user:ann@pve:1:' /etc/pve/user.cfg")
+		}
+		require.NotContains(t, apply(false), "another value")
+	})
+}
