@@ -191,6 +191,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 	c.Impact.Outages = redactAll(c.Impact.Outages, redact)
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
+	c.Intent = redactValue(c.Intent, redact)
 	if c.Undo != nil {
 		undo := redactUndo(*c.Undo, redact)
 		c.Undo = &undo
