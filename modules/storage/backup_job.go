@@ -124,6 +124,9 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 				o.Values[way] = ""
 			}
 		}
+		if comment, ok := o.Values["comment"]; ok { // the file's reader drops blanks at the ends, also those of Unicode
+			o.Values["comment"] = strings.TrimSpace(comment)
+		}
 		return []object.Object{o}
 	},
 	Diff:  storage.DiffBackup,
