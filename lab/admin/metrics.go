@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 
@@ -62,7 +63,7 @@ func answers(node *cluster.Node, server string) bool {
 	if host := node.World().Find(server); host != nil {
 		return host != node.Machine() && host.Up()
 	}
-	return !strings.HasSuffix(server, ".invalid")
+	return !strings.HasSuffix(server, ".invalid") && server != "localhost" && !net.ParseIP(server).IsLoopback()
 }
 
 // testMetricServer connects to a server that is reached by TCP.
