@@ -24,8 +24,11 @@ func (s Section) SetList(name string, list []string) {
 }
 
 // ParseSections reads a section config. Lines that belong to no section are skipped, as Proxmox does with a warning.
-// The keys in arrays may be repeated; of any other key the last line wins.
-func ParseSections(text string, arrays ...string) []Section {
+// Of a key that is repeated, the last line wins.
+func ParseSections(text string) []Section { return ParseSectionsWithArrays(text) }
+
+// ParseSectionsWithArrays is ParseSections for a file in which some keys may be repeated.
+func ParseSectionsWithArrays(text string, arrays ...string) []Section {
 	return parseSections(text, func(key string) bool { return slices.Contains(arrays, key) })
 }
 

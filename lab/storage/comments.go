@@ -12,7 +12,7 @@ import (
 
 // parseJobs reads jobs.cfg or replication.cfg, whose comments are percent-encoded.
 func parseJobs(raw []byte) []pvetool.Section {
-	sections := pvetool.ParseSections(string(raw), "exclude-path")
+	sections := pvetool.ParseSectionsWithArrays(string(raw), "exclude-path")
 	for _, s := range sections {
 		if plain, err := url.PathUnescape(s.Values["comment"]); err == nil && plain != "" {
 			s.Values["comment"] = plain
