@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,9 @@ const (
 	// parallelPvesh bounds those of a connection that run pvesh: each takes a session, a processor and 130 MB.
 	parallelPvesh = 4
 )
+
+// booleanAsWord is how pveproxy refuses, before it does anything, a spelling that pvesh accepts.
+var booleanAsWord = regexp.MustCompile(`type check \('boolean'\) failed - got '(?i:yes|no|on|off|true|false)'`)
 
 // Serve makes a connection send API calls to the host's pveproxy, and run pvesh where that is not possible. slow is
 // told why, the first time. Other commands pass through.
@@ -63,6 +67,8 @@ func (c *conn) Run(ctx context.Context, cmd transport.Command) (transport.Result
 	_, unreachable := errors.AsType[*transport.UnreachableError](err)
 	left := limit - time.Since(began)
 	switch {
+	case err == nil && booleanAsWord.Match(r.Stderr):
+		return c.pvesh(ctx, cmd)
 	case err == nil:
 		r.Duration = time.Since(began)
 		report(cmd, r)
