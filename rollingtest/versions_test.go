@@ -177,6 +177,7 @@ func TestScenarioAMajorUpgradeInstallsItsVersionsAfterAKill(t *testing.T) {
 		require.NoError(t, err)
 		wait := ann.start(args...)
 		w.until(w.has("pve1", "/var/cache/pxrun-packages/set"))
+		w.until(w.has("pve2", "/var/cache/pxrun-major/fetched"))
 		ann = ann.kill()
 		wait()
 		require.NoError(t, w.lab.ClearFault(0))
