@@ -7,11 +7,20 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 )
 
-// Funcs are a module's functions over its own argument and output structs. Probes and Read may be nil.
+// Funcs are a module's functions over its own argument and output structs. All but Plan may be nil.
 type Funcs[A, O any] struct {
 	Probes func(t Target, args A) []Probe
 	Plan   func(ctx context.Context, t Target, args A) ([]Change, error)
 	Read   func(ctx context.Context, t Target, args A) (O, error)
+	// Known gives the outputs that follow from the arguments alone, such as a guest's ID. Tasks that use only those are
+	// planned, not deferred. An output with its zero value counts as unknown. Read must give the same values.
+	Known func(t Target, args A) O
+}
+
+// Foreseer is a Module that knows some outputs before its changes are made: see Funcs.Known.
+type Foreseer interface {
+	// Known returns a value of the type that Read returns, or nil if nothing is known.
+	Known(t Target, args any) any
 }
 
 // Define makes a module of a declaration and typed functions.
@@ -53,6 +62,13 @@ func (d *defined[A, O]) Read(ctx context.Context, t Target, args any) (any, erro
 		return none, nil
 	}
 	return d.funcs.Read(ctx, t, *args.(*A))
+}
+
+func (d *defined[A, O]) Known(t Target, args any) any {
+	if d.funcs.Known == nil {
+		return nil
+	}
+	return d.funcs.Known(t, *args.(*A))
 }
 
 // DefineRoller is Define for a module that knows the course of the rolling blocks in which its tasks stand. RollHost.Args are

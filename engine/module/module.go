@@ -76,6 +76,9 @@ type Spec struct {
 	// ExplicitFacts says that no change of the module has a fact only in its texts: see Change.Facts. The texts can then be
 	// reworded without making saved plans stale.
 	ExplicitFacts bool
+	// ItemsAtOnce says that the items of a for_each do not rest on each other, so that several run at once. Each item still
+	// makes its own changes in order. Change.Slots limit what they do at the same time.
+	ItemsAtOnce bool
 	// Purpose says whether the module's changes are drift.
 	Purpose Purpose
 }
@@ -164,7 +167,8 @@ type Change struct {
 	Group string `json:"group,omitempty"`
 	// Slots let changes of a Group share more than that: what this one holds while it is made, by any names, with how many
 	// changes may hold each at once. Without any it holds its host alone. A change whose slots are free overtakes one that
-	// waits for others.
+	// waits for others. Slots count for the whole run, with or without a Group: across the items of a task, and across the
+	// tasks of a parallel block.
 	Slots map[string]int `json:"-"`
 	// Undo, if set, is registered in the journal before Apply is called: the change is temporary.
 	Undo *Undo `json:"undo,omitempty"`
