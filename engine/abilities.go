@@ -55,7 +55,18 @@ func (t *target) WallTime() time.Time {
 
 // Situation implements module.Situated.
 func (t *target) Situation() module.Situation {
-	return module.Situation{
-		Beside: t.beside, Deferred: t.deferred, Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare,
+	s := module.Situation{
+		Beside: t.beside, Deferred: t.deferred, Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare, Step: t.key.step,
 	}
+	if t.key.item != "" {
+		s.Step += "[" + t.key.item + "]"
+	}
+	known := t.e.saved
+	if t.run != nil {
+		known = t.run.approved
+	}
+	if h := known[t.key]; h != nil {
+		s.Approved = h.Changes
+	}
+	return s
 }

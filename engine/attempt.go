@@ -37,6 +37,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err != nil || c.skip != "" {
 		return err
 	}
+	look.key = approvedKey{n.task.Path, subject, c.item}
 	r.warm(ctx, n, on)
 	changes, err := n.plan(ctx, look, c)
 	if err == nil && len(changes) > 0 && len(n.task.Checks) > 0 {

@@ -76,6 +76,8 @@ type Config struct {
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)
 	// Past is what an earlier process of the same run left in the journal.
 	Past *event.History
+	// Saved is the saved plan that the new one will be compared with; nil if none. See module.Situation.Approved.
+	Saved *Plan
 	// Tested binds a new run to the package versions of another cluster. A resumed run has those of Past.
 	Tested *module.TestedPackages
 	// Pending are temporary changes of any run that the journal still knows as being in place.

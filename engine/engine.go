@@ -17,6 +17,7 @@ type Engine struct {
 	cfg   Config
 	links *links
 	forks chan struct{} // one token for each host that is worked on
+	saved approved      // of Config.Saved
 
 	censuses censusLog
 	packages packageTerms
@@ -40,6 +41,9 @@ type Engine struct {
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, forks: make(chan struct{}, cfg.Parallelism)}
+	if cfg.Saved != nil {
+		e.saved = approve(cfg.Saved)
+	}
 	if cfg.Past != nil {
 		e.terms = cfg.Past.Terms.Clone()
 		e.questions.Store(int32(e.terms.Questions)) //nolint:gosec // one for each host at most

@@ -310,6 +310,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		}
 	}
 	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
+	t.key = approvedKey{n.task.Path, subject, hp.Item}
 	defer func() { hp.Gates = t.gates.said() }()
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}

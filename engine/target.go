@@ -34,6 +34,7 @@ type target struct {
 	// beside and deferred are those of module.Situation.
 	beside   []module.Planned
 	deferred []string
+	key      approvedKey // of the subject and item that are planned
 
 	mu   sync.Mutex
 	used []*link // hosts that the task talks to

@@ -73,6 +73,11 @@ type Situation struct {
 	Rehearsal bool
 	// Comparing says that the plan only serves to show differences, and will not be applied.
 	Comparing bool
+	// Step tells the task from all others of its runbook: its path, and the key of its for_each in brackets.
+	Step string
+	// Approved are the task's changes in the approved plan, or while planning those of the saved plan that is to be applied.
+	// A module that is free to choose, such as the node of a new guest, keeps to them. They must not be modified.
+	Approved []Change
 }
 
 // Situated is a Target that knows its Situation.

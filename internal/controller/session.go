@@ -144,6 +144,9 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Tested = s.req.Tested
+	if s.req.Saved != nil {
+		cfg.Saved = s.req.Saved.plan
+	}
 	cfg.FinishBegun = s.req.unattended()
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}

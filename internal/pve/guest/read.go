@@ -56,6 +56,10 @@ func ParseSite(node string, out []byte) (*Site, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
+	return siteOf(node, answers), nil
+}
+
+func siteOf(node string, answers map[string]frame.Answer) *Site {
 	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}, Unread: map[string]string{}}
 	s.Now, s.Quorate = s.HA.Now, s.HA.Quorate
 	for name, why := range s.HA.Unread {
@@ -68,6 +72,7 @@ func ParseSite(node string, out []byte) (*Site, error) {
 		}
 		return found
 	}
+	var err error
 	if s.Members, err = pve.ParseMembers(text("members")); err != nil {
 		s.Unread["members"] = err.Error()
 	}
@@ -78,7 +83,7 @@ func ParseSite(node string, out []byte) (*Site, error) {
 	s.Guests = ParseConfigs(text("configs"))
 	s.Space = parseSpace(string(answers["ha_rrd"].Text))
 	s.join(parseJobs(text("replication")), parseUptimes(string(answers["ha_rrd"].Text)))
-	return s, nil
+	return s
 }
 
 // datacenter reads what concerns migrations.

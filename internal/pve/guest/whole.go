@@ -1,0 +1,80 @@
+package guest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// configsLimit bounds the length of all configs together.
+const configsLimit = 64 << 20
+
+// ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
+// only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
+func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
+	r, err := conn.Run(ctx, wholeProbe(ids))
+	if err != nil {
+		return nil, nil, fmt.Errorf("read guests from %s: %w", node, err)
+	}
+	answers, err := frame.Parse(r.Stdout)
+	if err != nil || r.Dropped > 0 {
+		return nil, nil, fmt.Errorf("read guests from %s: the answer is incomplete", node)
+	}
+	s, texts := siteOf(node, answers), splitConfigs(answers["configs"].Text)
+	listed := answers["listed"]
+	if listed.RC > 1 { // 1 is grep without a match
+		s.Unread["configs"] = "the list of guests cannot be read: " + string(bytes.TrimSpace(listed.Text))
+	}
+	for word := range strings.FieldsSeq(string(listed.Text)) {
+		if id, err := strconv.Atoi(strings.Trim(word, `":`)); err == nil && texts[id] == "" {
+			s.Unread["configs"] = fmt.Sprintf("guest %d moved, or came, while the configs were read", id)
+		}
+	}
+	return s, texts, nil
+}
+
+func wholeProbe(ids []int) transport.Command {
+	names, pattern := []string{"*"}, "[0-9]+"
+	if len(ids) > 0 {
+		names = nil
+		for _, id := range ids {
+			names = append(names, strconv.Itoa(id))
+		}
+		pattern = "(" + strings.Join(names, "|") + ")"
+	}
+	var files string
+	for _, name := range names {
+		files += fmt.Sprintf(" /etc/pve/nodes/*/qemu-server/%[1]s.conf /etc/pve/nodes/*/lxc/%[1]s.conf", name)
+	}
+	left := []string{"configs", "replication", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
+	return transport.Command{Timeout: probeTimeout, Keep: configsLimit, Script: frame.Script(append(
+		slices.DeleteFunc(slices.Clone(reads), func(r frame.Read) bool { return slices.Contains(left, r.Name) }),
+		frame.Read{Name: "listed", Seconds: readSeconds, Pmxcfs: true, Command: `grep -oE '"` + pattern + `":' /etc/pve/.vmlist`},
+		frame.Read{
+			Name: "configs", Seconds: 3 * readSeconds, Pmxcfs: true,
+			Command: `sh -c 'head -v -n 100000` + files + ` 2>/dev/null; echo; echo "==> end"'`,
+		},
+	)...)}
+}
+
+// splitConfigs takes the output of head apart, byte for byte: a config's digest is that of its file. An empty file counts as
+// one empty line.
+func splitConfigs(text []byte) map[int]string {
+	texts := map[int]string{}
+	for part := range strings.SplitSeq("\n"+string(text), "\n==> ") {
+		header, body, _ := strings.Cut(part, "\n")
+		if m := confHeader.FindStringSubmatch("==> " + header); m != nil {
+			if body == "" {
+				body = "\n"
+			}
+			texts[number(m[3], 0)] = body
+		}
+	}
+	return texts
+}
