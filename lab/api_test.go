@@ -88,7 +88,6 @@ func withAPI(t *testing.T, test func(*testing.T, *lab.Lab, *apiClient)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		spec := threeNodes()
-		spec.Speed = 1
 		l, err := lab.New(spec)
 		require.NoError(t, err)
 		defer l.Close()

@@ -2,6 +2,7 @@ package lab_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -55,17 +56,19 @@ func TestKernelAfterABoot(t *testing.T) {
 		"another kernel hangs, this one comes": {prepare: "true", fault: &lab.Fault{Kind: "kernel-hang", Target: "pve1"}, want: []string{oldKernel}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			spec := threeNodes()
-			spec.Hosts[0].ESP = test.esp
-			l := start(t, spec)
-			_, errs, code := sh(t, l, "pve1", test.prepare)
-			require.Zero(t, code, errs)
-			if test.fault != nil {
-				addFault(t, l, *test.fault)
-			}
-			for _, want := range test.want {
-				require.Equal(t, want+"\n", restart(t, l, false))
-			}
+			synctest.Test(t, func(t *testing.T) {
+				spec := threeNodes()
+				spec.Hosts[0].ESP = test.esp
+				l := build(t, spec)
+				_, errs, code := sh(t, l, "pve1", test.prepare)
+				require.Zero(t, code, errs)
+				if test.fault != nil {
+					addFault(t, l, *test.fault)
+				}
+				for _, want := range test.want {
+					require.Equal(t, want+"\n", restart(t, l, false))
+				}
+			})
 		})
 	}
 }
@@ -83,23 +86,25 @@ func TestKernelThatHangs(t *testing.T) {
 		"by its name, and after the pins": {newKernel + ":late", true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := start(t, threeNodes())
-			sh(t, l, "pve1", install+"; "+pinBoth)
-			addFault(t, l, lab.Fault{Kind: "kernel-hang", Target: "pve1", Value: test.value})
-			m := l.Machine("pve1")
-			sh(t, l, "pve1", "systemctl reboot")
-			eventually(t, l, "pve1 is down", func() bool { return !m.Up() })
-			require.NoError(t, l.Clock().Sleep(t.Context(), 5*time.Minute))
-			require.False(t, m.Up())
-			require.True(t, m.Powered())
-			if test.back {
-				require.Equal(t, oldKernel+"\n", restart(t, l, true))
-				return
-			}
-			m.PowerOff()
-			m.PowerOn()
-			require.NoError(t, l.Clock().Sleep(t.Context(), 5*time.Minute))
-			require.False(t, m.Up(), "the boot loader still takes the new one")
+			synctest.Test(t, func(t *testing.T) {
+				l := build(t, threeNodes())
+				sh(t, l, "pve1", install+"; "+pinBoth)
+				addFault(t, l, lab.Fault{Kind: "kernel-hang", Target: "pve1", Value: test.value})
+				m := l.Machine("pve1")
+				sh(t, l, "pve1", "systemctl reboot")
+				eventually(t, l, "pve1 is down", func() bool { return !m.Up() })
+				require.NoError(t, l.Clock().Sleep(t.Context(), 5*time.Minute))
+				require.False(t, m.Up())
+				require.True(t, m.Powered())
+				if test.back {
+					require.Equal(t, oldKernel+"\n", restart(t, l, true))
+					return
+				}
+				m.PowerOff()
+				m.PowerOn()
+				require.NoError(t, l.Clock().Sleep(t.Context(), 5*time.Minute))
+				require.False(t, m.Up(), "the boot loader still takes the new one")
+			})
 		})
 	}
 }
@@ -116,33 +121,37 @@ func TestFaultsWhileANodeComesUp(t *testing.T) {
 		"it takes long": {lab.Fault{Kind: "slow", Value: "90s"}, "true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := start(t, threeNodes())
-			test.fault.Target, test.fault.Phase = "pve1", "boot:start"
-			addFault(t, l, test.fault)
-			before := l.Clock().Elapsed()
-			restart(t, l, false)
-			if test.fault.Kind == "slow" {
-				require.Greater(t, l.Clock().Elapsed()-before, 2*time.Minute)
-			}
-			if test.fault.Kind == "skew" {
-				require.Equal(t, 90*time.Second, l.Machine("pve1").Skew())
-			}
-			eventually(t, l, test.look, func() bool { // the last units start after the first login
-				_, _, code := sh(t, l, "pve1", test.look)
-				return code == 0
+			synctest.Test(t, func(t *testing.T) {
+				l := build(t, threeNodes())
+				test.fault.Target, test.fault.Phase = "pve1", "boot:start"
+				addFault(t, l, test.fault)
+				before := l.Clock().Elapsed()
+				restart(t, l, false)
+				if test.fault.Kind == "slow" {
+					require.Greater(t, l.Clock().Elapsed()-before, 2*time.Minute)
+				}
+				if test.fault.Kind == "skew" {
+					require.Equal(t, 90*time.Second, l.Machine("pve1").Skew())
+				}
+				eventually(t, l, test.look, func() bool { // the last units start after the first login
+					_, _, code := sh(t, l, "pve1", test.look)
+					return code == 0
+				})
 			})
 		})
 	}
 }
 
 func TestANodeThatNeverComesUp(t *testing.T) {
-	l := start(t, threeNodes())
-	id := addFault(t, l, lab.Fault{Kind: "hang", Target: "pve1", Phase: "boot:start", Every: true})
-	m := l.Machine("pve1")
-	sh(t, l, "pve1", "systemctl reboot")
-	eventually(t, l, "pve1 is down", func() bool { return !m.Up() })
-	require.NoError(t, l.Clock().Sleep(t.Context(), 10*time.Minute))
-	require.False(t, m.Up())
-	require.NoError(t, l.ClearFault(id))
-	require.Equal(t, oldKernel+"\n", restart(t, l, true))
+	synctest.Test(t, func(t *testing.T) {
+		l := build(t, threeNodes())
+		id := addFault(t, l, lab.Fault{Kind: "hang", Target: "pve1", Phase: "boot:start", Every: true})
+		m := l.Machine("pve1")
+		sh(t, l, "pve1", "systemctl reboot")
+		eventually(t, l, "pve1 is down", func() bool { return !m.Up() })
+		require.NoError(t, l.Clock().Sleep(t.Context(), 10*time.Minute))
+		require.False(t, m.Up())
+		require.NoError(t, l.ClearFault(id))
+		require.Equal(t, oldKernel+"\n", restart(t, l, true))
+	})
 }

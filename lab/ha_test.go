@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,9 +16,7 @@ import (
 // haLab is a cluster of three nodes with a machine on pve1 that the HA manager looks after.
 func haLab(t *testing.T) *lab.Lab {
 	t.Helper()
-	spec := threeNodes()
-	spec.Speed = 50
-	l := start(t, spec)
+	l := build(t, threeNodes())
 	_, errs, _ := sh(t, l, "pve1", "pvecm create lab")
 	require.Empty(t, errs)
 	eventually(t, l, "pve1 is writable", writable(l, "pve1"))
@@ -43,64 +42,68 @@ func haLine(t *testing.T, l *lab.Lab, node, line string) func() bool {
 }
 
 func TestHAManagerRunsAndRecoversRealGuests(t *testing.T) {
-	l := haLab(t)
-	out, _, _ := sh(t, l, "pve1", "qm status 100")
-	require.Equal(t, "status: running\n", out)
-	require.True(t, l.Guests().Running("pve1", "vm:100"))
+	synctest.Test(t, func(t *testing.T) {
+		l := haLab(t)
+		out, _, _ := sh(t, l, "pve1", "qm status 100")
+		require.Equal(t, "status: running\n", out)
+		require.True(t, l.Guests().Running("pve1", "vm:100"))
 
-	began := l.Clock().Elapsed()
-	_, err := l.AddFault(lab.Fault{Kind: "power-off", Target: "pve1"})
-	require.NoError(t, err)
-	eventually(t, l, "the machine runs elsewhere", func() bool { return l.Guests().Running("pve2", "vm:100") || l.Guests().Running("pve3", "vm:100") })
-	took := l.Clock().Elapsed() - began
-	require.Greater(t, took, 115*time.Second)
-	require.Less(t, took, 360*time.Second, "also when the dead node was the master")
+		began := l.Clock().Elapsed()
+		_, err := l.AddFault(lab.Fault{Kind: "power-off", Target: "pve1"})
+		require.NoError(t, err)
+		eventually(t, l, "the machine runs elsewhere", func() bool { return l.Guests().Running("pve2", "vm:100") || l.Guests().Running("pve3", "vm:100") })
+		took := l.Clock().Elapsed() - began
+		require.Greater(t, took, 115*time.Second)
+		require.Less(t, took, 360*time.Second, "also when the dead node was the master")
 
-	// The dead node's timestamp is as old as it looks in the model, whatever the lab's speed.
-	status, _, _ := sh(t, l, "pve2", "cat /etc/pve/nodes/pve1/lrm_status; echo; date +%s")
-	_, stamp, found := strings.Cut(status, `"timestamp":`)
-	require.True(t, found)
-	number, now, _ := strings.Cut(stamp, "}\n")
-	last, err := strconv.Atoi(number)
-	require.NoError(t, err)
-	clock, err := strconv.Atoi(strings.TrimSpace(now))
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, clock-last, int(took.Seconds())-15)
+		// The dead node's timestamp is as old as it looks in the model, whatever the lab's speed.
+		status, _, _ := sh(t, l, "pve2", "cat /etc/pve/nodes/pve1/lrm_status; echo; date +%s")
+		_, stamp, found := strings.Cut(status, `"timestamp":`)
+		require.True(t, found)
+		number, now, _ := strings.Cut(stamp, "}\n")
+		last, err := strconv.Atoi(number)
+		require.NoError(t, err)
+		clock, err := strconv.Atoi(strings.TrimSpace(now))
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, clock-last, int(took.Seconds())-15)
+	})
 }
 
 func TestFaultsOfTheHAStack(t *testing.T) {
-	l := haLab(t)
-	id, err := l.AddFault(lab.Fault{Kind: "ha-ignore", Value: "node-maintenance"})
-	require.NoError(t, err)
-	_, errs, code := sh(t, l, "pve2", "ha-manager crm-command node-maintenance enable pve1")
-	require.Zero(t, code, errs)
-	eventually(t, l, "the command is consumed", func() bool {
-		out, _, code := sh(t, l, "pve2", "cat /etc/pve/ha/crm_commands")
-		return code == 0 && out == ""
+	synctest.Test(t, func(t *testing.T) {
+		l := haLab(t)
+		id, err := l.AddFault(lab.Fault{Kind: "ha-ignore", Value: "node-maintenance"})
+		require.NoError(t, err)
+		_, errs, code := sh(t, l, "pve2", "ha-manager crm-command node-maintenance enable pve1")
+		require.Zero(t, code, errs)
+		eventually(t, l, "the command is consumed", func() bool {
+			out, _, code := sh(t, l, "pve2", "cat /etc/pve/ha/crm_commands")
+			return code == 0 && out == ""
+		})
+		require.NoError(t, l.Clock().Sleep(t.Context(), 30*time.Second))
+		out, _, _ := sh(t, l, "pve2", "cat /etc/pve/ha/manager_status")
+		require.NotContains(t, out, "maintenance", "nobody heard of it")
+		require.NoError(t, l.ClearFault(id))
+
+		_, err = l.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "ha:migrate", Value: "storage 'local-lvm' is not online"})
+		require.NoError(t, err)
+		sh(t, l, "pve1", "ha-manager migrate vm:100 pve3")
+		eventually(t, l, "the migration fails", func() bool {
+			out, _, _ := sh(t, l, "pve1", "journalctl -u pve-ha-lrm")
+			return strings.Contains(out, "storage 'local-lvm' is not online") && strings.Contains(out, "service vm:100 not moved (migration error)")
+		})
+		eventually(t, l, "the machine is where it was", haLine(t, l, "pve1", "service vm:100 (pve1, started)"))
+
+		boot := l.Machine("pve1").BootID()
+		_, err = l.AddFault(lab.Fault{Kind: "ha-hang", Target: "pve1", Value: "lrm"})
+		require.NoError(t, err)
+		eventually(t, l, "the watchdog resets the node", func() bool { return l.Machine("pve1").BootID() != boot })
+
+		_, err = l.AddFault(lab.Fault{Kind: "ha-dead", Target: "pve2", Value: "both"})
+		require.ErrorContains(t, err, `invalid HA daemon "both": use lrm or crm`)
+		_, err = l.AddFault(lab.Fault{Kind: "watchdog-dead", Target: "pve3"})
+		require.NoError(t, err)
+		out, _, _ = sh(t, l, "pve3", "systemctl is-active watchdog-mux")
+		require.Equal(t, "failed\n", out)
 	})
-	require.NoError(t, l.Clock().Sleep(t.Context(), 30*time.Second))
-	out, _, _ := sh(t, l, "pve2", "cat /etc/pve/ha/manager_status")
-	require.NotContains(t, out, "maintenance", "nobody heard of it")
-	require.NoError(t, l.ClearFault(id))
-
-	_, err = l.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "ha:migrate", Value: "storage 'local-lvm' is not online"})
-	require.NoError(t, err)
-	sh(t, l, "pve1", "ha-manager migrate vm:100 pve3")
-	eventually(t, l, "the migration fails", func() bool {
-		out, _, _ := sh(t, l, "pve1", "journalctl -u pve-ha-lrm")
-		return strings.Contains(out, "storage 'local-lvm' is not online") && strings.Contains(out, "service vm:100 not moved (migration error)")
-	})
-	eventually(t, l, "the machine is where it was", haLine(t, l, "pve1", "service vm:100 (pve1, started)"))
-
-	boot := l.Machine("pve1").BootID()
-	_, err = l.AddFault(lab.Fault{Kind: "ha-hang", Target: "pve1", Value: "lrm"})
-	require.NoError(t, err)
-	eventually(t, l, "the watchdog resets the node", func() bool { return l.Machine("pve1").BootID() != boot })
-
-	_, err = l.AddFault(lab.Fault{Kind: "ha-dead", Target: "pve2", Value: "both"})
-	require.ErrorContains(t, err, `invalid HA daemon "both": use lrm or crm`)
-	_, err = l.AddFault(lab.Fault{Kind: "watchdog-dead", Target: "pve3"})
-	require.NoError(t, err)
-	out, _, _ = sh(t, l, "pve3", "systemctl is-active watchdog-mux")
-	require.Equal(t, "failed\n", out)
 }

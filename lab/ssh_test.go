@@ -238,11 +238,13 @@ func TestDetachedJoinOutlivesItsConnection(t *testing.T) {
 	a, err := l.Access(t.TempDir())
 	require.NoError(t, err)
 	c := login(t, l, a, "pve2:22")
+	held := addFault(t, l, lab.Fault{Kind: "hang", Target: "pve2", Phase: "join:stopped"})
 	join := strings.ReplaceAll(joinScript(t, l, "--link0 10.0.1.2 --link1 10.0.2.2"), "'", "")
 	_, err = remote(t, c, "mkdir -p /run/job && systemd-run --quiet --collect --unit=job-join -p WorkingDirectory=/ /bin/sh -c '"+join+" >/run/job/out 2>/run/job/err; echo $? >/run/job/rc'")
 	require.NoError(t, err)
 	c.Close()
 	eventually(t, l, "pve2 is unmounted", func() bool { v, _ := l.Node("pve2"); return !v.Mounted })
+	require.NoError(t, l.ClearFault(held))
 	eventually(t, l, "the job is done", func() bool {
 		_, _, code := sh(t, l, "pve2", "test -s /run/job/rc")
 		return code == 0

@@ -12,7 +12,7 @@ import (
 func TestANodeRefreshesItsListsAtNightAndDebianDropsOldVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // it begins at midnight
 		host := lab.HostSpec{Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", Subscription: "pve1c-0123456789"}
-		l, err := lab.New(lab.Spec{Seed: 1, Speed: 1, Hosts: []lab.HostSpec{host}})
+		l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{host}})
 		require.NoError(t, err)
 		defer l.Close()
 		known := func() string {

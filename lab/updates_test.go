@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -20,7 +22,7 @@ func upgradable(t *testing.T, pve string, change func(*lab.HostSpec)) (*lab.Lab,
 	if change != nil {
 		change(&h)
 	}
-	l, err := lab.New(lab.Spec{Seed: 1, Speed: 500, Hosts: []lab.HostSpec{h}})
+	l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{h}})
 	require.NoError(t, err)
 	t.Cleanup(l.Close)
 	return l, func(script string) (string, int) { return runOn(t.Context(), l, script) }
@@ -46,40 +48,42 @@ func TestUpgradeOfEachRelease(t *testing.T) {
 		{"9.2.11", "9.3.2", "7.0.14-30-pve", "7.0.14-14-pve", "13 upgraded", 14},
 	} {
 		t.Run(c.pve, func(t *testing.T) {
-			l, sh := upgradable(t, c.pve, nil)
-			out, _ := sh("apt-get -s dist-upgrade")
-			require.Contains(t, out, "0 upgraded, 0 newly installed", "the lists do not know yet")
-			require.Len(t, l.Updates()[0].Packages, c.newer)
-			out, code := sh(refresh + "apt-get -s -q dist-upgrade; apt-cache policy pve-manager")
-			require.Zero(t, code)
-			require.Contains(t, out, c.count+", 1 newly installed, 0 to remove and 0 not upgraded.\n")
-			require.Contains(t, out, "Inst pve-manager ["+c.pve+"] ("+c.manager+" ")
-			require.Contains(t, out, "Inst proxmox-kernel-"+c.kernel+"-signed (")
-			require.Contains(t, out, "  Candidate: "+c.manager+"\n")
+			synctest.Test(t, func(t *testing.T) {
+				l, sh := upgradable(t, c.pve, nil)
+				out, _ := sh("apt-get -s dist-upgrade")
+				require.Contains(t, out, "0 upgraded, 0 newly installed", "the lists do not know yet")
+				require.Len(t, l.Updates()[0].Packages, c.newer)
+				out, code := sh(refresh + "apt-get -s -q dist-upgrade; apt-cache policy pve-manager")
+				require.Zero(t, code)
+				require.Contains(t, out, c.count+", 1 newly installed, 0 to remove and 0 not upgraded.\n")
+				require.Contains(t, out, "Inst pve-manager ["+c.pve+"] ("+c.manager+" ")
+				require.Contains(t, out, "Inst proxmox-kernel-"+c.kernel+"-signed (")
+				require.Contains(t, out, "  Candidate: "+c.manager+"\n")
 
-			out, code = sh("apt-get -y -q --download-only dist-upgrade && dpkg-query -W pve-manager && apt-get -y -qq --print-uris dist-upgrade && ls /boot")
-			require.Zero(t, code, out)
-			require.Contains(t, out, "Download complete and in download only mode\npve-manager\t"+c.pve+"\n", "nothing is installed, and nothing is left to fetch")
-			require.NotContains(t, out, c.kernel+"\n")
+				out, code = sh("apt-get -y -q --download-only dist-upgrade && dpkg-query -W pve-manager && apt-get -y -qq --print-uris dist-upgrade && ls /boot")
+				require.Zero(t, code, out)
+				require.Contains(t, out, "Download complete and in download only mode\npve-manager\t"+c.pve+"\n", "nothing is installed, and nothing is left to fetch")
+				require.NotContains(t, out, c.kernel+"\n")
 
-			out, code = sh(upgradeAll)
-			require.Zero(t, code, out)
-			require.Contains(t, out, "Need to get 0 B/")
-			require.Contains(t, out, "update-initramfs: Generating /boot/initrd.img-"+c.kernel+"\n")
-			out, _ = sh("dpkg --audit; pveversion; ls /boot; apt-get -s dist-upgrade | tail -n 1; ls /var/run/reboot-required; uname -r")
-			require.True(t, strings.HasPrefix(out, "pve-manager/"+c.manager+"/"), out)
-			require.Contains(t, out, "vmlinuz-"+c.kernel+"\n")
-			require.Contains(t, out, "0 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\n")
-			require.Contains(t, out, "cannot access '/var/run/reboot-required'", "Proxmox's packages do not make it")
-			require.True(t, strings.HasSuffix(out, c.old+"\n"), out)
-			require.Empty(t, l.Updates()[0].Packages)
+				out, code = sh(upgradeAll)
+				require.Zero(t, code, out)
+				require.Contains(t, out, "Need to get 0 B/")
+				require.Contains(t, out, "update-initramfs: Generating /boot/initrd.img-"+c.kernel+"\n")
+				out, _ = sh("dpkg --audit; pveversion; ls /boot; apt-get -s dist-upgrade | tail -n 1; ls /var/run/reboot-required; uname -r")
+				require.True(t, strings.HasPrefix(out, "pve-manager/"+c.manager+"/"), out)
+				require.Contains(t, out, "vmlinuz-"+c.kernel+"\n")
+				require.Contains(t, out, "0 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\n")
+				require.Contains(t, out, "cannot access '/var/run/reboot-required'", "Proxmox's packages do not make it")
+				require.True(t, strings.HasSuffix(out, c.old+"\n"), out)
+				require.Empty(t, l.Updates()[0].Packages)
 
-			const versions = "dpkg-query -W | grep -v '^proxmox-kernel-[0-9]'"
-			_, fresh := upgradable(t, c.manager, nil)
-			want, _ := fresh(versions)
-			out, _ = sh(versions)
-			require.Contains(t, want, "qemu-server")
-			require.Equal(t, want, out, "as in a new installation")
+				const versions = "dpkg-query -W | grep -v '^proxmox-kernel-[0-9]'"
+				_, fresh := upgradable(t, c.manager, nil)
+				want, _ := fresh(versions)
+				out, _ = sh(versions)
+				require.Contains(t, want, "qemu-server")
+				require.Equal(t, want, out, "as in a new installation")
+			})
 		})
 	}
 }
@@ -144,67 +148,78 @@ func TestFaultsOfAnUpgrade(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, sh := upgradable(t, "9.1.8", nil)
-			if !strings.Contains(c.script, "update") {
-				_, code := sh("apt-get update")
-				require.Zero(t, code)
-			}
-			c.fault.Target = "pve1"
-			addFault(t, l, c.fault)
-			if c.fault.Kind == "dpkg-lock" {
-				eventually(t, l, "the lock is held", func() bool { out, _ := sh("ps -e -o pid,comm"); return strings.Contains(out, "unattended-upgr") })
-			}
-			out, code := sh(c.script)
-			require.Equal(t, c.code, code, out)
-			for _, want := range c.wants {
-				require.Contains(t, out, want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l, sh := upgradable(t, "9.1.8", nil)
+				if !strings.Contains(c.script, "update") {
+					_, code := sh("apt-get update")
+					require.Zero(t, code)
+				}
+				c.fault.Target = "pve1"
+				addFault(t, l, c.fault)
+				if c.fault.Kind == "dpkg-lock" {
+					eventually(t, l, "the lock is held", func() bool { out, _ := sh("ps -e -o pid,comm"); return strings.Contains(out, "unattended-upgr") })
+				}
+				out, code := sh(c.script)
+				require.Equal(t, c.code, code, out)
+				for _, want := range c.wants {
+					require.Contains(t, out, want)
+				}
+			})
 		})
 	}
 }
 
 func TestWhatAnUpgradeDoesToARunningNode(t *testing.T) {
-	l, sh := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"libc", "qemu", "pve-cluster=9.1.3"} })
-	_, code := sh(refresh + "pvecm create lab")
-	require.Zero(t, code)
-	eventually(t, l, "pve1 is writable", writable(l, "pve1"))
-	pids, _ := sh("pidof pmxcfs")
-	out, code := sh(upgradeAll)
-	require.Zero(t, code, out)
-	eventually(t, l, "pve1 is writable again", writable(l, "pve1"))
-	after, _ := sh("pidof pmxcfs")
-	require.NotEqual(t, pids, after, "pmxcfs was restarted")
-	out, _ = sh("for n in corosync pmxcfs pveproxy; do echo $n $(grep -c '(deleted)' /proc/$(pidof $n)/maps); done")
-	require.Equal(t, "corosync 0\npmxcfs 0\npveproxy 1\n", out, "those that were restarted use the new library")
-	out, _ = sh("apt-get install -y -q needrestart >/dev/null; needrestart -b")
-	require.Contains(t, out, "NEEDRESTART-SVC: pveproxy.service\n")
-	require.Contains(t, out, "NEEDRESTART-KSTA: 1\n")
-	out, _ = sh("grep ^btime /proc/stat")
-	require.Regexp(t, `^btime 1[0-9]{9}\n`, out)
+	synctest.Test(t, func(t *testing.T) {
+		<-time.After(26 * 365 * 24 * time.Hour) // simulated time begins in 2000, and the dates below are later
+		l, sh := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"libc", "qemu", "pve-cluster=9.1.3"} })
+		_, code := sh(refresh + "pvecm create lab")
+		require.Zero(t, code)
+		eventually(t, l, "pve1 is writable", writable(l, "pve1"))
+		pids, _ := sh("pidof pmxcfs")
+		out, code := sh(upgradeAll)
+		require.Zero(t, code, out)
+		eventually(t, l, "pve1 is writable again", writable(l, "pve1"))
+		after, _ := sh("pidof pmxcfs")
+		require.NotEqual(t, pids, after, "pmxcfs was restarted")
+		out, _ = sh("for n in corosync pmxcfs pveproxy; do echo $n $(grep -c '(deleted)' /proc/$(pidof $n)/maps); done")
+		require.Equal(t, "corosync 0\npmxcfs 0\npveproxy 1\n", out, "those that were restarted use the new library")
+		out, _ = sh("apt-get install -y -q needrestart >/dev/null; needrestart -b")
+		require.Contains(t, out, "NEEDRESTART-SVC: pveproxy.service\n")
+		require.Contains(t, out, "NEEDRESTART-KSTA: 1\n")
+		out, _ = sh("grep ^btime /proc/stat")
+		require.Regexp(t, `^btime 1[0-9]{9}\n`, out)
+	})
 }
 
 func TestEachReleaseHasItsOwnDebian(t *testing.T) {
-	for pve, want := range map[string]string{"8.4.1": "base-files 12.4+deb12u12\nlibc6 2.36-9+deb12u13\n", "9.1.8": "base-files 13.8+deb13u3\nlibc6 2.41-12+deb13u1\n"} {
-		_, sh := upgradable(t, pve, func(h *lab.HostSpec) { h.Updates = []string{"libc"} })
-		out, code := sh(refresh + upgradeAll + " >/dev/null && dpkg-query -W -f '${Package} ${Version}\\n' libc6 base-files")
-		require.Zero(t, code)
-		require.Equal(t, want, out)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for pve, want := range map[string]string{"8.4.1": "base-files 12.4+deb12u12\nlibc6 2.36-9+deb12u13\n", "9.1.8": "base-files 13.8+deb13u3\nlibc6 2.41-12+deb13u1\n"} {
+			_, sh := upgradable(t, pve, func(h *lab.HostSpec) { h.Updates = []string{"libc"} })
+			out, code := sh(refresh + upgradeAll + " >/dev/null && dpkg-query -W -f '${Package} ${Version}\\n' libc6 base-files")
+			require.Zero(t, code)
+			require.Equal(t, want, out)
+		}
+	})
 }
 
 func TestSuitesOfTheNextReleaseBringIt(t *testing.T) {
-	_, sh := upgradable(t, "8.4.1", nil)
-	out, _ := sh("sed -i s/bookworm/trixie/ /etc/apt/sources.list.d/pve-enterprise.list && " + refresh + "apt-cache policy pve-manager")
-	require.Contains(t, out, "Candidate: 9.3.1")
+	synctest.Test(t, func(t *testing.T) {
+		_, sh := upgradable(t, "8.4.1", nil)
+		out, _ := sh("sed -i s/bookworm/trixie/ /etc/apt/sources.list.d/pve-enterprise.list && " + refresh + "apt-cache policy pve-manager")
+		require.Contains(t, out, "Candidate: 9.3.1")
+	})
 }
 
 func TestUpdatesThatMakeNoSense(t *testing.T) {
-	_, err := lab.New(lab.Spec{Hosts: []lab.HostSpec{{Name: "a", Address: "192.0.2.1", Updates: []string{"everything"}}}})
-	require.ErrorContains(t, err, `host "a": unknown update "everything": use one of release, kernel, `)
-	l, _ := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Versions = map[string]string{"pve-manager": "9.1.5"} })
-	require.ErrorContains(t, l.AddUpdates([]string{"pve9"}, "release"), `no host "pve9" in the lab`)
-	require.NoError(t, l.AddUpdates([]string{"pve1"}, "pve-manager=9.1.6"))
-	require.Contains(t, l.Updates()[0].Packages, "pve-manager=9.1.6")
+	synctest.Test(t, func(t *testing.T) {
+		_, err := lab.New(lab.Spec{Hosts: []lab.HostSpec{{Name: "a", Address: "192.0.2.1", Updates: []string{"everything"}}}})
+		require.ErrorContains(t, err, `host "a": unknown update "everything": use one of release, kernel, `)
+		l, _ := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Versions = map[string]string{"pve-manager": "9.1.5"} })
+		require.ErrorContains(t, l.AddUpdates([]string{"pve9"}, "release"), `no host "pve9" in the lab`)
+		require.NoError(t, l.AddUpdates([]string{"pve1"}, "pve-manager=9.1.6"))
+		require.Contains(t, l.Updates()[0].Packages, "pve-manager=9.1.6")
+	})
 }
 
 // shape is a line without what differs from node to node: names of packages, versions, numbers, addresses.
@@ -221,28 +236,30 @@ func shape(line string) string {
 
 // The lines that a real node printed for a small dist-upgrade, simulated and real, are lines that the lab prints.
 func TestUpgradePrintsWhatARealNodePrinted(t *testing.T) {
-	record, err := os.ReadFile("testdata/records/upgrade.txt")
-	require.NoError(t, err)
-	text := string(record)
-	_, simulated, _ := strings.Cut(text, "The following packages will be upgraded:\n")
-	simulated, _, _ = strings.Cut(simulated, "-----")
-	_, rest, _ := strings.Cut(text, "lrm=active\nReading")
-	real, _, _ := strings.Cut("Reading"+rest, "-- rc 0")
+	synctest.Test(t, func(t *testing.T) {
+		record, err := os.ReadFile("testdata/records/upgrade.txt")
+		require.NoError(t, err)
+		text := string(record)
+		_, simulated, _ := strings.Cut(text, "The following packages will be upgraded:\n")
+		simulated, _, _ = strings.Cut(simulated, "-----")
+		_, rest, _ := strings.Cut(text, "lrm=active\nReading")
+		real, _, _ := strings.Cut("Reading"+rest, "-- rc 0")
 
-	_, sh := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"pve-manager=9.1.9", "libpve-common-perl=9.1.10"} })
-	mine, code := sh(refresh + "apt-get -s -o Debug::NoLocking=1 dist-upgrade; apt-get -y -q -d dist-upgrade >/dev/null; apt-get -y -q -d clean; " + upgradeAll)
-	require.Zero(t, code, mine)
-	shapes := map[string]bool{}
-	for line := range strings.Lines(mine) {
-		shapes[shape(strings.TrimRight(line, "\n"))] = true
-	}
-	seen := 0
-	for line := range strings.Lines(simulated + real) {
-		line = strings.TrimRight(line, "\n")
-		if s := shape(line); line != "" && !strings.HasPrefix(line, "      ") {
-			seen++
-			require.True(t, shapes[s], "a real node prints %q (%q), the lab none such:\n%s", line, s, mine)
+		_, sh := upgradable(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"pve-manager=9.1.9", "libpve-common-perl=9.1.10"} })
+		mine, code := sh(refresh + "apt-get -s -o Debug::NoLocking=1 dist-upgrade; apt-get -y -q -d dist-upgrade >/dev/null; apt-get -y -q -d clean; " + upgradeAll)
+		require.Zero(t, code, mine)
+		shapes := map[string]bool{}
+		for line := range strings.Lines(mine) {
+			shapes[shape(strings.TrimRight(line, "\n"))] = true
 		}
-	}
-	require.Greater(t, seen, 20)
+		seen := 0
+		for line := range strings.Lines(simulated + real) {
+			line = strings.TrimRight(line, "\n")
+			if s := shape(line); line != "" && !strings.HasPrefix(line, "      ") {
+				seen++
+				require.True(t, shapes[s], "a real node prints %q (%q), the lab none such:\n%s", line, s, mine)
+			}
+		}
+		require.Greater(t, seen, 20)
+	})
 }

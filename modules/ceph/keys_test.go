@@ -18,7 +18,6 @@ import (
 func labRunning(t *testing.T, pve, version string) *labkit.Target {
 	t.Helper()
 	tgt := labOf(t, 3, func(s *lab.Spec) {
-		s.Speed = 1
 		for i := range s.Hosts {
 			s.Hosts[i].PVE, s.Hosts[i].Subscription = pve, "pve1c-0123456789"
 		}

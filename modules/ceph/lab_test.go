@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -24,7 +25,6 @@ func labOf(t *testing.T, n int, change func(*lab.Spec)) *labkit.Target {
 			name := s.Hosts[i].Name
 			s.Hosts[i].Disks = []labdisk.Spec{{ID: "ata-ACME_" + name + "-A"}, {ID: "ata-ACME_" + name + "-B"}, {ID: "nvme-ACME_" + name + "-N"}}
 		}
-		s.Speed = 40 // programs have limits on the lab's clock: a busy machine must keep up
 		if change != nil {
 			change(s)
 		}
@@ -56,21 +56,23 @@ func labDisks(t *labkit.Target) {
 
 func TestLabFromNothingToHealth(t *testing.T) {
 	t.Parallel()
-	tgt := labOf(t, 3, nil)
-	labDisks(tgt)
-	changes := tgt.Converge(cephInit(), labWhole)
-	require.Len(t, changes, 21)
-	var got cephOut
-	require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "clean groups", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
-		out, err := cephInit().Read(ctx, tgt, testkit.Args(t, cephInit(), labWhole))
-		if got, _ = out.(cephOut); err == nil && !got.Clean {
-			err = fmt.Errorf("not clean yet: %+v", got)
-		}
-		return err
-	}}))
-	require.Equal(t, 6, got.OSDsUp)
-	require.Len(t, got.Mons, 3)
-	require.Equal(t, "HEALTH_OK", got.Health, fmt.Sprint(got.Checks))
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 3, nil)
+		labDisks(tgt)
+		changes := tgt.Converge(cephInit(), labWhole)
+		require.Len(t, changes, 21)
+		var got cephOut
+		require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "clean groups", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
+			out, err := cephInit().Read(ctx, tgt, testkit.Args(t, cephInit(), labWhole))
+			if got, _ = out.(cephOut); err == nil && !got.Clean {
+				err = fmt.Errorf("not clean yet: %+v", got)
+			}
+			return err
+		}}))
+		require.Equal(t, 6, got.OSDsUp)
+		require.Len(t, got.Mons, 3)
+		require.Equal(t, "HEALTH_OK", got.Health, fmt.Sprint(got.Checks))
+	})
 }
 
 // labSmall is a whole cluster on the lab with one OSD on each node and the pool vm.
@@ -113,29 +115,33 @@ func on(node, letter string, more ...string) string {
 // Every run makes one change and ends, as if it were killed: the last one finds everything as wanted.
 func TestLabRunsThatEndAfterEachChange(t *testing.T) {
 	t.Parallel()
-	tgt := labOf(t, 3, nil)
-	labDisks(tgt)
-	var made []string
-	for range 40 {
-		changes, err := tgt.Plan(cephInit(), labWhole)
-		require.NoError(t, err, "after %v", made)
-		if len(changes) == 0 {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 3, nil)
+		labDisks(tgt)
+		var made []string
+		for range 40 {
+			changes, err := tgt.Plan(cephInit(), labWhole)
+			require.NoError(t, err, "after %v", made)
+			if len(changes) == 0 {
+				break
+			}
+			made = append(made, changes[0].Summary)
+			require.NoError(t, tgt.Apply(changes[:1]))
 		}
-		made = append(made, changes[0].Summary)
-		require.NoError(t, tgt.Apply(changes[:1]))
-	}
-	require.Len(t, made, 21)
-	require.Contains(t, tgt.Must("pve1", "ceph -s -f json"), `"num_up_osds":6`)
+		require.Len(t, made, 21)
+		require.Contains(t, tgt.Must("pve1", "ceph -s -f json"), `"num_up_osds":6`)
+	})
 }
 
 func TestLabKeepsACluster(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, nil)
-	t.Run("drift", func(t *testing.T) { driftIsMended(t, tgt) })
-	t.Run("flags", func(t *testing.T) { flagsAreSet(t, tgt) })
-	t.Run("lost", func(t *testing.T) { confIsLost(t, tgt) })
-	t.Run("hang", func(t *testing.T) { aCephThatHangs(t, tgt) })
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, nil)
+		labkit.Step(t, "drift", func() { driftIsMended(t, tgt) })
+		labkit.Step(t, "flags", func() { flagsAreSet(t, tgt) })
+		labkit.Step(t, "lost", func() { confIsLost(t, tgt) })
+		labkit.Step(t, "hang", func() { aCephThatHangs(t, tgt) })
+	})
 }
 
 func driftIsMended(t *testing.T, tgt *labkit.Target) {
@@ -186,53 +192,55 @@ func confIsLost(t *testing.T, tgt *labkit.Target) {
 
 func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, nil)
-	used := func(value string) { tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve1", Value: value}) }
-	refuse := func(args, want string) {
-		t.Helper()
-		_, err := tgt.Plan(cephOSD(), args)
-		require.ErrorContains(t, err, want)
-	}
-	used("ata-ACME_pve1-B=xfs")
-	refuse(on("pve1", "B"), "xfs on ")
-	used("nvme-ACME_pve1-N=mounted")
-	wipe := permit(t, tgt, "pve1")
-	refuse(strings.Replace(wipe, "wipe =", "db_device = \"/dev/disk/by-id/nvme-ACME_pve1-N\"\n  wipe =", 1), "for the OSD's database")
-	require.Equal(t, []string{"WIPE ata-ACME_pve1-B on pve1 and create an OSD on it"}, tgt.Converge(cephOSD(), wipe))
-	require.Empty(t, tgt.Converge(cephOSD(), wipe), "an OSD of the cluster is not wiped")
-
-	before := ""
-	for _, content := range []string{"partitions", "lvm", "osd"} {
-		heal(t, tgt)
-		tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=" + content})
-		now := permit(t, tgt, "pve2")
-		require.NotEqual(t, before, now, "a permission is for what lay there")
-		if before != "" {
-			refuse(before, "was written for other content than the disk has now")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, nil)
+		used := func(value string) { tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve1", Value: value}) }
+		refuse := func(args, want string) {
+			t.Helper()
+			_, err := tgt.Plan(cephOSD(), args)
+			require.ErrorContains(t, err, want)
 		}
-		before = now
-	}
-	refuse(on("pve2", "B"), "osd.0 of another Ceph cluster")
-	// Between plan and act something else comes to lie there.
-	changes, err := tgt.Plan(cephOSD(), before)
-	require.NoError(t, err)
-	heal(t, tgt)
-	tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=ext4"})
-	require.ErrorContains(t, tgt.Apply(changes), "the disk as it was planned")
-	require.Contains(t, tgt.Must("pve2", "lsblk -no FSTYPE /dev/disk/by-id/ata-ACME_pve2-B"), "ext4", "it was left alone")
-	tgt.Converge(cephOSD(), permit(t, tgt, "pve2"))
-	for _, content := range []string{"zfs", "raid", "mounted"} {
-		heal(t, tgt)
-		tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve3", Value: "ata-ACME_pve3-B=" + content})
-		_, err := tgt.Plan(cephOSD(), on("pve3", "B", `wipe = "zfs-00000000"`))
-		require.ErrorContains(t, err, "take it out of use first", content)
-	}
+		used("ata-ACME_pve1-B=xfs")
+		refuse(on("pve1", "B"), "xfs on ")
+		used("nvme-ACME_pve1-N=mounted")
+		wipe := permit(t, tgt, "pve1")
+		refuse(strings.Replace(wipe, "wipe =", "db_device = \"/dev/disk/by-id/nvme-ACME_pve1-N\"\n  wipe =", 1), "for the OSD's database")
+		require.Equal(t, []string{"WIPE ata-ACME_pve1-B on pve1 and create an OSD on it"}, tgt.Converge(cephOSD(), wipe))
+		require.Empty(t, tgt.Converge(cephOSD(), wipe), "an OSD of the cluster is not wiped")
 
-	// A disk dies and another one is put into its place.
-	tgt.Fault(lab.Fault{Kind: "disk-swap", Target: "pve1", Value: "ata-ACME_pve1-A=ata-ACME_pve1-Z"})
-	refuse(on("pve1", "A"), "the node has no /dev/disk/by-id/ata-ACME_pve1-A; osd.")
-	refuse(on("pve1", "A"), "was on it and is")
-	refuse(on("pve1", "A"), "/dev/disk/by-id/ata-ACME_pve1-Z")
+		before := ""
+		for _, content := range []string{"partitions", "lvm", "osd"} {
+			heal(t, tgt)
+			tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=" + content})
+			now := permit(t, tgt, "pve2")
+			require.NotEqual(t, before, now, "a permission is for what lay there")
+			if before != "" {
+				refuse(before, "was written for other content than the disk has now")
+			}
+			before = now
+		}
+		refuse(on("pve2", "B"), "osd.0 of another Ceph cluster")
+		// Between plan and act something else comes to lie there.
+		changes, err := tgt.Plan(cephOSD(), before)
+		require.NoError(t, err)
+		heal(t, tgt)
+		tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=ext4"})
+		require.ErrorContains(t, tgt.Apply(changes), "the disk as it was planned")
+		require.Contains(t, tgt.Must("pve2", "lsblk -no FSTYPE /dev/disk/by-id/ata-ACME_pve2-B"), "ext4", "it was left alone")
+		tgt.Converge(cephOSD(), permit(t, tgt, "pve2"))
+		for _, content := range []string{"zfs", "raid", "mounted"} {
+			heal(t, tgt)
+			tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve3", Value: "ata-ACME_pve3-B=" + content})
+			_, err := tgt.Plan(cephOSD(), on("pve3", "B", `wipe = "zfs-00000000"`))
+			require.ErrorContains(t, err, "take it out of use first", content)
+		}
+
+		// A disk dies and another one is put into its place.
+		tgt.Fault(lab.Fault{Kind: "disk-swap", Target: "pve1", Value: "ata-ACME_pve1-A=ata-ACME_pve1-Z"})
+		refuse(on("pve1", "A"), "the node has no /dev/disk/by-id/ata-ACME_pve1-A; osd.")
+		refuse(on("pve1", "A"), "was on it and is")
+		refuse(on("pve1", "A"), "/dev/disk/by-id/ata-ACME_pve1-Z")
+	})
 }
 
 // What is busy only shows when the OSD is made: pveceph refuses, and says why.
@@ -247,56 +255,64 @@ func aDiskThatSomethingHolds(t *testing.T, tgt *labkit.Target) {
 
 func TestLabCreationsThatFail(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, nil)
-	t.Run("busy", func(t *testing.T) { aDiskThatSomethingHolds(t, tgt) })
-	for i, phase := range []string{"ceph:osd-wiped", "ceph:osd-new", "ceph:osd-mkfs"} {
-		node := fmt.Sprintf("pve%d", i+1)
-		tgt.Fault(lab.Fault{Kind: "fail", Target: node, Phase: phase, Value: "Input/output error"})
-		changes, err := tgt.Plan(cephOSD(), on(node, "B"))
-		require.NoError(t, err, phase)
-		err = tgt.Apply(changes)
-		require.Error(t, err, phase)
-		require.Contains(t, err.Error(), "pveceph osd create", phase)
-		again, err := tgt.Plan(cephOSD(), permit(t, tgt, node))
-		require.NoError(t, err, phase)
-		require.Len(t, again, 1, phase)
-		require.NoError(t, tgt.Apply(again), phase)
-		require.Empty(t, tgt.Converge(cephOSD(), on(node, "B")), phase)
-	}
-	// Ids that were allocated in vain are told of, and taken away when the runbook names them.
-	warnings := tgt.Warnings()
-	require.Contains(t, warnings[len(warnings)-1], "osd.6 is allocated and belongs to no host")
-	require.Equal(t, []string{"purge osd.4, which belongs to no host", "purge osd.6, which belongs to no host"}, tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [4, 6]"))
-	require.Empty(t, tgt.Converge(cephInit(), labBase))
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, nil)
+		labkit.Step(t, "busy", func() { aDiskThatSomethingHolds(t, tgt) })
+		for i, phase := range []string{"ceph:osd-wiped", "ceph:osd-new", "ceph:osd-mkfs"} {
+			node := fmt.Sprintf("pve%d", i+1)
+			tgt.Fault(lab.Fault{Kind: "fail", Target: node, Phase: phase, Value: "Input/output error"})
+			changes, err := tgt.Plan(cephOSD(), on(node, "B"))
+			require.NoError(t, err, phase)
+			err = tgt.Apply(changes)
+			require.Error(t, err, phase)
+			require.Contains(t, err.Error(), "pveceph osd create", phase)
+			again, err := tgt.Plan(cephOSD(), permit(t, tgt, node))
+			require.NoError(t, err, phase)
+			require.Len(t, again, 1, phase)
+			require.NoError(t, tgt.Apply(again), phase)
+			require.Empty(t, tgt.Converge(cephOSD(), on(node, "B")), phase)
+		}
+		// Ids that were allocated in vain are told of, and taken away when the runbook names them.
+		warnings := tgt.Warnings()
+		require.Contains(t, warnings[len(warnings)-1], "osd.6 is allocated and belongs to no host")
+		require.Equal(t, []string{"purge osd.4, which belongs to no host", "purge osd.6, which belongs to no host"}, tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [4, 6]"))
+		require.Empty(t, tgt.Converge(cephInit(), labBase))
+	})
 }
 
 func TestLabInstallationThatIsCutOff(t *testing.T) {
 	t.Parallel()
-	tgt := labOf(t, 3, nil)
-	tgt.Fault(lab.Fault{Kind: "die", Target: "pve2", Phase: "ceph:install"})
-	const args = `repository = "no-subscription"`
-	changes, err := tgt.Plan(cephInstall(), args)
-	require.NoError(t, err)
-	require.Error(t, tgt.Apply(changes))
-	got := tgt.Converge(cephInstall(), args)
-	require.Contains(t, got, "finish the installation of Ceph squid on pve2")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 3, nil)
+		tgt.Fault(lab.Fault{Kind: "die", Target: "pve2", Phase: "ceph:install"})
+		const args = `repository = "no-subscription"`
+		changes, err := tgt.Plan(cephInstall(), args)
+		require.NoError(t, err)
+		require.Error(t, tgt.Apply(changes))
+		got := tgt.Converge(cephInstall(), args)
+		require.Contains(t, got, "finish the installation of Ceph squid on pve2")
+	})
 }
 
 func TestLabInstallationFromARepositoryThatRefuses(t *testing.T) {
 	t.Parallel()
-	tgt := labOf(t, 1, nil)
-	changes, err := tgt.Plan(cephInstall(), `repository = "enterprise"`)
-	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), `set repository = "no-subscription"`)
-	require.NotEmpty(t, tgt.Warnings())
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 1, nil)
+		changes, err := tgt.Plan(cephInstall(), `repository = "enterprise"`)
+		require.NoError(t, err)
+		require.ErrorContains(t, tgt.Apply(changes), `set repository = "no-subscription"`)
+		require.NotEmpty(t, tgt.Warnings())
+	})
 }
 
 func TestLabPoolsAndTheirDisks(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, nil)
-	t.Run("failing", func(t *testing.T) { poolsThatFailWithExitStatusZero(t, tgt) })
-	t.Run("removal", func(t *testing.T) { osdsAndDaemonsAreTakenAway(t, tgt) })
-	t.Run("kinds", func(t *testing.T) { poolsOfEveryKind(t, tgt) })
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, nil)
+		labkit.Step(t, "failing", func() { poolsThatFailWithExitStatusZero(t, tgt) })
+		labkit.Step(t, "removal", func() { osdsAndDaemonsAreTakenAway(t, tgt) })
+		labkit.Step(t, "kinds", func() { poolsOfEveryKind(t, tgt) })
+	})
 }
 
 func poolsThatFailWithExitStatusZero(t *testing.T, tgt *labkit.Target) {
@@ -371,39 +387,45 @@ func aCephThatHangs(t *testing.T, tgt *labkit.Target) {
 
 func TestLabMonitorsThatAreMadeAtTheSameTime(t *testing.T) {
 	t.Parallel()
-	tgt := labOf(t, 3, nil)
-	tgt.Converge(cephInit(), "network = \"10.0.2.0/24\"\nrepository = \"no-subscription\"\nmons = [\"pve1\"]\nmgrs = [\"pve1\"]")
-	changes, err := tgt.Plan(cephMon(), `nodes = ["pve1", "pve2", "pve3"]`)
-	require.NoError(t, err)
-	require.Len(t, changes, 2)
-	other := make(chan string, 1)
-	go func() { other <- tgt.Must("pve3", "pveceph mon create; true") }()
-	require.NoError(t, tgt.Apply(changes))
-	<-other
-	require.Empty(t, tgt.Converge(cephMon(), `nodes = ["pve1", "pve2", "pve3"]`))
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 3, nil)
+		tgt.Converge(cephInit(), "network = \"10.0.2.0/24\"\nrepository = \"no-subscription\"\nmons = [\"pve1\"]\nmgrs = [\"pve1\"]")
+		changes, err := tgt.Plan(cephMon(), `nodes = ["pve1", "pve2", "pve3"]`)
+		require.NoError(t, err)
+		require.Len(t, changes, 2)
+		other := make(chan string, 1)
+		go func() { other <- tgt.Must("pve3", "pveceph mon create; true") }()
+		require.NoError(t, tgt.Apply(changes))
+		<-other
+		require.Empty(t, tgt.Converge(cephMon(), `nodes = ["pve1", "pve2", "pve3"]`))
+	})
 }
 
 func TestLabNodeThatGoesDownWhileItsOSDIsMade(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, nil)
-	tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve2", Match: "pveceph osd create"})
-	args := on("pve2", "B")
-	changes, err := tgt.Plan(cephOSD(), args)
-	require.NoError(t, err)
-	require.Error(t, tgt.Apply(changes))
-	heal(t, tgt)
-	tgt.Eventually("pve2", "[ $(stat -c %a /etc/pve/local) = 755 ]")
-	tgt.Eventually("pve1", `ceph -s -f json | grep -q '"num_up_osds":3'`)
-	got := tgt.Converge(cephOSD(), args)
-	require.Len(t, got, 1)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, nil)
+		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve2", Match: "pveceph osd create"})
+		args := on("pve2", "B")
+		changes, err := tgt.Plan(cephOSD(), args)
+		require.NoError(t, err)
+		require.Error(t, tgt.Apply(changes))
+		heal(t, tgt)
+		tgt.Eventually("pve2", "[ $(stat -c %a /etc/pve/local) = 755 ]")
+		tgt.Eventually("pve1", `ceph -s -f json | grep -q '"num_up_osds":3'`)
+		got := tgt.Converge(cephOSD(), args)
+		require.Len(t, got, 1)
+	})
 }
 
 func TestLabOnProxmox8(t *testing.T) {
 	t.Parallel()
-	tgt := labSmall(t, func(s *lab.Spec) {
-		for i := range s.Hosts {
-			s.Hosts[i].PVE = "8.4.1"
-		}
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labSmall(t, func(s *lab.Spec) {
+			for i := range s.Hosts {
+				s.Hosts[i].PVE = "8.4.1"
+			}
+		})
+		require.Contains(t, tgt.Must("pve1", "cat /etc/apt/sources.list.d/ceph.list"), "ceph-squid")
 	})
-	require.Contains(t, tgt.Must("pve1", "cat /etc/apt/sources.list.d/ceph.list"), "ceph-squid")
 }

@@ -218,7 +218,7 @@ func TestGateReadsABusyNode(t *testing.T) {
 func TestUpgradeOfAnAbandonedCeph(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tgt := labOf(t, 2, func(s *lab.Spec) { s.Speed = 1 })
+		tgt := labOf(t, 2, nil)
 		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), toSquid), "has no Ceph")
 		tgt.Fault(lab.Fault{Kind: "ceph-remains", Target: "pve1"})
 		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), toSquid), "no daemon on any node")

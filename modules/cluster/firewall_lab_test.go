@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
@@ -26,66 +27,72 @@ func (t *labTarget) during(f lab.Fault, do func()) {
 
 func TestLabARunningNodeBehindTheFirewallIsNotRemoved(t *testing.T) {
 	t.Parallel()
-	target := newLab(t, 3, func(s *lab.Spec) {
-		s.Hosts[2].BMC = &bmc.Spec{Address: "198.51.100.13", User: "fence", Password: labkit.Password}
-		s.Hosts[0].Packages = []string{"ipmitool"}
+	synctest.Test(t, func(t *testing.T) {
+		target := newLab(t, 3, func(s *lab.Spec) {
+			s.Hosts[2].BMC = &bmc.Spec{Address: "198.51.100.13", User: "fence", Password: labkit.Password}
+			s.Hosts[0].Packages = []string{"ipmitool"}
+		})
+		target.Form()
+		const remove = "node = \"pve3\"\nconfirm = \"pve3\"\n"
+		fence := func(user string) string {
+			return remove + "fence {\naddress = \"198.51.100.13\"\nuser = \"" + user + "\"\npassword = secret.root\n}"
+		}
+		target.Fault(firewallOn)
+		target.Fault(lab.Fault{Kind: "corosync-down", Target: "pve3"})
+		target.unseen("pve3")
+		require.Equal(t, "1", target.on("pve1", "ping -c 1 -W 1 192.0.2.13 >/dev/null; echo $?"))
+
+		target.refused(nodeRemove(), remove+`reused_addresses = ["10.0.1.3", "10.0.2.3"]`, "192.0.2.13 answers on TCP port 22 from pve1")
+		target.refused(nodeRemove(), remove+`reused_addresses = ["192.0.2.13"]`, "10.0.1.3 answers ARP from pve1")
+
+		target.Fault(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"})
+		target.refused(nodeRemove(), remove, "pxrun logs in to it")
+
+		target.Conns["pve3"] = downConn{}
+		target.refused(nodeRemove(), fence("fence"), "reports that the power is on")
+		target.refused(nodeRemove(), fence("nobody"), "198.51.100.13 cannot be read")
+
+		target.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
+		changes, err := target.Plan(nodeRemove(), fence("fence"))
+		require.NoError(t, err)
+		require.Len(t, changes, 1)
+		require.NotContains(t, target.warned(), "is silent")
+		require.Len(t, target.Converge(nodeRemove(), remove), 1)
+		require.Contains(t, target.warned(), "10.0.1.3: no answer to ping, TCP or ARP")
+		require.Contains(t, target.warned(), `only confirm = "pve3" says that it is off`)
 	})
-	target.Form()
-	const remove = "node = \"pve3\"\nconfirm = \"pve3\"\n"
-	fence := func(user string) string {
-		return remove + "fence {\naddress = \"198.51.100.13\"\nuser = \"" + user + "\"\npassword = secret.root\n}"
-	}
-	target.Fault(firewallOn)
-	target.Fault(lab.Fault{Kind: "corosync-down", Target: "pve3"})
-	target.unseen("pve3")
-	require.Equal(t, "1", target.on("pve1", "ping -c 1 -W 1 192.0.2.13 >/dev/null; echo $?"))
-
-	target.refused(nodeRemove(), remove+`reused_addresses = ["10.0.1.3", "10.0.2.3"]`, "192.0.2.13 answers on TCP port 22 from pve1")
-	target.refused(nodeRemove(), remove+`reused_addresses = ["192.0.2.13"]`, "10.0.1.3 answers ARP from pve1")
-
-	target.Fault(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"})
-	target.refused(nodeRemove(), remove, "pxrun logs in to it")
-
-	target.Conns["pve3"] = downConn{}
-	target.refused(nodeRemove(), fence("fence"), "reports that the power is on")
-	target.refused(nodeRemove(), fence("nobody"), "198.51.100.13 cannot be read")
-
-	target.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
-	changes, err := target.Plan(nodeRemove(), fence("fence"))
-	require.NoError(t, err)
-	require.Len(t, changes, 1)
-	require.NotContains(t, target.warned(), "is silent")
-	require.Len(t, target.Converge(nodeRemove(), remove), 1)
-	require.Contains(t, target.warned(), "10.0.1.3: no answer to ping, TCP or ARP")
-	require.Contains(t, target.warned(), `only confirm = "pve3" says that it is off`)
 }
 
 func TestLabLinksBehindTheFirewall(t *testing.T) {
 	t.Parallel()
-	target := newLinkLab(t)
-	target.Fault(firewallOn)
-	target.wantLinks(1, 2)
-	target.during(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"}, func() {
-		v, err := readLinks(t.Context(), target, corosyncLinkArgs{MaxRTT: pve.FailRTT})
-		require.NoError(t, err)
-		require.NoError(t, v.measure(t.Context(), target, v.work()))
-		require.ErrorContains(t, v.refusals, "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+	synctest.Test(t, func(t *testing.T) {
+		target := newLinkLab(t)
+		target.Fault(firewallOn)
+		target.wantLinks(1, 2)
+		target.during(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"}, func() {
+			v, err := readLinks(t.Context(), target, corosyncLinkArgs{MaxRTT: pve.FailRTT})
+			require.NoError(t, err)
+			require.NoError(t, v.measure(t.Context(), target, v.work()))
+			require.ErrorContains(t, v.refusals, "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+		})
+		for _, host := range target.In.Nodes {
+			target.Eventually(host, `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && grep -q '"quorate": 1' /etc/pve/.members`)
+		}
+		require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+		require.Contains(t, target.warned(), "its latency, loss and MTU were not measured")
 	})
-	for _, host := range target.In.Nodes {
-		target.Eventually(host, `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && grep -q '"quorate": 1' /etc/pve/.members`)
-	}
-	require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
-	require.Contains(t, target.warned(), "its latency, loss and MTU were not measured")
 }
 
 func TestLabPreflightBehindTheFirewall(t *testing.T) {
 	t.Parallel()
-	target := newLab(t, 2, nil)
-	target.Fault(firewallOn)
-	require.Empty(t, target.Converge(preflight(time.Now), `ignore = ["time"]`))
-	require.Contains(t, target.warned(), "pve2: rtt: link 1 works, but pings are dropped")
-	target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
-	target.refused(preflight(time.Now), ``, "pve2 on link 1 (10.0.2.2) does not answer from 10.0.2.1")
+	synctest.Test(t, func(t *testing.T) {
+		target := newLab(t, 2, nil)
+		target.Fault(firewallOn)
+		require.Empty(t, target.Converge(preflight(time.Now), `ignore = ["time"]`))
+		require.Contains(t, target.warned(), "pve2: rtt: link 1 works, but pings are dropped")
+		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
+		target.refused(preflight(time.Now), ``, "pve2 on link 1 (10.0.2.2) does not answer from 10.0.2.1")
+	})
 }
 
 func (t *labTarget) report() health.Report {
@@ -97,27 +104,31 @@ func TestLabStatusJudgesThePresentLatency(t *testing.T) {
 	for name, faults := range map[string][]lab.Fault{"by ping": nil, "by heartbeats": {firewallOn}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			target := newLab(t, 2, func(s *lab.Spec) { s.Speed = 20 })
-			target.Form()
-			for _, f := range faults {
-				target.Fault(f)
-			}
-			slowest := func(links []pve.PeerLink) time.Duration { return max(links[0].RTT, links[1].RTT) }
-			target.during(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"}, func() {})
-			require.Less(t, slowest(target.report().Nodes[0].Links), pve.WarnRTT)
-			require.Greater(t, slowest(target.states()[0].Links), pve.WarnRTT, "corosync's average")
+			synctest.Test(t, func(t *testing.T) {
+				target := newLab(t, 2, nil)
+				target.Form()
+				for _, f := range faults {
+					target.Fault(f)
+				}
+				slowest := func(links []pve.PeerLink) time.Duration { return max(links[0].RTT, links[1].RTT) }
+				target.during(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"}, func() {})
+				require.Less(t, slowest(target.report().Nodes[0].Links), pve.WarnRTT)
+				require.Greater(t, slowest(target.states()[0].Links), pve.WarnRTT, "corosync's average")
 
-			target.Fault(lab.Fault{Kind: "rtt", Target: "10.0.1.2", Value: "7ms"})
-			require.Greater(t, slowest(target.report().Nodes[0].Links), pve.FailRTT)
+				target.Fault(lab.Fault{Kind: "rtt", Target: "10.0.1.2", Value: "7ms"})
+				require.Greater(t, slowest(target.report().Nodes[0].Links), pve.FailRTT)
+			})
 		})
 	}
 }
 
 func TestLabAGuestWithAnOldRowRuns(t *testing.T) {
 	t.Parallel()
-	target := newLab(t, 1, nil)
-	require.NoError(t, target.Lab.AddGuest(t.Context(), "pve1", labguest.Spec{ID: 100, Running: true, MemoryMiB: 512}))
-	target.Fault(lab.Fault{Kind: "guest-old-row", Value: "100"})
-	target.Eventually("pve1", "grep -q 'pve2.3-vm/100:.*:stopped:' /etc/pve/.rrd && grep -q '9.0/100:.*:running:' /etc/pve/.rrd")
-	require.Equal(t, 1, target.report().Guests.Running)
+	synctest.Test(t, func(t *testing.T) {
+		target := newLab(t, 1, nil)
+		require.NoError(t, target.Lab.AddGuest(t.Context(), "pve1", labguest.Spec{ID: 100, Running: true, MemoryMiB: 512}))
+		target.Fault(lab.Fault{Kind: "guest-old-row", Value: "100"})
+		target.Eventually("pve1", "grep -q 'pve2.3-vm/100:.*:stopped:' /etc/pve/.rrd && grep -q '9.0/100:.*:running:' /etc/pve/.rrd")
+		require.Equal(t, 1, target.report().Guests.Running)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -42,33 +43,35 @@ func (t *labTarget) wantLinks(networks ...byte) {
 
 func TestLabLinksFollowTheInventory(t *testing.T) {
 	t.Parallel()
-	target := newLinkLab(t)
-	require.Empty(t, target.Converge(corosyncLink(), ``))
+	synctest.Test(t, func(t *testing.T) {
+		target := newLinkLab(t)
+		require.Empty(t, target.Converge(corosyncLink(), ``))
 
-	target.wantLinks(1, 2)
-	for i := range target.Whole.Hosts {
-		target.Whole.Hosts[i].Node.Links[1].Priority = 5
-	}
-	require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
-	for i := range target.Whole.Hosts {
-		target.Whole.Hosts[i].Node.Links[0].Priority, target.Whole.Hosts[i].Node.Links[1].Priority = 20, 0
-	}
-	require.Equal(t, []string{"set the priority of corosync's link 0", "set the priority of corosync's link 1"}, target.Converge(corosyncLink(), ``))
+		target.wantLinks(1, 2)
+		for i := range target.Whole.Hosts {
+			target.Whole.Hosts[i].Node.Links[1].Priority = 5
+		}
+		require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+		for i := range target.Whole.Hosts {
+			target.Whole.Hosts[i].Node.Links[0].Priority, target.Whole.Hosts[i].Node.Links[1].Priority = 20, 0
+		}
+		require.Equal(t, []string{"set the priority of corosync's link 0", "set the priority of corosync's link 1"}, target.Converge(corosyncLink(), ``))
 
-	target.wantLinks(3, 2)
-	require.Empty(t, target.Converge(corosyncLink(), `links = [1]`), "its priority is as wanted")
-	require.Equal(t, []string{"change the addresses of corosync's link 0"}, target.Converge(corosyncLink(), ``))
-	out, err := corosyncLink().Read(t.Context(), target, testkit.Args(t, corosyncLink(), ``))
-	require.NoError(t, err)
-	require.Equal(t, []string{"link 0: 10.0.3.1 10.0.3.2 10.0.3.3", "link 1: 10.0.2.1 10.0.2.2 10.0.2.3"}, out.(corosyncLinkOut).Links)
+		target.wantLinks(3, 2)
+		require.Empty(t, target.Converge(corosyncLink(), `links = [1]`), "its priority is as wanted")
+		require.Equal(t, []string{"change the addresses of corosync's link 0"}, target.Converge(corosyncLink(), ``))
+		out, err := corosyncLink().Read(t.Context(), target, testkit.Args(t, corosyncLink(), ``))
+		require.NoError(t, err)
+		require.Equal(t, []string{"link 0: 10.0.3.1 10.0.3.2 10.0.3.3", "link 1: 10.0.2.1 10.0.2.2 10.0.2.3"}, out.(corosyncLinkOut).Links)
 
-	target.wantLinks(3)
-	require.Empty(t, target.Converge(corosyncLink(), ``))
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster and not in the inventory; remove = true removes it")
-	require.Equal(t, []string{"remove link 1 from corosync"}, target.Converge(corosyncLink(), `remove = true`))
-	require.Empty(t, target.Converge(preflight(time.Now), `for = "running"`))
-	require.Contains(t, target.on("pve1", "ls /var/backups/pxrun"), "corosync.conf.3")
-	require.Equal(t, "0", target.on("pve1", "ls /etc/pve/priv/lock | grep -c corosync || :"))
+		target.wantLinks(3)
+		require.Empty(t, target.Converge(corosyncLink(), ``))
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster and not in the inventory; remove = true removes it")
+		require.Equal(t, []string{"remove link 1 from corosync"}, target.Converge(corosyncLink(), `remove = true`))
+		require.Empty(t, target.Converge(preflight(time.Now), `for = "running"`))
+		require.Contains(t, target.on("pve1", "ls /var/backups/pxrun"), "corosync.conf.3")
+		require.Equal(t, "0", target.on("pve1", "ls /etc/pve/priv/lock | grep -c corosync || :"))
+	})
 }
 
 func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
@@ -95,47 +98,51 @@ func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			target := newLinkLab(t)
-			target.wantLinks(1, 2)
-			before := ""
-			if tt.name != "the other link down" {
-				before = target.on("pve1", "cat /etc/pve/corosync.conf")
-			}
-			tt.spoil(target)
-			if before == "" {
-				before = target.on("pve1", "cat /etc/pve/corosync.conf")
-			}
-			target.refused(corosyncLink(), ``, tt.want)
-			require.Equal(t, before, target.on("pve1", "cat /etc/pve/corosync.conf"))
+			synctest.Test(t, func(t *testing.T) {
+				target := newLinkLab(t)
+				target.wantLinks(1, 2)
+				before := ""
+				if tt.name != "the other link down" {
+					before = target.on("pve1", "cat /etc/pve/corosync.conf")
+				}
+				tt.spoil(target)
+				if before == "" {
+					before = target.on("pve1", "cat /etc/pve/corosync.conf")
+				}
+				target.refused(corosyncLink(), ``, tt.want)
+				require.Equal(t, before, target.on("pve1", "cat /etc/pve/corosync.conf"))
+			})
 		})
 	}
 }
 
 func TestLabLinkThatGoesWrongStopsWithTheWayBack(t *testing.T) {
 	t.Parallel()
-	target := newLinkLab(t)
-	target.wantLinks(1, 2)
-	changes, err := target.Plan(corosyncLink(), `quorum_timeout = "15s"`)
-	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		target := newLinkLab(t)
+		target.wantLinks(1, 2)
+		changes, err := target.Plan(corosyncLink(), `quorum_timeout = "15s"`)
+		require.NoError(t, err)
 
-	// Somebody else edits the file between the plan and the change.
-	target.on("pve1", "sed 's/10.0.1.1/10.0.1.77/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new")
-	err = target.Apply(changes)
-	require.ErrorContains(t, err, "corosync.conf.new is there and is not of an earlier run: somebody else is changing the configuration; the old configuration is in place")
-	require.ErrorContains(t, err, "+    ring0_addr: 10.0.1.77")
-	target.refused(corosyncLink(), ``, "+    ring0_addr: 10.0.1.77")
-	require.Equal(t, "1", target.on("pve1", "grep -c 10.0.1.77 /etc/pve/corosync.conf.new"), "it is left alone")
-	target.on("pve1", "rm /etc/pve/corosync.conf.new")
+		// Somebody else edits the file between the plan and the change.
+		target.on("pve1", "sed 's/10.0.1.1/10.0.1.77/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new")
+		err = target.Apply(changes)
+		require.ErrorContains(t, err, "corosync.conf.new is there and is not of an earlier run: somebody else is changing the configuration; the old configuration is in place")
+		require.ErrorContains(t, err, "+    ring0_addr: 10.0.1.77")
+		target.refused(corosyncLink(), ``, "+    ring0_addr: 10.0.1.77")
+		require.Equal(t, "1", target.on("pve1", "grep -c 10.0.1.77 /etc/pve/corosync.conf.new"), "it is left alone")
+		target.on("pve1", "rm /etc/pve/corosync.conf.new")
 
-	// The new link's cable is pulled while the file is written.
-	run := target.OnDetach
-	target.OnDetach = func(host string, j module.Job) (transport.Result, error) {
-		target.Fault(lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"})
-		return run(host, j)
-	}
-	err = target.Apply(changes)
-	require.ErrorContains(t, err, "link 1 to pve3 is not connected")
-	require.ErrorContains(t, err, "to go back: copy it to /etc/pve/corosync.conf.new, set config_version to 5 there")
+		// The new link's cable is pulled while the file is written.
+		run := target.OnDetach
+		target.OnDetach = func(host string, j module.Job) (transport.Result, error) {
+			target.Fault(lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"})
+			return run(host, j)
+		}
+		err = target.Apply(changes)
+		require.ErrorContains(t, err, "link 1 to pve3 is not connected")
+		require.ErrorContains(t, err, "to go back: copy it to /etc/pve/corosync.conf.new, set config_version to 5 there")
+	})
 }
 
 // What a run that was cut off has left in corosync.conf.new is no obstacle to the next one.
@@ -151,39 +158,47 @@ func TestLabLinksAfterARunThatWasCutOff(t *testing.T) {
 	for name, spoil := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			target := newLinkLab(t)
-			target.wantLinks(1, 2)
-			conf := pve.NewestConf(target.states())
-			next, err := conf.WithLink(pve.LinkEdit{Link: 1, Addrs: map[string]string{"pve1": "10.0.2.1", "pve2": "10.0.2.2", "pve3": "10.0.2.3"}})
-			require.NoError(t, err)
-			target.on("pve1", "printf '%s' '"+next.Text()+"' >/tmp/wanted")
-			target.on("pve1", spoil)
-			require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
-			require.Equal(t, "0", target.on("pve1", "ls /etc/pve | grep -c 'corosync.conf.new' || :"))
-			require.Equal(t, "corosync.conf.3\ncorosync.conf.new.found", target.on("pve1", "ls /var/backups/pxrun"))
+			synctest.Test(t, func(t *testing.T) {
+				target := newLinkLab(t)
+				target.wantLinks(1, 2)
+				conf := pve.NewestConf(target.states())
+				next, err := conf.WithLink(pve.LinkEdit{Link: 1, Addrs: map[string]string{"pve1": "10.0.2.1", "pve2": "10.0.2.2", "pve3": "10.0.2.3"}})
+				require.NoError(t, err)
+				target.on("pve1", "printf '%s' '"+next.Text()+"' >/tmp/wanted")
+				target.on("pve1", spoil)
+				require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+				require.Equal(t, "0", target.on("pve1", "ls /etc/pve | grep -c 'corosync.conf.new' || :"))
+				require.Equal(t, "corosync.conf.3\ncorosync.conf.new.found", target.on("pve1", "ls /var/backups/pxrun"))
+			})
 		})
 	}
 	t.Run("somebody's copy of a moment ago", func(t *testing.T) {
 		t.Parallel()
-		target := newLinkLab(t)
-		target.wantLinks(1, 2)
-		target.on("pve1", "cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new")
-		target.refused(corosyncLink(), ``, "someone else is changing the configuration")
+		synctest.Test(t, func(t *testing.T) {
+			target := newLinkLab(t)
+			target.wantLinks(1, 2)
+			target.on("pve1", "cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new")
+			target.refused(corosyncLink(), ``, "someone else is changing the configuration")
+		})
 	})
 	t.Run("cut off in the middle", func(t *testing.T) {
 		t.Parallel()
-		target := newLinkLab(t)
-		target.wantLinks(1, 2)
-		target.Fault(lab.Fault{Kind: "die", Target: "pve1", Match: "mv /etc/pve/corosync.conf.new"})
-		changes, err := target.Plan(corosyncLink(), ``)
-		require.NoError(t, err)
-		require.Error(t, target.Apply(changes))
-		require.NoError(t, target.Lab.ClearFault(0))
-		require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+		synctest.Test(t, func(t *testing.T) {
+			target := newLinkLab(t)
+			target.wantLinks(1, 2)
+			target.Fault(lab.Fault{Kind: "die", Target: "pve1", Match: "mv /etc/pve/corosync.conf.new"})
+			changes, err := target.Plan(corosyncLink(), ``)
+			require.NoError(t, err)
+			require.Error(t, target.Apply(changes))
+			require.NoError(t, target.Lab.ClearFault(0))
+			require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+		})
 	})
 }
 
 func TestLabWithoutAClusterThereAreNoLinksToChange(t *testing.T) {
 	t.Parallel()
-	require.Empty(t, newLab(t, 2, nil).Converge(corosyncLink(), ``))
+	synctest.Test(t, func(t *testing.T) {
+		require.Empty(t, newLab(t, 2, nil).Converge(corosyncLink(), ``))
+	})
 }

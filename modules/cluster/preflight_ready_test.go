@@ -3,6 +3,7 @@ package cluster
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -51,28 +52,30 @@ func TestRoomOfANode(t *testing.T) {
 // Before work on a cluster that runs, its nodes have room, and its guests have been backed up if that is asked for.
 func TestPreflightOfARunningCluster(t *testing.T) {
 	t.Parallel()
-	tgt := labkit.New(t, 3, nil)
-	tgt.Form()
-	m := labkit.Only(t, All(), "preflight")
-	plan := func(src string) string {
-		_, err := tgt.Plan(m, "for = \"running\"\n"+src)
-		if err == nil {
-			return ""
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 3, nil)
+		tgt.Form()
+		m := labkit.Only(t, All(), "preflight")
+		plan := func(src string) string {
+			_, err := tgt.Plan(m, "for = \"running\"\n"+src)
+			if err == nil {
+				return ""
+			}
+			return err.Error()
 		}
-		return err.Error()
-	}
-	require.Empty(t, plan(""))
+		require.Empty(t, plan(""))
 
-	tgt.Fault(lab.Fault{Kind: "boot-full", Target: "pve2"})
-	require.Contains(t, plan(""), "pve2: refused: preflight space")
-	require.Empty(t, plan(`ignore = ["space"]`))
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "pve2: space: ")
-	require.NoError(t, tgt.Lab.ClearFault(0))
+		tgt.Fault(lab.Fault{Kind: "boot-full", Target: "pve2"})
+		require.Contains(t, plan(""), "pve2: refused: preflight space")
+		require.Empty(t, plan(`ignore = ["space"]`))
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "pve2: space: ")
+		require.NoError(t, tgt.Lab.ClearFault(0))
 
-	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}))
-	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 101, Template: true}))
-	require.Empty(t, plan(""), "backups were not asked for")
-	require.Contains(t, plan(`backups_within = "26h"`), "guests without a recent backup: 100 (none)\n")
-	tgt.Must("pve2", "pvesm set local --content iso,vztmpl,backup; vzdump 100 --storage local")
-	require.Empty(t, plan(`backups_within = "26h"`))
+		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}))
+		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 101, Template: true}))
+		require.Empty(t, plan(""), "backups were not asked for")
+		require.Contains(t, plan(`backups_within = "26h"`), "guests without a recent backup: 100 (none)\n")
+		tgt.Must("pve2", "pvesm set local --content iso,vztmpl,backup; vzdump 100 --storage local")
+		require.Empty(t, plan(`backups_within = "26h"`))
+	})
 }

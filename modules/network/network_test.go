@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -30,82 +31,88 @@ const wantBond = "bond \"bond0\" {\n mode = \"802.3ad\"\n members = [\"eno2\", \
 
 func TestLabNetworkThatIsFine(t *testing.T) {
 	t.Parallel()
-	target := labkit.New(t, 3, bonded)
-	require.Empty(t, target.Converge(networkCheck(), wantBond), "also before there is a cluster")
-	target.Form()
-	require.Empty(t, target.Converge(networkCheck(), wantBond))
-	require.Empty(t, target.Warnings())
-	out, err := networkCheck().Read(t.Context(), target, testkit.Args(t, networkCheck(), wantBond))
-	require.NoError(t, err)
-	o := out.(networkCheckOut)
-	require.Len(t, o.Links, 12, "three nodes, two links, both ways")
-	require.Zero(t, o.Lost)
-	require.Contains(t, o.Bonds, "pve2 bond0: 802.3ad, eno1 10000 Mbit/s, eno2 10000 Mbit/s")
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 3, bonded)
+		require.Empty(t, target.Converge(networkCheck(), wantBond), "also before there is a cluster")
+		target.Form()
+		require.Empty(t, target.Converge(networkCheck(), wantBond))
+		require.Empty(t, target.Warnings())
+		out, err := networkCheck().Read(t.Context(), target, testkit.Args(t, networkCheck(), wantBond))
+		require.NoError(t, err)
+		o := out.(networkCheckOut)
+		require.Len(t, o.Links, 12, "three nodes, two links, both ways")
+		require.Zero(t, o.Lost)
+		require.Contains(t, o.Bonds, "pve2 bond0: 802.3ad, eno1 10000 Mbit/s, eno2 10000 Mbit/s")
+	})
 }
 
 func TestLabNetworkThatIsNot(t *testing.T) {
-	target := labkit.New(t, 3, bonded)
-	target.Form()
-	for _, tt := range []struct {
-		name  string
-		fault lab.Fault
-		args  string
-		want  string
-	}{
-		{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1"},
-		{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) unfragmented"},
-		{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) is"},
-		{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
-		{"another mode", lab.Fault{}, "bond \"bond0\" {\n mode = \"active-backup\"\n}", "bond0: the mode is 802.3ad"},
-		{"no bond", lab.Fault{}, "bond \"bond1\" {\n mode = \"active-backup\"\n}", "there is no bond bond1"},
-		{"slow cards", lab.Fault{}, "bond \"bond0\" {\n mode = \"802.3ad\"\n}\nmin_speed = 25000", "eno1 has 10000 Mbit/s"},
-		{"jumbo frames wanted", lab.Fault{}, "mtu = 9000", "packets of 9000 bytes"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			if tt.fault.Kind != "" {
-				id, err := target.Lab.AddFault(tt.fault)
-				require.NoError(t, err)
-				defer func() { require.NoError(t, target.Lab.ClearFault(id)) }()
-			}
-			_, err := target.Plan(networkCheck(), tt.args+"\nduration = \"1s\"")
-			var refusals module.Refusals
-			require.ErrorAs(t, err, &refusals)
-			require.ErrorContains(t, err, tt.want)
-		})
-	}
-	// A bond of which nobody said how it shall be only warns, and only some links are looked at if that is said.
-	target.Fault(lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno1"})
-	target.Fault(lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"})
-	_, err := target.Plan(networkCheck(), "links = [0]\nduration = \"1s\"")
-	require.NoError(t, err)
-	require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve2: bond0: eno1 has no link")
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 3, bonded)
+		target.Form()
+		for _, tt := range []struct {
+			name  string
+			fault lab.Fault
+			args  string
+			want  string
+		}{
+			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1"},
+			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) unfragmented"},
+			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) is"},
+			{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
+			{"another mode", lab.Fault{}, "bond \"bond0\" {\n mode = \"active-backup\"\n}", "bond0: the mode is 802.3ad"},
+			{"no bond", lab.Fault{}, "bond \"bond1\" {\n mode = \"active-backup\"\n}", "there is no bond bond1"},
+			{"slow cards", lab.Fault{}, "bond \"bond0\" {\n mode = \"802.3ad\"\n}\nmin_speed = 25000", "eno1 has 10000 Mbit/s"},
+			{"jumbo frames wanted", lab.Fault{}, "mtu = 9000", "packets of 9000 bytes"},
+		} {
+			labkit.Step(t, tt.name, func() {
+				if tt.fault.Kind != "" {
+					id, err := target.Lab.AddFault(tt.fault)
+					require.NoError(t, err)
+					defer func() { require.NoError(t, target.Lab.ClearFault(id)) }()
+				}
+				_, err := target.Plan(networkCheck(), tt.args+"\nduration = \"1s\"")
+				var refusals module.Refusals
+				require.ErrorAs(t, err, &refusals)
+				require.ErrorContains(t, err, tt.want)
+			})
+		}
+		// A bond of which nobody said how it shall be only warns, and only some links are looked at if that is said.
+		target.Fault(lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno1"})
+		target.Fault(lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"})
+		_, err := target.Plan(networkCheck(), "links = [0]\nduration = \"1s\"")
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve2: bond0: eno1 has no link")
+	})
 }
 
 func TestLabNetworkBehindTheFirewall(t *testing.T) {
 	t.Parallel()
-	target := labkit.New(t, 2, nil)
-	target.Fault(lab.Fault{Kind: "firewall"})
-	const short = `duration = "2s"`
-	require.Empty(t, target.Converge(networkCheck(), short))
-	unmeasured := target.Warnings()
-	require.Contains(t, unmeasured[0], "link 0 works, but pings are dropped")
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 2, nil)
+		target.Fault(lab.Fault{Kind: "firewall"})
+		const short = `duration = "2s"`
+		require.Empty(t, target.Converge(networkCheck(), short))
+		unmeasured := target.Warnings()
+		require.Contains(t, unmeasured[0], "link 0 works, but pings are dropped")
 
-	target.Form()
-	require.Empty(t, target.Converge(networkCheck(), short))
-	require.Equal(t, unmeasured, target.Warnings(), "corosync's heartbeats measure the links now")
-	for want, fault := range map[string]lab.Fault{
-		"pve2 on link 1 (10.0.2.2) is 7ms away":          {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
-		"packets of 1500 bytes do not get from 10.0.2.1": {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
-	} {
-		id, err := target.Lab.AddFault(fault)
-		require.NoError(t, err)
-		_, err = target.Plan(networkCheck(), short)
-		require.ErrorContains(t, err, want)
-		require.NoError(t, target.Lab.ClearFault(id))
-	}
-	target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
-	_, err := target.Plan(networkCheck(), short)
-	require.ErrorContains(t, err, "does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+		target.Form()
+		require.Empty(t, target.Converge(networkCheck(), short))
+		require.Equal(t, unmeasured, target.Warnings(), "corosync's heartbeats measure the links now")
+		for want, fault := range map[string]lab.Fault{
+			"pve2 on link 1 (10.0.2.2) is 7ms away":          {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
+			"packets of 1500 bytes do not get from 10.0.2.1": {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
+		} {
+			id, err := target.Lab.AddFault(fault)
+			require.NoError(t, err)
+			_, err = target.Plan(networkCheck(), short)
+			require.ErrorContains(t, err, want)
+			require.NoError(t, target.Lab.ClearFault(id))
+		}
+		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
+		_, err := target.Plan(networkCheck(), short)
+		require.ErrorContains(t, err, "does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+	})
 }
 
 // What corosync loses while it is watched counts, even when every ping came back.
@@ -165,43 +172,47 @@ func FuzzReport(f *testing.F) {
 
 func TestLabTime(t *testing.T) {
 	t.Parallel()
-	target := labkit.New(t, 2, nil)
-	target.Of = target.All[0]
-	require.Empty(t, target.Converge(timeSync(), ``))
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 2, nil)
+		target.Of = target.All[0]
+		require.Empty(t, target.Converge(timeSync(), ``))
 
-	require.Equal(t, []string{"set chrony's time servers to 192.0.2.12"}, target.Converge(timeSync(), `servers = ["192.0.2.12"]`))
-	require.Equal(t, []string{"set chrony's time servers to 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["192.0.2.12", "ntp.example.com"]`))
-	require.Equal(t, []string{"set chrony's time servers to 2.debian.pool.ntp.org, 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
+		require.Equal(t, []string{"set chrony's time servers to 192.0.2.12"}, target.Converge(timeSync(), `servers = ["192.0.2.12"]`))
+		require.Equal(t, []string{"set chrony's time servers to 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["192.0.2.12", "ntp.example.com"]`))
+		require.Equal(t, []string{"set chrony's time servers to 2.debian.pool.ntp.org, 192.0.2.12, ntp.example.com"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
 
-	target.Must("pve1", "systemctl disable --now chrony")
-	require.Equal(t, []string{"start chrony, now and at each boot"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
+		target.Must("pve1", "systemctl disable --now chrony")
+		require.Equal(t, []string{"start chrony, now and at each boot"}, target.Converge(timeSync(), `servers = ["2.debian.pool.ntp.org", "192.0.2.12", "ntp.example.com"]`))
 
-	target.Must("pve1", "apt-get remove -y chrony")
-	require.Equal(t, []string{"install chrony"}, target.Converge(timeSync(), ``))
+		target.Must("pve1", "apt-get remove -y chrony")
+		require.Equal(t, []string{"install chrony"}, target.Converge(timeSync(), ``))
+	})
 }
 
 func TestLabTimeThatIsOff(t *testing.T) {
 	t.Parallel()
-	target := labkit.New(t, 1, nil)
-	refused := func(args, want string) {
-		t.Helper()
-		_, err := target.Plan(timeSync(), args)
-		var refusal *module.Refusal
-		require.ErrorAs(t, err, &refusal)
-		require.Contains(t, refusal.Error(), want)
-	}
-	target.Fault(lab.Fault{Kind: "skew", Target: "pve1", Value: "3s"})
-	refused(``, "the clock is -3s off")
-	require.Equal(t, []string{"set the clock"}, target.Converge(timeSync(), `step = true`))
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 1, nil)
+		refused := func(args, want string) {
+			t.Helper()
+			_, err := target.Plan(timeSync(), args)
+			var refusal *module.Refusal
+			require.ErrorAs(t, err, &refusal)
+			require.Contains(t, refusal.Error(), want)
+		}
+		target.Fault(lab.Fault{Kind: "skew", Target: "pve1", Value: "3s"})
+		refused(``, "the clock is -3s off")
+		require.Equal(t, []string{"set the clock"}, target.Converge(timeSync(), `step = true`))
 
-	target.Fault(lab.Fault{Kind: "ntp-away", Target: "pve1"})
-	refused(``, "the clock is not synchronised: no answer from 2.debian.pool.ntp.org")
-	changes, err := target.Plan(timeSync(), "servers = [\"ntp.example.com\"]\nwait = \"5s\"")
-	require.NoError(t, err)
-	require.ErrorContains(t, target.Apply(changes), "not synchronised")
+		target.Fault(lab.Fault{Kind: "ntp-away", Target: "pve1"})
+		refused(``, "the clock is not synchronised: no answer from 2.debian.pool.ntp.org")
+		changes, err := target.Plan(timeSync(), "servers = [\"ntp.example.com\"]\nwait = \"5s\"")
+		require.NoError(t, err)
+		require.ErrorContains(t, target.Apply(changes), "not synchronised")
 
-	target.Must("pve1", "sed -i /sources.d/d /etc/chrony/chrony.conf")
-	refused(`servers = ["ntp2.example.com"]`, "does not read /etc/chrony/sources.d")
+		target.Must("pve1", "sed -i /sources.d/d /etc/chrony/chrony.conf")
+		refused(`servers = ["ntp2.example.com"]`, "does not read /etc/chrony/sources.d")
+	})
 }
 
 func TestArguments(t *testing.T) {
@@ -236,9 +247,11 @@ func FuzzTime(f *testing.F) {
 
 func TestUnreachableNodeIsNoRefusal(t *testing.T) {
 	t.Parallel()
-	target := labkit.New(t, 2, nil)
-	target.Conns["pve2"] = testkit.NewConn(t, "pve2").On("", testkit.Reply{Err: &transport.UnreachableError{Host: "pve2"}})
-	_, err := target.Plan(networkCheck(), ``)
-	var unreachable *transport.UnreachableError
-	require.ErrorAs(t, err, &unreachable)
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 2, nil)
+		target.Conns["pve2"] = testkit.NewConn(t, "pve2").On("", testkit.Reply{Err: &transport.UnreachableError{Host: "pve2"}})
+		_, err := target.Plan(networkCheck(), ``)
+		var unreachable *transport.UnreachableError
+		require.ErrorAs(t, err, &unreachable)
+	})
 }

@@ -2,6 +2,7 @@ package scripts_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -15,46 +16,50 @@ func saw(t *testing.T, l *labkit.Target) string {
 }
 
 func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
-	l := labkit.New(t, 3, nil)
-	l.Form()
-	l.Must("pve2", "qm create 100 --name db --memory 512 --tags 'postgres;prod'")
-	l.Must("pve3", "qm create 101 --name web --memory 512")
-	l.RunID = "" // a plan
-	const script = `if self.name ~= "pve2" and args.anywhere ~= "yes" then fail("asked about " .. self.name) end
+	synctest.Test(t, func(t *testing.T) {
+		l := labkit.New(t, 3, nil)
+		l.Form()
+		l.Must("pve2", "qm create 100 --name db --memory 512 --tags 'postgres;prod'")
+		l.Must("pve3", "qm create 101 --name web --memory 512")
+		l.RunID = "" // a plan
+		const script = `if self.name ~= "pve2" and args.anywhere ~= "yes" then fail("asked about " .. self.name) end
 		fail(#guests .. " guest, " .. guests[1].name .. " on " .. guests[1].node)`
-	const tagged = `guests = { tag = "postgres" }` + "\n"
+		const tagged = `guests = { tag = "postgres" }` + "\n"
 
-	_, err := ask(t, l, script, tagged)
-	require.NoError(t, err, "none is on pve1")
-	require.Equal(t, `no guest with the tag "postgres" is here`, saw(t, l))
-	require.Empty(t, l.Warnings())
+		_, err := ask(t, l, script, tagged)
+		require.NoError(t, err, "none is on pve1")
+		require.Equal(t, `no guest with the tag "postgres" is here`, saw(t, l))
+		require.Empty(t, l.Warnings())
 
-	_, err = ask(t, l, script, tagged+"anywhere = true\nargs = { anywhere = \"yes\" }")
-	require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
+		_, err = ask(t, l, script, tagged+"anywhere = true\nargs = { anywhere = \"yes\" }")
+		require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
 
-	l.Of, _ = l.Whole.Host("pve2")
-	_, err = ask(t, l, script, tagged)
-	require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
+		l.Of, _ = l.Whole.Host("pve2")
+		_, err = ask(t, l, script, tagged)
+		require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
 
-	// Guests are there before earlier tasks change anything, so they are asked about; only the run's answer counts.
-	l.Earlier = []module.Planned{{Module: "packages_download"}}
-	changes, err := ask(t, l, script, tagged)
-	require.NoError(t, err)
-	require.Equal(t, "it is closed at the moment", changes[0].Predicted)
-	l.Earlier = nil
+		// Guests are there before earlier tasks change anything, so they are asked about; only the run's answer counts.
+		l.Earlier = []module.Planned{{Module: "packages_download"}}
+		changes, err := ask(t, l, script, tagged)
+		require.NoError(t, err)
+		require.Equal(t, "it is closed at the moment", changes[0].Predicted)
+		l.Earlier = nil
 
-	_, err = ask(t, l, script, `guests = { tag = "postgers" }`)
-	require.NoError(t, err)
-	require.Equal(t, []string{`: the gate g.lua of task task guards nothing: no guest of cluster lab has the tag "postgers"`}, l.Warnings()[1:])
+		_, err = ask(t, l, script, `guests = { tag = "postgers" }`)
+		require.NoError(t, err)
+		require.Equal(t, []string{`: the gate g.lua of task task guards nothing: no guest of cluster lab has the tag "postgers"`}, l.Warnings()[1:])
+	})
 }
 
 func TestAGateOfGuestsThatCannotBeReadIsClosed(t *testing.T) {
-	l := labkit.New(t, 3, nil)
-	l.Conns = nil // nobody answers
-	_, err := ask(t, l, `pass("never asked")`, "within = \"5s\"\nguests = { tag = \"postgres\" }")
-	require.ErrorContains(t, err, "its guests cannot be read")
+	synctest.Test(t, func(t *testing.T) {
+		l := labkit.New(t, 3, nil)
+		l.Conns = nil // nobody answers
+		_, err := ask(t, l, `pass("never asked")`, "within = \"5s\"\nguests = { tag = \"postgres\" }")
+		require.ErrorContains(t, err, "its guests cannot be read")
 
-	pve1 := target(t)
-	_, err = ask(t, pve1, `pass("never asked")`, `guests = { tag = "postgres" }`)
-	require.ErrorContains(t, err, "the run has no cluster")
+		pve1 := target(t)
+		_, err = ask(t, pve1, `pass("never asked")`, `guests = { tag = "postgres" }`)
+		require.ErrorContains(t, err, "the run has no cluster")
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -169,18 +170,19 @@ func TestAPlanLeavesAGateOpenThatLooksAtWhatWillChange(t *testing.T) {
 
 // What the cluster tells is what the reference says that it tells.
 func TestClusterTellsWhatIsDeclared(t *testing.T) {
-	l := labkit.New(t, 3, nil)
-	l.Form()
-	declared := map[string][]lua.Param{}
-	for _, class := range lua.Declare(lua.Environment{}).Classes {
-		for _, m := range class.Methods {
-			if class.Name == "cluster" {
-				declared[m.Name] = m.Returns[0].Fields
+	synctest.Test(t, func(t *testing.T) {
+		l := labkit.New(t, 3, nil)
+		l.Form()
+		declared := map[string][]lua.Param{}
+		for _, class := range lua.Declare(lua.Environment{}).Classes {
+			for _, m := range class.Methods {
+				if class.Name == "cluster" {
+					declared[m.Name] = m.Returns[0].Fields
+				}
 			}
 		}
-	}
-	require.Len(t, declared, 7)
-	script := `local c, wrong = cluster(), {}
+		require.Len(t, declared, 7)
+		script := `local c, wrong = cluster(), {}
 		local function check(where, have, fields)
 			for name, kind in pairs(fields) do
 				if type(have[name]) ~= kind then wrong[#wrong + 1] = where .. "." .. name .. ": " .. type(have[name]) end
@@ -195,8 +197,9 @@ func TestClusterTellsWhatIsDeclared(t *testing.T) {
 		if not (s.votes.quorate and s.votes.bearable == 1 and #s.nodes == 3 and #c:guests() == 0) then fail("the numbers are wrong: " .. json.encode(s.votes)) end
 		if #wrong > 0 then fail(table.concat(wrong, ", ")) end
 		pass("as declared")`
-	_, err := ask(t, l, script, "")
-	require.NoError(t, err)
+		_, err := ask(t, l, script, "")
+		require.NoError(t, err)
+	})
 }
 
 // kinds writes fields as a table of Lua: their names and what type() says of them.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -57,11 +58,13 @@ func TestAScriptFailsTheTask(t *testing.T) {
 }
 
 func TestAScriptLeavesAloneWhatTheSelectionLeavesOut(t *testing.T) {
-	l := labkit.New(t, 2, nil)
-	l.Limit = []string{"pve1"}
-	c := script(t, l, `self:write("/srv/x", "1") hosts({name = "pve2"})[1]:write("/srv/x", "1")`, "")
-	require.ErrorContains(t, c.Apply(t.Context(), l), "pve2: this script is read-only and cannot write /srv/x")
-	require.Equal(t, "1", l.Must("pve1", "cat /srv/x"))
+	synctest.Test(t, func(t *testing.T) {
+		l := labkit.New(t, 2, nil)
+		l.Limit = []string{"pve1"}
+		c := script(t, l, `self:write("/srv/x", "1") hosts({name = "pve2"})[1]:write("/srv/x", "1")`, "")
+		require.ErrorContains(t, c.Apply(t.Context(), l), "pve2: this script is read-only and cannot write /srv/x")
+		require.Equal(t, "1", l.Must("pve1", "cat /srv/x"))
+	})
 }
 
 // The timeout of the task is the script's, be it longer or shorter than what scripts otherwise may take.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -85,54 +86,57 @@ func TestWrongNamesOfBuiltInScriptsAreErrorsOfTheFile(t *testing.T) {
 }
 
 func TestScriptsAboutOneHost(t *testing.T) {
-	pve1 := labkit.New(t, 1, func(s *lab.Spec) {
-		s.Hosts[0].Pools, s.Hosts[0].Subscription = []string{"tank", "tank/vm"}, "pve1c-0123456789"
-		s.Hosts[0].Disks = []disk.Spec{{Device: "sdb"}, {Device: "nvme0n1"}}
+	synctest.Test(t, func(t *testing.T) {
+		pve1 := labkit.New(t, 1, func(s *lab.Spec) {
+			s.Hosts[0].Pools, s.Hosts[0].Subscription = []string{"tank", "tank/vm"}, "pve1c-0123456789"
+			s.Hosts[0].Disks = []disk.Spec{{Device: "sdb"}, {Device: "nvme0n1"}}
+		})
+		fault := func(kind, value string) lab.Fault { return lab.Fault{Kind: kind, Target: "pve1", Value: value} }
+		broken := func(program string) lab.Fault {
+			return lab.Fault{Kind: "fail", Target: "pve1", Match: program, Every: true, Value: "5:it is broken"}
+		}
+
+		expect(t, pve1, "zfs_health", "", "pass", "tank is online and 1 % full")
+		expect(t, pve1, "zfs_health", `max_used = "90%"`, "error", "max_used must be a number, got 90%")
+		expect(t, pve1, "zfs_health", `pools = "tank, other"`, "fail", "there is no pool other")
+		for what, want := range map[string][2]string{
+			"degraded": {"fail", "tank is DEGRADED"}, "resilvering": {"retry", "tank is being resilvered"}, "full": {"fail", "tank is 97 % full"},
+			"errors": {"fail", "2-part3 has had 0 read, 0 write and 3 checksum errors"}, "damaged": {"fail", "has damaged data: 1 data errors"},
+		} {
+			during(t, pve1, fault("zfs-pool", "tank:"+what), func() { expect(t, pve1, "zfs_health", "", want[0], want[1]) })
+		}
+		during(t, pve1, broken("zpool"), func() { expect(t, pve1, "zfs_health", "", "error", "it is broken") })
+
+		expect(t, pve1, "smart_health", "", "pass", "3 disks are healthy")
+		for value, want := range map[string][2]string{
+			"sdb:failing": {"fail", "/dev/sdb fails its SMART health check, has an attribute at its threshold"}, "sdb:pending": {"fail", "/dev/sdb has 8 bad sectors"},
+			"nvme0n1:worn": {"fail", "/dev/nvme0 has used 98 % of its life"}, "sdb:worn": {"fail", "/dev/sdb has used 98 % of its life"}, "sdb:silent": {"pass", "2 disks are healthy; /dev/sdb without SMART data"},
+		} {
+			during(t, pve1, fault("disk-smart", value), func() { expect(t, pve1, "smart_health", "", want[0], want[1]) })
+		}
+		during(t, pve1, fault("disk-smart", "sdb:failing"), func() { expect(t, pve1, "smart_health", `except = "/dev/sdb"`, "pass", "2 disks are healthy") })
+		during(t, pve1, fault("disk-smart", "nvme0n1:worn"), func() { expect(t, pve1, "smart_health", `except = "/dev/nvme0n1"`, "pass", "2 disks are healthy") })
+		during(t, pve1, broken("smartctl"), func() { expect(t, pve1, "smart_health", "", "error", "it is broken") })
+
+		expect(t, pve1, "certificate_expiry", "", "pass", "certificates are valid for")
+		expect(t, pve1, "certificate_expiry", `days = "10000"`, "fail", "/etc/pve/local/pve-ssl.pem expires in")
+		expect(t, pve1, "certificate_expiry", `files = "/etc/pve/nodes/*/pve-ssl.pem"`, "pass", "1 certificates are valid for")
+		expect(t, pve1, "certificate_expiry", `files = "/etc/none.pem"`, "error", "/etc/none.pem cannot be read as a certificate")
+		expect(t, pve1, "certificate_expiry", `files = "/etc/hostname"`, "error", "/etc/hostname cannot be read")
+
+		expect(t, pve1, "subscription", "", "pass", "Proxmox VE Community Subscription 1 CPU/year is active until")
+		expect(t, pve1, "subscription", `days = "400"`, "fail", "ends in")
+		pve1.Must("pve1", "pvesubscription delete")
+		expect(t, pve1, "subscription", "", "fail", "is not active: notfound (There is no subscription key)")
+		during(t, pve1, broken("pvesubscription"), func() { expect(t, pve1, "subscription", "", "error", "it is broken") })
 	})
-	fault := func(kind, value string) lab.Fault { return lab.Fault{Kind: kind, Target: "pve1", Value: value} }
-	broken := func(program string) lab.Fault {
-		return lab.Fault{Kind: "fail", Target: "pve1", Match: program, Every: true, Value: "5:it is broken"}
-	}
-
-	expect(t, pve1, "zfs_health", "", "pass", "tank is online and 1 % full")
-	expect(t, pve1, "zfs_health", `max_used = "90%"`, "error", "max_used must be a number, got 90%")
-	expect(t, pve1, "zfs_health", `pools = "tank, other"`, "fail", "there is no pool other")
-	for what, want := range map[string][2]string{
-		"degraded": {"fail", "tank is DEGRADED"}, "resilvering": {"retry", "tank is being resilvered"}, "full": {"fail", "tank is 97 % full"},
-		"errors": {"fail", "2-part3 has had 0 read, 0 write and 3 checksum errors"}, "damaged": {"fail", "has damaged data: 1 data errors"},
-	} {
-		during(t, pve1, fault("zfs-pool", "tank:"+what), func() { expect(t, pve1, "zfs_health", "", want[0], want[1]) })
-	}
-	during(t, pve1, broken("zpool"), func() { expect(t, pve1, "zfs_health", "", "error", "it is broken") })
-
-	expect(t, pve1, "smart_health", "", "pass", "3 disks are healthy")
-	for value, want := range map[string][2]string{
-		"sdb:failing": {"fail", "/dev/sdb fails its SMART health check, has an attribute at its threshold"}, "sdb:pending": {"fail", "/dev/sdb has 8 bad sectors"},
-		"nvme0n1:worn": {"fail", "/dev/nvme0 has used 98 % of its life"}, "sdb:worn": {"fail", "/dev/sdb has used 98 % of its life"}, "sdb:silent": {"pass", "2 disks are healthy; /dev/sdb without SMART data"},
-	} {
-		during(t, pve1, fault("disk-smart", value), func() { expect(t, pve1, "smart_health", "", want[0], want[1]) })
-	}
-	during(t, pve1, fault("disk-smart", "sdb:failing"), func() { expect(t, pve1, "smart_health", `except = "/dev/sdb"`, "pass", "2 disks are healthy") })
-	during(t, pve1, fault("disk-smart", "nvme0n1:worn"), func() { expect(t, pve1, "smart_health", `except = "/dev/nvme0n1"`, "pass", "2 disks are healthy") })
-	during(t, pve1, broken("smartctl"), func() { expect(t, pve1, "smart_health", "", "error", "it is broken") })
-
-	expect(t, pve1, "certificate_expiry", "", "pass", "certificates are valid for")
-	expect(t, pve1, "certificate_expiry", `days = "10000"`, "fail", "/etc/pve/local/pve-ssl.pem expires in")
-	expect(t, pve1, "certificate_expiry", `files = "/etc/pve/nodes/*/pve-ssl.pem"`, "pass", "1 certificates are valid for")
-	expect(t, pve1, "certificate_expiry", `files = "/etc/none.pem"`, "error", "/etc/none.pem cannot be read as a certificate")
-	expect(t, pve1, "certificate_expiry", `files = "/etc/hostname"`, "error", "/etc/hostname cannot be read")
-
-	expect(t, pve1, "subscription", "", "pass", "Proxmox VE Community Subscription 1 CPU/year is active until")
-	expect(t, pve1, "subscription", `days = "400"`, "fail", "ends in")
-	pve1.Must("pve1", "pvesubscription delete")
-	expect(t, pve1, "subscription", "", "fail", "is not active: notfound (There is no subscription key)")
-	during(t, pve1, broken("pvesubscription"), func() { expect(t, pve1, "subscription", "", "error", "it is broken") })
 }
 
 // What smartctl 7.4 says of a server with a RAID controller: its volume is no disk that could be asked, the disks behind it are.
 func TestDisksBehindARaidControllerAreAsked(t *testing.T) {
-	pve1 := labkit.New(t, 1, nil)
-	pve1.Must("pve1", `cat >/usr/local/bin/smartctl <<'EOF'
+	synctest.Test(t, func(t *testing.T) {
+		pve1 := labkit.New(t, 1, nil)
+		pve1.Must("pve1", `cat >/usr/local/bin/smartctl <<'EOF'
 #!/bin/sh
 case "$*" in
 *--scan*) echo '{"devices": [{"name": "/dev/sda", "info_name": "/dev/sda", "type": "scsi"}, {"name": "/dev/bus/0", "info_name": "/dev/bus/0 [megaraid_disk_04]", "type": "megaraid,4"},
@@ -143,55 +147,58 @@ case "$*" in
 esac
 EOF
 chmod 755 /usr/local/bin/smartctl; echo "DELL or MegaRaid controller, please try adding '-d megaraid,N'" >/tmp/why`)
-	expect(t, pve1, "smart_health", "", "fail", "megaraid_disk_04 has used 97 % of its life; megaraid_disk_05 has used 96 % of its life")
-	expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are healthy; /dev/sda without SMART data")
-	expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 reports SMART data")
-	pve1.Must("pve1", "echo 'Unknown USB bridge' >/tmp/why")
-	expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To leave it out, name it in except")
+		expect(t, pve1, "smart_health", "", "fail", "megaraid_disk_04 has used 97 % of its life; megaraid_disk_05 has used 96 % of its life")
+		expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are healthy; /dev/sda without SMART data")
+		expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 reports SMART data")
+		pve1.Must("pve1", "echo 'Unknown USB bridge' >/tmp/why")
+		expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To leave it out, name it in except")
+	})
 }
 
 func TestScriptsAboutTheCluster(t *testing.T) {
-	pve := labkit.New(t, 2, nil)
-	pve.Form()
-	add := func(node string, s guest.Spec) { require.NoError(t, pve.Lab.AddGuest(t.Context(), node, s)) }
-	add("pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Running: true})
-	add("pve2", guest.Spec{ID: 101, Name: "mail", Type: "lxc", Tags: []string{"prod"}, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}})
+	synctest.Test(t, func(t *testing.T) {
+		pve := labkit.New(t, 2, nil)
+		pve.Form()
+		add := func(node string, s guest.Spec) { require.NoError(t, pve.Lab.AddGuest(t.Context(), node, s)) }
+		add("pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Running: true})
+		add("pve2", guest.Spec{ID: 101, Name: "mail", Type: "lxc", Tags: []string{"prod"}, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}})
 
-	expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup of the last 26 h: 100 (web) has none, 101 (mail) has none")
-	pve.Must("pve1", "vzdump 100 --storage local --mode snapshot --compress zstd")
-	expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup of the last 26 h")
-	expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")
-	during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101"}, func() { expect(t, pve, "backup_freshness", "", "retry", "a backup is running") })
-	during(t, pve, lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesh", Every: true, Value: "5:it is broken"}, func() {
-		expect(t, pve, "backup_freshness", `except = "101"`, "fail", "pve1 cannot list its storages")
-		expect(t, pve, "orphaned_disks", "", "retry", "pve1 cannot list its storages")
-	})
+		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup of the last 26 h: 100 (web) has none, 101 (mail) has none")
+		pve.Must("pve1", "vzdump 100 --storage local --mode snapshot --compress zstd")
+		expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup of the last 26 h")
+		expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")
+		during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101"}, func() { expect(t, pve, "backup_freshness", "", "retry", "a backup is running") })
+		during(t, pve, lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesh", Every: true, Value: "5:it is broken"}, func() {
+			expect(t, pve, "backup_freshness", `except = "101"`, "fail", "pve1 cannot list its storages")
+			expect(t, pve, "orphaned_disks", "", "retry", "pve1 cannot list its storages")
+		})
 
-	pve.Must("pve1", "echo '#see https://docs.example/' >>/etc/pve/qemu-server/100.conf") // a note is no disk
-	expect(t, pve, "orphaned_disks", "", "pass", "0 of")
-	pve.Must("pve2", "pvesm alloc local-lvm 777 vm-777-disk-0 4G")
-	expect(t, pve, "orphaned_disks", "", "fail", "4.0 GiB: local-lvm:vm-777-disk-0 on pve2")
-	during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101:disk"}, func() { expect(t, pve, "orphaned_disks", "", "retry", "guest 101 is locked (disk)") })
-	expect(t, pve, "orphaned_disks", `allow = "1"`, "pass", "1 of")
-	expect(t, pve, "orphaned_disks", `except = "local-lvm"`, "pass", "0 of")
-	// What a broken migration leaves has the name of a disk that is in use elsewhere; a replica has it too.
-	pve.Must("pve2", "pvesm free local-lvm:vm-777-disk-0 && pvesm alloc local-lvm 100 vm-100-disk-0 4G")
-	expect(t, pve, "orphaned_disks", "", "fail", "local-lvm:vm-100-disk-0 on pve2")
-	pve.Must("pve1", "printf 'local: 100-0\\n\\ttarget pve2\\n\\tsource pve1\\n' >/etc/pve/replication.cfg")
-	expect(t, pve, "orphaned_disks", "", "pass", "0 of")
+		pve.Must("pve1", "echo '#see https://docs.example/' >>/etc/pve/qemu-server/100.conf") // a note is no disk
+		expect(t, pve, "orphaned_disks", "", "pass", "0 of")
+		pve.Must("pve2", "pvesm alloc local-lvm 777 vm-777-disk-0 4G")
+		expect(t, pve, "orphaned_disks", "", "fail", "4.0 GiB: local-lvm:vm-777-disk-0 on pve2")
+		during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101:disk"}, func() { expect(t, pve, "orphaned_disks", "", "retry", "guest 101 is locked (disk)") })
+		expect(t, pve, "orphaned_disks", `allow = "1"`, "pass", "1 of")
+		expect(t, pve, "orphaned_disks", `except = "local-lvm"`, "pass", "0 of")
+		// What a broken migration leaves has the name of a disk that is in use elsewhere; a replica has it too.
+		pve.Must("pve2", "pvesm free local-lvm:vm-777-disk-0 && pvesm alloc local-lvm 100 vm-100-disk-0 4G")
+		expect(t, pve, "orphaned_disks", "", "fail", "local-lvm:vm-100-disk-0 on pve2")
+		pve.Must("pve1", "printf 'local: 100-0\\n\\ttarget pve2\\n\\tsource pve1\\n' >/etc/pve/replication.cfg")
+		expect(t, pve, "orphaned_disks", "", "pass", "0 of")
 
-	have, reading := verdict(t, pve, "cluster_health", `severity = "critical"`)
-	require.Equal(t, "pass", have, reading)
-	require.Contains(t, reading, "2 of 2 nodes are online, with 2 of 2 votes")
-	require.NoError(t, pve.Lab.AddUpdates([]string{"pve1"}, "pve-manager=9.9.9"))
-	pve.Must("pve1", "rm -f /etc/apt/sources.list.d/*.sources; echo 'deb http://download.proxmox.com/debian/pve trixie pve-no-subscription' >/etc/apt/sources.list.d/pve.list; apt-get update && apt-get -y install pve-manager")
-	_, reading = verdict(t, pve, "cluster_health", `ignore = "disk"`)
-	require.Contains(t, reading, "different versions")
-	_, reading = verdict(t, pve, "cluster_health", "")
-	require.NotContains(t, reading, "different versions", "an upgrade mends it, and must not wait for it")
-	expect(t, pve, "cluster_health", `severity = "grave"`, "error", "severity must be critical, warning or info")
-	during(t, pve, lab.Fault{Kind: "corosync-down", Target: "pve2"}, func() {
-		pve.Eventually("pve1", "! pvecm status | grep -q 'Quorate:          Yes'")
-		expect(t, pve, "cluster_health", `severity = "critical"`, "retry", "nothing can be started or moved")
+		have, reading := verdict(t, pve, "cluster_health", `severity = "critical"`)
+		require.Equal(t, "pass", have, reading)
+		require.Contains(t, reading, "2 of 2 nodes are online, with 2 of 2 votes")
+		require.NoError(t, pve.Lab.AddUpdates([]string{"pve1"}, "pve-manager=9.9.9"))
+		pve.Must("pve1", "rm -f /etc/apt/sources.list.d/*.sources; echo 'deb http://download.proxmox.com/debian/pve trixie pve-no-subscription' >/etc/apt/sources.list.d/pve.list; apt-get update && apt-get -y install pve-manager")
+		_, reading = verdict(t, pve, "cluster_health", `ignore = "disk"`)
+		require.Contains(t, reading, "different versions")
+		_, reading = verdict(t, pve, "cluster_health", "")
+		require.NotContains(t, reading, "different versions", "an upgrade mends it, and must not wait for it")
+		expect(t, pve, "cluster_health", `severity = "grave"`, "error", "severity must be critical, warning or info")
+		during(t, pve, lab.Fault{Kind: "corosync-down", Target: "pve2"}, func() {
+			pve.Eventually("pve1", "! pvecm status | grep -q 'Quorate:          Yes'")
+			expect(t, pve, "cluster_health", `severity = "critical"`, "retry", "nothing can be started or moved")
+		})
 	})
 }

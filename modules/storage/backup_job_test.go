@@ -2,6 +2,7 @@ package storage
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -11,10 +12,12 @@ import (
 
 func TestBackupJobComparesTextAsProxmoxStoresIt(t *testing.T) {
 	t.Parallel()
-	target := labTarget(t, 1)
-	const job = "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"local\"\nall = true\nnotes = \"50%25 \"\n"
-	require.Len(t, target.Converge(backupJob(), job+`comment = "Büro: 100%41 "`), 1)
-	require.Contains(t, target.Must("pve1", "cat /etc/pve/jobs.cfg"), "comment B%C3%BCro%3A 100%2541")
+	synctest.Test(t, func(t *testing.T) {
+		target := labTarget(t, 1)
+		const job = "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"local\"\nall = true\nnotes = \"50%25 \"\n"
+		require.Len(t, target.Converge(backupJob(), job+`comment = "Büro: 100%41 "`), 1)
+		require.Contains(t, target.Must("pve1", "cat /etc/pve/jobs.cfg"), "comment B%C3%BCro%3A 100%2541")
+	})
 }
 
 func TestGuestsCannotBeExcludedFromAPool(t *testing.T) {

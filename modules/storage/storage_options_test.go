@@ -2,6 +2,7 @@ package storage
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -15,26 +16,30 @@ const (
 
 func TestVolumeChainsOfAnExistingLVMStorage(t *testing.T) {
 	t.Parallel()
-	target, m := labkit.New(t, 1, nil), storageModule()
-	target.Must("pve1", "pvesm add lvm san --vgname pve")
-	require.Len(t, target.Converge(m, chained), 1)
+	synctest.Test(t, func(t *testing.T) {
+		target, m := labkit.New(t, 1, nil), storageModule()
+		target.Must("pve1", "pvesm add lvm san --vgname pve")
+		require.Len(t, target.Converge(m, chained), 1)
 
-	const off, conf = san + `remove = ["snapshot-as-volume-chain"]`, "/etc/pve/nodes/pve1/qemu-server/102.conf"
-	target.Must("pve1", "echo 'scsi0: san:vm-102-disk-0.qcow2,size=1G' >"+conf)
-	refuses(t, target, m, off, "guest 102")
-	refuses(t, target, m, san+`options = { "snapshot-as-volume-chain" = false }`, "guest 102")
-	target.Must("pve1", "echo 'scsi0: san:vm-102-disk-0,size=1G' >"+conf)
-	require.Len(t, target.Converge(m, off), 1)
+		const off, conf = san + `remove = ["snapshot-as-volume-chain"]`, "/etc/pve/nodes/pve1/qemu-server/102.conf"
+		target.Must("pve1", "echo 'scsi0: san:vm-102-disk-0.qcow2,size=1G' >"+conf)
+		refuses(t, target, m, off, "guest 102")
+		refuses(t, target, m, san+`options = { "snapshot-as-volume-chain" = false }`, "guest 102")
+		target.Must("pve1", "echo 'scsi0: san:vm-102-disk-0,size=1G' >"+conf)
+		require.Len(t, target.Converge(m, off), 1)
+	})
 }
 
 func TestOptionsOfAnotherVersionAreRefusedInThePlan(t *testing.T) {
 	t.Parallel()
-	old := labkit.New(t, 1, func(s *lab.Spec) { s.Hosts[0].PVE = "8.4.1" })
-	old.Must("pve1", "! pvesm add lvm san --vgname pve --snapshot-as-volume-chain 1")
-	refuses(t, old, storageModule(), chained, "libpve-storage-perl 9.0.5 or newer")
+	synctest.Test(t, func(t *testing.T) {
+		old := labkit.New(t, 1, func(s *lab.Spec) { s.Hosts[0].PVE = "8.4.1" })
+		old.Must("pve1", "! pvesm add lvm san --vgname pve --snapshot-as-volume-chain 1")
+		refuses(t, old, storageModule(), chained, "libpve-storage-perl 9.0.5 or newer")
 
-	const limited = nas + "options = { maxfiles = 3 }"
-	_, err := old.Plan(storageModule(), limited)
-	require.NoError(t, err)
-	refuses(t, labkit.New(t, 1, nil), storageModule(), limited, "prune_backups")
+		const limited = nas + "options = { maxfiles = 3 }"
+		_, err := old.Plan(storageModule(), limited)
+		require.NoError(t, err)
+		refuses(t, labkit.New(t, 1, nil), storageModule(), limited, "prune_backups")
+	})
 }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -9,20 +10,22 @@ import (
 
 func TestDrainTriesTheMigrationNetwork(t *testing.T) {
 	t.Parallel()
-	tgt := drainLab(t, nil)
-	addGuest(t, tgt, "pve2", onSAN(100))
-	tgt.Must("pve1", "echo 'migration: type=insecure,network=10.0.1.0/24' >/etc/pve/datacenter.cfg")
-	tgt.Fault(lab.Fault{Kind: "firewall"})
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve1", "echo 'migration: type=insecure,network=10.0.1.0/24' >/etc/pve/datacenter.cfg")
+		tgt.Fault(lab.Fault{Kind: "firewall"})
 
-	_, err := tgt.Plan(drainModule(), "")
-	require.ErrorContains(t, err, "port 22: Connection timed out")
-	require.ErrorContains(t, err, "[IPSET management]")
+		_, err := tgt.Plan(drainModule(), "")
+		require.ErrorContains(t, err, "port 22: Connection timed out")
+		require.ErrorContains(t, err, "[IPSET management]")
 
-	changes, err := tgt.Plan(drainModule(), "ignore = [\"migration_network\"]\nattempts = 1")
-	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), "port 22: Connection timed out", "the cause in the migration's log")
+		changes, err := tgt.Plan(drainModule(), "ignore = [\"migration_network\"]\nattempts = 1")
+		require.NoError(t, err)
+		require.ErrorContains(t, tgt.Apply(changes), "port 22: Connection timed out", "the cause in the migration's log")
 
-	tgt.Fault(lab.Fault{Kind: "firewall", Value: "10.0.1.0/24"})
-	tgt.Converge(drainModule(), "")
-	require.NotContains(t, tgt.Lab.Guests().Where(100), "pve2")
+		tgt.Fault(lab.Fault{Kind: "firewall", Value: "10.0.1.0/24"})
+		tgt.Converge(drainModule(), "")
+		require.NotContains(t, tgt.Lab.Guests().Where(100), "pve2")
+	})
 }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
@@ -9,20 +10,22 @@ import (
 
 func TestADrainFollowsWhatOptionsNeed(t *testing.T) {
 	t.Parallel()
-	tgt := drainLab(t, nil)
-	addGuest(t, tgt, "pve2", onSAN(100))
-	tgt.Must("pve2", `printf 'args: -no-hpet\nhookscript: local:snippets/h.sh\n' >>/etc/pve/qemu-server/100.conf`)
-	const provide, ignore = "mkdir -p /var/lib/vz/snippets && touch /var/lib/vz/snippets/h.sh", `ignore_options = ["100:args"]`
-	_, err := tgt.Plan(drainModule(), ignore)
-	require.ErrorContains(t, err, "pve1: has no /var/lib/vz/snippets/h.sh, which its option hookscript needs")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve2", `printf 'args: -no-hpet\nhookscript: local:snippets/h.sh\n' >>/etc/pve/qemu-server/100.conf`)
+		const provide, ignore = "mkdir -p /var/lib/vz/snippets && touch /var/lib/vz/snippets/h.sh", `ignore_options = ["100:args"]`
+		_, err := tgt.Plan(drainModule(), ignore)
+		require.ErrorContains(t, err, "pve1: has no /var/lib/vz/snippets/h.sh, which its option hookscript needs")
 
-	tgt.Must("pve2", provide)
-	tgt.Must("pve3", provide)
-	_, err = tgt.Plan(drainModule(), `policy = "shutdown"`)
-	require.ErrorContains(t, err, "cannot tell what its option args needs", "a guest that may be able to move is not shut down")
+		tgt.Must("pve2", provide)
+		tgt.Must("pve3", provide)
+		_, err = tgt.Plan(drainModule(), `policy = "shutdown"`)
+		require.ErrorContains(t, err, "cannot tell what its option args needs", "a guest that may be able to move is not shut down")
 
-	require.Contains(t, tgt.Converge(drainModule(), ignore+"\nbring_home = \"moved\""), "move vm 100 (guest100) to pve3, live")
-	changes, err := tgt.Plan(release(), "")
-	require.NoError(t, err)
-	require.Contains(t, testkit.Summaries(changes), "migrate vm 100 (guest100) back from pve3")
+		require.Contains(t, tgt.Converge(drainModule(), ignore+"\nbring_home = \"moved\""), "move vm 100 (guest100) to pve3, live")
+		changes, err := tgt.Plan(release(), "")
+		require.NoError(t, err)
+		require.Contains(t, testkit.Summaries(changes), "migrate vm 100 (guest100) back from pve3")
+	})
 }

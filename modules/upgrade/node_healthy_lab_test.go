@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -36,36 +37,38 @@ func TestANodeThatIsWellNeedsNoWait(t *testing.T) {
 	for _, version := range []string{"8.4.1", "9.1.8"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			tgt := rebootLab(t, func(s *lab.Spec) {
-				for i := range s.Hosts {
-					s.Hosts[i].PVE = version
+			synctest.Test(t, func(t *testing.T) {
+				tgt := rebootLab(t, func(s *lab.Spec) {
+					for i := range s.Hosts {
+						s.Hosts[i].PVE = version
+					}
+				})
+				isWell(t, tgt)
+				out, err := nodeHealthy().Read(t.Context(), tgt, testkit.Args(t, nodeHealthy(), ""))
+				require.NoError(t, err)
+				require.Equal(t, nodeHealthyOut{Healthy: true, Problems: []string{}}, out)
+
+				tgt.Earlier = []module.Planned{{Module: "reboot", Change: module.Change{Host: "pve2"}}}
+				changes := wellPlan(t, tgt, "")
+				require.Equal(t, []string{"check that pve2 is healthy"}, testkit.Summaries(changes))
+				require.NotEmpty(t, changes[0].Predicted)
+				require.True(t, changes[0].Imperative)
+				tgt.Earlier = nil
+
+				// After a restart it waits for what takes time, and tells what that is.
+				tgt.Converge(reboot(nobody), `mode = "always"`)
+				require.NoError(t, tgt.Apply(changes))
+				seen := map[string]bool{}
+				for _, r := range tgt.Records() {
+					if reading, ok := r.(module.Reading); ok {
+						seen[reading.Gate] = reading.OK
+					}
 				}
+				for _, check := range []string{"kernel", "pmxcfs", "membership", "links", "services", "lrm", "network", "storages", "clock", "units"} {
+					require.True(t, seen[check], check)
+				}
+				isWell(t, tgt)
 			})
-			isWell(t, tgt)
-			out, err := nodeHealthy().Read(t.Context(), tgt, testkit.Args(t, nodeHealthy(), ""))
-			require.NoError(t, err)
-			require.Equal(t, nodeHealthyOut{Healthy: true, Problems: []string{}}, out)
-
-			tgt.Earlier = []module.Planned{{Module: "reboot", Change: module.Change{Host: "pve2"}}}
-			changes := wellPlan(t, tgt, "")
-			require.Equal(t, []string{"check that pve2 is healthy"}, testkit.Summaries(changes))
-			require.NotEmpty(t, changes[0].Predicted)
-			require.True(t, changes[0].Imperative)
-			tgt.Earlier = nil
-
-			// After a restart it waits for what takes time, and tells what that is.
-			tgt.Converge(reboot(nobody), `mode = "always"`)
-			require.NoError(t, tgt.Apply(changes))
-			seen := map[string]bool{}
-			for _, r := range tgt.Records() {
-				if reading, ok := r.(module.Reading); ok {
-					seen[reading.Gate] = reading.OK
-				}
-			}
-			for _, check := range []string{"kernel", "pmxcfs", "membership", "links", "services", "lrm", "network", "storages", "clock", "units"} {
-				require.True(t, seen[check], check)
-			}
-			isWell(t, tgt)
 		})
 	}
 }
@@ -86,57 +89,63 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tgt := rebootLab(t, nil)
-			test.fault.Target, test.fault.Phase = "pve2", "boot:start"
-			tgt.Fault(test.fault)
-			tgt.Converge(reboot(nobody), `mode = "always"`)
-			tgt.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] || [ -n "`+map[bool]string{true: "x"}[test.fault.Value == "pve-cluster"]+`" ]`)
-			tgt.Eventually("pve2", "systemctl is-active pve-guests; systemctl show -p ActiveState pve-guests | grep -q -v activating")
-			changes := wellPlan(t, tgt, `within = "60s"`)
-			require.Len(t, changes, 1)
-			err := tgt.Apply(changes)
-			for _, part := range test.want {
-				require.ErrorContains(t, err, part)
-			}
-			if test.ignore != "" {
-				require.NoError(t, tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nignore = ["+test.ignore+"]")))
-			}
-			if test.fault.Kind != "unit-fails" {
-				require.NoError(t, tgt.Lab.ClearFault(0))
-				isWell(t, tgt)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				tgt := rebootLab(t, nil)
+				test.fault.Target, test.fault.Phase = "pve2", "boot:start"
+				tgt.Fault(test.fault)
+				tgt.Converge(reboot(nobody), `mode = "always"`)
+				tgt.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] || [ -n "`+map[bool]string{true: "x"}[test.fault.Value == "pve-cluster"]+`" ]`)
+				tgt.Eventually("pve2", "systemctl is-active pve-guests; systemctl show -p ActiveState pve-guests | grep -q -v activating")
+				changes := wellPlan(t, tgt, `within = "60s"`)
+				require.Len(t, changes, 1)
+				err := tgt.Apply(changes)
+				for _, part := range test.want {
+					require.ErrorContains(t, err, part)
+				}
+				if test.ignore != "" {
+					require.NoError(t, tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nignore = ["+test.ignore+"]")))
+				}
+				if test.fault.Kind != "unit-fails" {
+					require.NoError(t, tgt.Lab.ClearFault(0))
+					isWell(t, tgt)
+				}
+			})
 		})
 	}
 }
 
 func TestAWaitEndsWhenAllIsWell(t *testing.T) {
 	t.Parallel()
-	tgt := rebootLab(t, nil)
-	tgt.Fault(lab.Fault{Kind: "link-down", Target: "pve2"})
-	var changes []module.Change
-	require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "it is seen", Timeout: 5 * time.Minute, Check: func(context.Context) error {
-		if changes = wellPlan(t, tgt, ""); len(changes) == 0 {
-			return errors.New("all is well")
-		}
-		return nil
-	}}))
-	require.Contains(t, changes[0].Summary, "wait until pve2 is healthy: links: link 1 from pve")
-	stop := tgt.Lab.Clock().AfterFunc(2*time.Minute, func() { _ = tgt.Lab.ClearFault(0) })
-	defer stop()
-	require.NoError(t, tgt.Apply(changes))
-	require.Contains(t, fmt.Sprint(tgt.Logs()), "pve2: waiting: links: link 1")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := rebootLab(t, nil)
+		tgt.Fault(lab.Fault{Kind: "link-down", Target: "pve2"})
+		var changes []module.Change
+		require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "it is seen", Timeout: 5 * time.Minute, Check: func(context.Context) error {
+			if changes = wellPlan(t, tgt, ""); len(changes) == 0 {
+				return errors.New("all is well")
+			}
+			return nil
+		}}))
+		require.Contains(t, changes[0].Summary, "wait until pve2 is healthy: links: link 1 from pve")
+		stop := tgt.Lab.Clock().AfterFunc(2*time.Minute, func() { _ = tgt.Lab.ClearFault(0) })
+		defer stop()
+		require.NoError(t, tgt.Apply(changes))
+		require.Contains(t, fmt.Sprint(tgt.Logs()), "pve2: waiting: links: link 1")
+	})
 }
 
 // Nodes that are under way are not asked.
 func TestANodeIsWellBesidesOthersThatAreAway(t *testing.T) {
 	t.Parallel()
-	tgt := rebootLab(t, nil)
-	isWell(t, tgt)
-	tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
-	tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
-	require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "membership")
-	tgt.Rolls = &module.Block{Name: "nodes", Away: []string{"pve3"}}
-	isWell(t, tgt)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := rebootLab(t, nil)
+		isWell(t, tgt)
+		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
+		tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
+		require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "membership")
+		tgt.Rolls = &module.Block{Name: "nodes", Away: []string{"pve3"}}
+		isWell(t, tgt)
+	})
 }
 
 // cephLab is a cluster of three nodes with a pool of three copies.
@@ -160,48 +169,50 @@ func cephLab(t *testing.T) *labkit.Target {
 
 func TestRebootAndReturnWithCeph(t *testing.T) {
 	t.Parallel()
-	tgt := cephLab(t)
-	isWell(t, tgt)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := cephLab(t)
+		isWell(t, tgt)
 
-	t.Run("Ceph bears it", func(t *testing.T) {
-		tgt.Converge(reboot(nobody), `mode = "always"`)
-		isWell(t, tgt)
-		seen := map[string]bool{}
-		for _, r := range tgt.Records() {
-			if reading, ok := r.(module.Reading); ok {
-				seen[reading.Gate] = reading.OK
+		labkit.Step(t, "Ceph bears it", func() {
+			tgt.Converge(reboot(nobody), `mode = "always"`)
+			isWell(t, tgt)
+			seen := map[string]bool{}
+			for _, r := range tgt.Records() {
+				if reading, ok := r.(module.Reading); ok {
+					seen[reading.Gate] = reading.OK
+				}
 			}
-		}
-		for _, check := range []string{"ceph", "ceph_flags", "ceph_stop"} {
-			require.True(t, seen[check], check)
-		}
-	})
-	t.Run("it does not", func(t *testing.T) {
-		tgt.RunID = "run2"
-		tgt.Must("pve1", "ceph osd pool set vm min_size 3")
-		_, err := tgt.Plan(reboot(nobody), `mode = "always"`)
-		require.ErrorContains(t, err, "unsafe to stop osd(s)")
-		tgt.Must("pve1", "ceph osd pool set vm min_size 2")
-	})
-	t.Run("an OSD does not come back", func(t *testing.T) {
-		tgt.RunID = "run3"
-		id := tgt.Must("pve2", "ls /var/lib/ceph/osd | sed s/ceph-// | tr -d '\\n'")
-		tgt.Fault(lab.Fault{Kind: "osd-down", Value: id, Target: "pve2", Phase: "boot:start"})
-		tgt.Converge(reboot(nobody), `mode = "always"`)
-		err := tgt.Apply(wellPlan(t, tgt, "within = \"2m\"\nceph_within = \"1m\""))
-		require.ErrorContains(t, err, "osd."+id+" is down")
-		err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
-		require.ErrorContains(t, err, "is healthy within 1m0s: pgs")
-		require.ErrorContains(t, err, "objects lack copies")
-		err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\"\nignore = [\"osds\", \"units\"]"))
-		require.ErrorContains(t, err, "no progress for 2m0s (")
-		require.ErrorContains(t, err, "or set a longer ceph_stalled")
-		require.NoError(t, tgt.Lab.ClearFault(0))
-		isWell(t, tgt)
-	})
-	t.Run("Ceph hangs", func(t *testing.T) {
-		tgt.Fault(lab.Fault{Kind: "hang", Match: "^ceph .* -s", Every: true})
-		require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "ceph: Ceph does not answer (status)")
-		require.NoError(t, tgt.Lab.ClearFault(0))
+			for _, check := range []string{"ceph", "ceph_flags", "ceph_stop"} {
+				require.True(t, seen[check], check)
+			}
+		})
+		labkit.Step(t, "it does not", func() {
+			tgt.RunID = "run2"
+			tgt.Must("pve1", "ceph osd pool set vm min_size 3")
+			_, err := tgt.Plan(reboot(nobody), `mode = "always"`)
+			require.ErrorContains(t, err, "unsafe to stop osd(s)")
+			tgt.Must("pve1", "ceph osd pool set vm min_size 2")
+		})
+		labkit.Step(t, "an OSD does not come back", func() {
+			tgt.RunID = "run3"
+			id := tgt.Must("pve2", "ls /var/lib/ceph/osd | sed s/ceph-// | tr -d '\\n'")
+			tgt.Fault(lab.Fault{Kind: "osd-down", Value: id, Target: "pve2", Phase: "boot:start"})
+			tgt.Converge(reboot(nobody), `mode = "always"`)
+			err := tgt.Apply(wellPlan(t, tgt, "within = \"2m\"\nceph_within = \"1m\""))
+			require.ErrorContains(t, err, "osd."+id+" is down")
+			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
+			require.ErrorContains(t, err, "is healthy within 1m0s: pgs")
+			require.ErrorContains(t, err, "objects lack copies")
+			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\"\nignore = [\"osds\", \"units\"]"))
+			require.ErrorContains(t, err, "no progress for 2m0s (")
+			require.ErrorContains(t, err, "or set a longer ceph_stalled")
+			require.NoError(t, tgt.Lab.ClearFault(0))
+			isWell(t, tgt)
+		})
+		labkit.Step(t, "Ceph hangs", func() {
+			tgt.Fault(lab.Fault{Kind: "hang", Match: "^ceph .* -s", Every: true})
+			require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "ceph: Ceph does not answer (status)")
+			require.NoError(t, tgt.Lab.ClearFault(0))
+		})
 	})
 }

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -35,51 +36,53 @@ func undo(tgt *labkit.Target, changes []module.Change, id string) {
 // Only a noout that this tool has set is taken away: that of somebody else stays, and is told.
 func TestWhoseNooutItIs(t *testing.T) {
 	t.Parallel()
-	tgt := cephLab(t)
-	const ours = `{"pve2":["noout"]}`
-	t.Run("ours", func(t *testing.T) {
-		tgt.Converge(drainModule(), "")
-		require.Equal(t, ours, flagsOn(tgt))
-		tgt.Converge(release(), "")
-		require.Equal(t, "{}", flagsOn(tgt))
-		require.Empty(t, tgt.Must("pve1", "ls /var/lib/pxrun/ | grep noout || true"))
-	})
-	t.Run("ours, taken back by the undo", func(t *testing.T) {
-		changes, err := tgt.Plan(drainModule(), "")
-		require.NoError(t, err)
-		require.NoError(t, tgt.Apply(changes))
-		undo(tgt, changes, "pve2/noout")
-		require.Equal(t, "{}", flagsOn(tgt))
-		tgt.Must("pve1", "ceph osd set-group noout pve2")
-		undo(tgt, changes, "pve2/noout") // a second time it takes nothing that is somebody else's
-		require.Equal(t, ours, flagsOn(tgt))
-		tgt.Must("pve1", "ceph osd unset-group noout pve2; rm -f /var/lib/pxrun/*")
-		tgt.Must("pve2", "rm -f /var/lib/pxrun/*")
-	})
-	t.Run("somebody was faster", func(t *testing.T) {
-		changes, err := tgt.Plan(drainModule(), "")
-		require.NoError(t, err)
-		tgt.Must("pve1", "ceph osd set-group noout pve2")
-		require.NoError(t, tgt.Apply(changes))
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on pve2 outside this run, and stays")
-		undo(tgt, changes, "pve2/noout")
-		require.Equal(t, ours, flagsOn(tgt))
-		require.NotContains(t, tgt.Converge(release(), ""), "unset noout for the OSDs of pve2")
-		require.Equal(t, ours, flagsOn(tgt))
-	})
-	t.Run("it was set before", func(t *testing.T) {
-		made := tgt.Converge(drainModule(), "ignore = [\"ceph_flags\"]")
-		require.NotContains(t, made, "set noout for the OSDs of pve2")
-		tgt.Converge(release(), "")
-		require.Equal(t, ours, flagsOn(tgt))
-		tgt.Must("pve1", "ceph osd unset-group noout pve2")
-	})
-	t.Run("the whole cluster's, meanwhile", func(t *testing.T) {
-		tgt.Converge(drainModule(), "")
-		tgt.Must("pve1", "ceph osd set noout")
-		tgt.Converge(release(), "")
-		require.Equal(t, "{}", flagsOn(tgt))
-		require.Contains(t, tgt.Must("pve1", "ceph osd dump -f json"), `"noout`)
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on the whole cluster outside this run, and stays")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := cephLab(t)
+		const ours = `{"pve2":["noout"]}`
+		labkit.Step(t, "ours", func() {
+			tgt.Converge(drainModule(), "")
+			require.Equal(t, ours, flagsOn(tgt))
+			tgt.Converge(release(), "")
+			require.Equal(t, "{}", flagsOn(tgt))
+			require.Empty(t, tgt.Must("pve1", "ls /var/lib/pxrun/ | grep noout || true"))
+		})
+		labkit.Step(t, "ours, taken back by the undo", func() {
+			changes, err := tgt.Plan(drainModule(), "")
+			require.NoError(t, err)
+			require.NoError(t, tgt.Apply(changes))
+			undo(tgt, changes, "pve2/noout")
+			require.Equal(t, "{}", flagsOn(tgt))
+			tgt.Must("pve1", "ceph osd set-group noout pve2")
+			undo(tgt, changes, "pve2/noout") // a second time it takes nothing that is somebody else's
+			require.Equal(t, ours, flagsOn(tgt))
+			tgt.Must("pve1", "ceph osd unset-group noout pve2; rm -f /var/lib/pxrun/*")
+			tgt.Must("pve2", "rm -f /var/lib/pxrun/*")
+		})
+		labkit.Step(t, "somebody was faster", func() {
+			changes, err := tgt.Plan(drainModule(), "")
+			require.NoError(t, err)
+			tgt.Must("pve1", "ceph osd set-group noout pve2")
+			require.NoError(t, tgt.Apply(changes))
+			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on pve2 outside this run, and stays")
+			undo(tgt, changes, "pve2/noout")
+			require.Equal(t, ours, flagsOn(tgt))
+			require.NotContains(t, tgt.Converge(release(), ""), "unset noout for the OSDs of pve2")
+			require.Equal(t, ours, flagsOn(tgt))
+		})
+		labkit.Step(t, "it was set before", func() {
+			made := tgt.Converge(drainModule(), "ignore = [\"ceph_flags\"]")
+			require.NotContains(t, made, "set noout for the OSDs of pve2")
+			tgt.Converge(release(), "")
+			require.Equal(t, ours, flagsOn(tgt))
+			tgt.Must("pve1", "ceph osd unset-group noout pve2")
+		})
+		labkit.Step(t, "the whole cluster's, meanwhile", func() {
+			tgt.Converge(drainModule(), "")
+			tgt.Must("pve1", "ceph osd set noout")
+			tgt.Converge(release(), "")
+			require.Equal(t, "{}", flagsOn(tgt))
+			require.Contains(t, tgt.Must("pve1", "ceph osd dump -f json"), `"noout`)
+			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on the whole cluster outside this run, and stays")
+		})
 	})
 }

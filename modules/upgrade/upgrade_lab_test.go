@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -21,7 +22,6 @@ const subscription = "pve1c-0123456789"
 func upgradeLab(t *testing.T, pve string, change func(*lab.HostSpec)) *labkit.Target {
 	t.Helper()
 	tgt := labkit.New(t, 1, func(s *lab.Spec) {
-		s.Speed = 200
 		h := &s.Hosts[0]
 		h.PVE, h.Subscription, h.Updates = pve, subscription, []string{"release"}
 		if change != nil {
@@ -47,58 +47,62 @@ func TestDownloadThenUpgrade(t *testing.T) {
 	} {
 		t.Run(c.pve, func(t *testing.T) {
 			t.Parallel()
-			tgt := upgradeLab(t, c.pve, nil)
-			changes, err := tgt.Plan(packagesDownload(), "")
-			require.NoError(t, err)
-			require.Len(t, changes, 1)
-			require.Contains(t, changes[0].Predicted, "the package lists are 25 hours old")
-			tgt.Converge(packagesDownload(), "")
-			require.Equal(t, "pve-manager\t"+c.pve+"\n", tgt.Must("pve1", "dpkg-query -W pve-manager"), "nothing is installed")
-			require.Contains(t, tgt.Must("pve1", "ls /var/cache/apt/archives"), "pve-manager_"+c.manager+"_all.deb")
-
-			changes, err = tgt.Plan(upgradePackages(), "")
-			require.NoError(t, err)
-			require.Len(t, changes, 1)
-			require.Contains(t, changes[0].Summary, "1 new, pve-manager "+c.pve+" to "+c.manager)
-			require.Empty(t, changes[0].Predicted)
-			after := changes[0].After.(map[string]any)
-			require.Equal(t, c.manager, after["pve-manager"])
-			require.Contains(t, after["effects"], "/etc/pve is unavailable for a few seconds")
-			require.Contains(t, after["restart"], "a new kernel takes effect at the next start")
-
-			tgt.Converge(upgradePackages(), "")
-			out := outputs(t, tgt)
-			require.True(t, out.RebootRequired)
-			require.Equal(t, []string{"it runs kernel " + c.kernel + ", and the next start takes " + c.next}, out.RebootReasons)
-			require.Equal(t, c.manager, out.Upgraded["pve-manager"])
-			require.Zero(t, out.Pending)
-			require.Empty(t, out.KeptFiles)
-			require.Contains(t, tgt.Records(), module.Version{Package: "pve-manager", Before: c.pve, After: c.manager})
-			require.Contains(t, tgt.Records(), module.Version{Package: "proxmox-kernel-" + c.next + "-signed", After: strings.TrimSuffix(c.next, "-pve")})
-			require.Contains(t, tgt.Must("pve1", "cat /var/log/pxrun/upgrade-*.log"), "Setting up pve-manager ("+c.manager+") ...")
-
-			require.NoError(t, tgt.Lab.AddUpdates(nil, "pve-docs=9.9.9"))
-			tgt.Converge(upgradePackages(), "")
-			require.Equal(t, "9.9.9", outputs(t, tgt).Upgraded["pve-docs"])
-			require.Equal(t, c.manager, outputs(t, tgt).Upgraded["pve-manager"], "it is what the whole run has done")
-
-			tgt.RunID = "run2"
-			require.Empty(t, outputs(t, tgt).Upgraded, "another run has upgraded nothing")
-			for _, m := range []module.Module{packagesDownload(), upgradePackages()} {
-				again, err := tgt.Plan(m, "")
+			synctest.Test(t, func(t *testing.T) {
+				tgt := upgradeLab(t, c.pve, nil)
+				changes, err := tgt.Plan(packagesDownload(), "")
 				require.NoError(t, err)
-				require.Empty(t, testkit.Summaries(again))
-			}
+				require.Len(t, changes, 1)
+				require.Contains(t, changes[0].Predicted, "the package lists are 25 hours old")
+				tgt.Converge(packagesDownload(), "")
+				require.Equal(t, "pve-manager\t"+c.pve+"\n", tgt.Must("pve1", "dpkg-query -W pve-manager"), "nothing is installed")
+				require.Contains(t, tgt.Must("pve1", "ls /var/cache/apt/archives"), "pve-manager_"+c.manager+"_all.deb")
+
+				changes, err = tgt.Plan(upgradePackages(), "")
+				require.NoError(t, err)
+				require.Len(t, changes, 1)
+				require.Contains(t, changes[0].Summary, "1 new, pve-manager "+c.pve+" to "+c.manager)
+				require.Empty(t, changes[0].Predicted)
+				after := changes[0].After.(map[string]any)
+				require.Equal(t, c.manager, after["pve-manager"])
+				require.Contains(t, after["effects"], "/etc/pve is unavailable for a few seconds")
+				require.Contains(t, after["restart"], "a new kernel takes effect at the next start")
+
+				tgt.Converge(upgradePackages(), "")
+				out := outputs(t, tgt)
+				require.True(t, out.RebootRequired)
+				require.Equal(t, []string{"it runs kernel " + c.kernel + ", and the next start takes " + c.next}, out.RebootReasons)
+				require.Equal(t, c.manager, out.Upgraded["pve-manager"])
+				require.Zero(t, out.Pending)
+				require.Empty(t, out.KeptFiles)
+				require.Contains(t, tgt.Records(), module.Version{Package: "pve-manager", Before: c.pve, After: c.manager})
+				require.Contains(t, tgt.Records(), module.Version{Package: "proxmox-kernel-" + c.next + "-signed", After: strings.TrimSuffix(c.next, "-pve")})
+				require.Contains(t, tgt.Must("pve1", "cat /var/log/pxrun/upgrade-*.log"), "Setting up pve-manager ("+c.manager+") ...")
+
+				require.NoError(t, tgt.Lab.AddUpdates(nil, "pve-docs=9.9.9"))
+				tgt.Converge(upgradePackages(), "")
+				require.Equal(t, "9.9.9", outputs(t, tgt).Upgraded["pve-docs"])
+				require.Equal(t, c.manager, outputs(t, tgt).Upgraded["pve-manager"], "it is what the whole run has done")
+
+				tgt.RunID = "run2"
+				require.Empty(t, outputs(t, tgt).Upgraded, "another run has upgraded nothing")
+				for _, m := range []module.Module{packagesDownload(), upgradePackages()} {
+					again, err := tgt.Plan(m, "")
+					require.NoError(t, err)
+					require.Empty(t, testkit.Summaries(again))
+				}
+			})
 		})
 	}
 }
 
 func TestUpgradeAloneFetchesOldLists(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	made := tgt.Converge(upgradePackages(), "")
-	require.Equal(t, []string{"upgrade packages: the latest versions available at that time"}, made)
-	require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		made := tgt.Converge(upgradePackages(), "")
+		require.Equal(t, []string{"upgrade packages: the latest versions available at that time"}, made)
+		require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
+	})
 }
 
 func TestRefusedUpgrades(t *testing.T) {
@@ -142,58 +146,66 @@ func TestRefusedUpgrades(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tgt := upgradeLab(t, c.pve, nil)
-			if c.prepare != "" {
-				tgt.Must("pve1", c.prepare)
-			}
-			if c.fault.Kind != "" {
-				c.fault.Target = "pve1"
-				tgt.Fault(c.fault)
-			}
-			before := tgt.Must("pve1", "dpkg-query -W")
-			changes, err := tgt.Plan(upgradePackages(), c.args)
-			if err == nil {
-				err = tgt.Apply(changes)
-			}
-			var r *module.Refusal
-			require.True(t, errors.As(err, &r), "%v", err)
-			require.Contains(t, err.Error(), c.saw)
-			require.Contains(t, err.Error(), c.also)
-			require.Equal(t, before, tgt.Must("pve1", "dpkg-query -W"), "nothing was changed")
-			require.Empty(t, tgt.Must("pve1", "dpkg --audit"))
+			synctest.Test(t, func(t *testing.T) {
+				tgt := upgradeLab(t, c.pve, nil)
+				if c.prepare != "" {
+					tgt.Must("pve1", c.prepare)
+				}
+				if c.fault.Kind != "" {
+					c.fault.Target = "pve1"
+					tgt.Fault(c.fault)
+				}
+				before := tgt.Must("pve1", "dpkg-query -W")
+				changes, err := tgt.Plan(upgradePackages(), c.args)
+				if err == nil {
+					err = tgt.Apply(changes)
+				}
+				var r *module.Refusal
+				require.True(t, errors.As(err, &r), "%v", err)
+				require.Contains(t, err.Error(), c.saw)
+				require.Contains(t, err.Error(), c.also)
+				require.Equal(t, before, tgt.Must("pve1", "dpkg-query -W"), "nothing was changed")
+				require.Empty(t, tgt.Must("pve1", "dpkg --audit"))
+			})
 		})
 	}
 }
 
 func TestWhatIsAllowedByName(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Fault(lab.Fault{Kind: "apt-removes", Target: "pve1", Value: "rsync"})
-	made := tgt.Converge(upgradePackages(), `allow_removals = ["rsync"]`+"\n"+`hold = ["pve-qemu-kvm", "nosuch"]`)
-	require.Equal(t, "put on hold: pve-qemu-kvm", made[0])
-	require.Equal(t, "10.1.2-4", strings.TrimSpace(tgt.Must("pve1", "dpkg-query -W -f '${Version}' pve-qemu-kvm")))
-	require.Contains(t, tgt.Records(), module.Version{Package: "rsync", Before: "3.4.1+ds1-5"})
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Fault(lab.Fault{Kind: "apt-removes", Target: "pve1", Value: "rsync"})
+		made := tgt.Converge(upgradePackages(), `allow_removals = ["rsync"]`+"\n"+`hold = ["pve-qemu-kvm", "nosuch"]`)
+		require.Equal(t, "put on hold: pve-qemu-kvm", made[0])
+		require.Equal(t, "10.1.2-4", strings.TrimSpace(tgt.Must("pve1", "dpkg-query -W -f '${Version}' pve-qemu-kvm")))
+		require.Contains(t, tgt.Records(), module.Version{Package: "rsync", Before: "3.4.1+ds1-5"})
+	})
 }
 
 func TestChangedConfigurationFilesAreKeptAndTold(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Fault(lab.Fault{Kind: "conffile", Target: "pve1"})
-	tgt.Converge(upgradePackages(), "")
-	require.Contains(t, tgt.Must("pve1", "cat /etc/vzdump.conf"), "bwlimit: 50000\n")
-	require.Equal(t, []string{"/etc/vzdump.conf"}, outputs(t, tgt).KeptFiles)
-	require.Contains(t, tgt.Records(), module.KeptFile{Path: "/etc/vzdump.conf", New: "/etc/vzdump.conf.dpkg-dist"})
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "/etc/vzdump.conf was changed on this node and is kept")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Fault(lab.Fault{Kind: "conffile", Target: "pve1"})
+		tgt.Converge(upgradePackages(), "")
+		require.Contains(t, tgt.Must("pve1", "cat /etc/vzdump.conf"), "bwlimit: 50000\n")
+		require.Equal(t, []string{"/etc/vzdump.conf"}, outputs(t, tgt).KeptFiles)
+		require.Contains(t, tgt.Records(), module.KeptFile{Path: "/etc/vzdump.conf", New: "/etc/vzdump.conf.dpkg-dist"})
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "/etc/vzdump.conf was changed on this node and is kept")
+	})
 }
 
 func TestInterruptedDpkgIsFinishedFirst(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Fault(lab.Fault{Kind: "dpkg-interrupted", Target: "pve1"})
-	made := tgt.Converge(upgradePackages(), "")
-	require.Equal(t, "complete the interrupted installation with dpkg --configure -a (not finished: pve-manager)", made[0])
-	require.Len(t, made, 2)
-	require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Fault(lab.Fault{Kind: "dpkg-interrupted", Target: "pve1"})
+		made := tgt.Converge(upgradePackages(), "")
+		require.Equal(t, "complete the interrupted installation with dpkg --configure -a (not finished: pve-manager)", made[0])
+		require.Len(t, made, 2)
+		require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
+	})
 }
 
 func TestUpgradesThatFailSayWhatIsLeft(t *testing.T) {
@@ -220,209 +232,237 @@ func TestUpgradesThatFailSayWhatIsLeft(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tgt := upgradeLab(t, "9.1.8", nil)
-			tgt.Converge(packagesDownload(), "")
-			c.fault.Target = "pve1"
-			id, err := tgt.Lab.AddFault(c.fault)
-			require.NoError(t, err)
-			if c.fault.Kind == "dpkg-lock" {
-				tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
-			}
-			changes, err := tgt.Plan(upgradePackages(), c.args)
-			require.NoError(t, err)
-			err = tgt.Apply(changes)
-			require.Error(t, err)
-			for _, want := range c.wants {
-				require.Contains(t, err.Error(), want)
-			}
-			require.NoError(t, tgt.Lab.ClearFault(id))
-			tgt.Converge(upgradePackages(), c.args)
-			require.Empty(t, tgt.Must("pve1", "dpkg --audit"))
-			require.Equal(t, "pve-manager\t9.2.2\n", tgt.Must("pve1", "dpkg-query -W pve-manager"))
+			synctest.Test(t, func(t *testing.T) {
+				tgt := upgradeLab(t, "9.1.8", nil)
+				tgt.Converge(packagesDownload(), "")
+				c.fault.Target = "pve1"
+				id, err := tgt.Lab.AddFault(c.fault)
+				require.NoError(t, err)
+				if c.fault.Kind == "dpkg-lock" {
+					tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
+				}
+				changes, err := tgt.Plan(upgradePackages(), c.args)
+				require.NoError(t, err)
+				err = tgt.Apply(changes)
+				require.Error(t, err)
+				for _, want := range c.wants {
+					require.Contains(t, err.Error(), want)
+				}
+				require.NoError(t, tgt.Lab.ClearFault(id))
+				tgt.Converge(upgradePackages(), c.args)
+				require.Empty(t, tgt.Must("pve1", "dpkg --audit"))
+				require.Equal(t, "pve-manager\t9.2.2\n", tgt.Must("pve1", "dpkg-query -W pve-manager"))
+			})
 		})
 	}
 }
 
 func TestALockThatIsGivenBackIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1", Value: "120s"})
-	tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
-	tgt.Converge(upgradePackages(), "")
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "another package manager is running: unattended-upgr (process ")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1", Value: "120s"})
+		tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
+		tgt.Converge(upgradePackages(), "")
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "another package manager is running: unattended-upgr (process ")
+	})
 }
 
 func TestSlowMirror(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"pve-docs=9.1.4"} })
-	tgt.Fault(lab.Fault{Kind: "apt-slow", Target: "pve1", Value: "500"})
-	began := tgt.Lab.Clock().Elapsed()
-	tgt.Converge(packagesDownload(), "")
-	require.Greater(t, tgt.Lab.Clock().Elapsed()-began, 25*time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"pve-docs=9.1.4"} })
+		tgt.Fault(lab.Fault{Kind: "apt-slow", Target: "pve1", Value: "500"})
+		began := tgt.Lab.Clock().Elapsed()
+		tgt.Converge(packagesDownload(), "")
+		require.Greater(t, tgt.Lab.Clock().Elapsed()-began, 25*time.Second)
+	})
 }
 
 func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 	t.Parallel()
-	tgt := labkit.New(t, 2, func(s *lab.Spec) {
-		for i := range s.Hosts {
-			s.Hosts[i].Subscription, s.Hosts[i].Updates = subscription, []string{"pve-docs=9.1.4", "libc"}
-		}
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 2, func(s *lab.Spec) {
+			for i := range s.Hosts {
+				s.Hosts[i].Subscription, s.Hosts[i].Updates = subscription, []string{"pve-docs=9.1.4", "libc"}
+			}
+		})
+		tgt.Form()
+		_, err := tgt.Plan(upgradePackages(), "")
+		require.ErrorContains(t, err, "the task would upgrade pve1, pve2 at once")
+		tgt.Rolls = &module.Block{Name: "nodes", Later: []string{"pve2"}}
+		changes, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err, "a rolling block takes them one by one")
+
+		// In a cluster of two without a third vote, a corosync that restarts takes the quorum with it.
+		require.ErrorContains(t, tgt.Apply(changes), `ignore = ["quorum"]`)
+		require.NoError(t, writeLedger(t.Context(), tgt, ledger{Run: tgt.Run(), Node: "pve1"}))
+		err = tgt.Apply(changes)
+		require.ErrorContains(t, err, "quorum")
+		require.NotContains(t, err.Error(), `ignore = ["quorum"]`, "it would not get a drained node any further")
+		require.NoError(t, dropLedger(t.Context(), tgt, "pve1"))
+		tgt.Converge(upgradePackages(), `ignore = ["quorum"]`)
+
+		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})
+		tgt.Of = tgt.All[1]
+		tgt.Eventually("pve2", `grep -q '"online": 0' /etc/pve/.members`)
+		changes, err = tgt.Plan(upgradePackages(), `ignore = ["quorum"]`)
+		require.NoError(t, err)
+		require.ErrorContains(t, tgt.Apply(changes), "no other node down or in maintenance", "without the other node nobody can say")
 	})
-	tgt.Form()
-	_, err := tgt.Plan(upgradePackages(), "")
-	require.ErrorContains(t, err, "the task would upgrade pve1, pve2 at once")
-	tgt.Rolls = &module.Block{Name: "nodes", Later: []string{"pve2"}}
-	changes, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err, "a rolling block takes them one by one")
-
-	// In a cluster of two without a third vote, a corosync that restarts takes the quorum with it.
-	require.ErrorContains(t, tgt.Apply(changes), `ignore = ["quorum"]`)
-	require.NoError(t, writeLedger(t.Context(), tgt, ledger{Run: tgt.Run(), Node: "pve1"}))
-	err = tgt.Apply(changes)
-	require.ErrorContains(t, err, "quorum")
-	require.NotContains(t, err.Error(), `ignore = ["quorum"]`, "it would not get a drained node any further")
-	require.NoError(t, dropLedger(t.Context(), tgt, "pve1"))
-	tgt.Converge(upgradePackages(), `ignore = ["quorum"]`)
-
-	tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})
-	tgt.Of = tgt.All[1]
-	tgt.Eventually("pve2", `grep -q '"online": 0' /etc/pve/.members`)
-	changes, err = tgt.Plan(upgradePackages(), `ignore = ["quorum"]`)
-	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), "no other node down or in maintenance", "without the other node nobody can say")
 }
 
 func TestAnUpgradeThatIsAtWorkIsFollowed(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Converge(packagesDownload(), "")
-	tgt.Must("pve1", `mkdir -p /run/pxrun/pxrun-0123456789ab && cd /run/pxrun/pxrun-0123456789ab && echo "h run0 n" >job && echo upgrade >name && : >out && systemd-run --quiet --unit=pxrun-0123456789ab sleep 100000`)
-	changes, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err)
-	require.Equal(t, []string{"wait for the upgrade started by run run0"}, testkit.Summaries(changes))
-	require.Equal(t, "it is still running", changes[0].Predicted)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Converge(packagesDownload(), "")
+		tgt.Must("pve1", `mkdir -p /run/pxrun/pxrun-0123456789ab && cd /run/pxrun/pxrun-0123456789ab && echo "h run0 n" >job && echo upgrade >name && : >out && systemd-run --quiet --unit=pxrun-0123456789ab sleep 100000`)
+		changes, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err)
+		require.Equal(t, []string{"wait for the upgrade started by run run0"}, testkit.Summaries(changes))
+		require.Equal(t, "it is still running", changes[0].Predicted)
+	})
 }
 
 func TestLibrariesAndMicrocodeAreReasonsToRestart(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"libc", "microcode"} })
-	tgt.Must("pve1", "pvecm create lab")
-	tgt.Eventually("pve1", "[ $(stat -c %a /etc/pve/local) = 755 ]")
-	tgt.Must("pve1", "apt-get -q update >/dev/null; apt-get install -y -q intel-microcode >/dev/null")
-	tgt.Converge(upgradePackages(), "")
-	reasons := strings.Join(outputs(t, tgt).RebootReasons, "\n")
-	require.Contains(t, reasons, "intel-microcode came after the last start")
-	require.Contains(t, reasons, "pmxcfs still uses libraries that were replaced: libc.so.6")
-	require.NotContains(t, reasons, "corosync still uses", "it was restarted")
-	tgt.Must("pve1", "touch /var/run/reboot-required")
-	require.NotContains(t, strings.Join(outputs(t, tgt).RebootReasons, "\n"), "reboot-required")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"libc", "microcode"} })
+		tgt.Must("pve1", "pvecm create lab")
+		tgt.Eventually("pve1", "[ $(stat -c %a /etc/pve/local) = 755 ]")
+		tgt.Must("pve1", "apt-get -q update >/dev/null; apt-get install -y -q intel-microcode >/dev/null")
+		tgt.Converge(upgradePackages(), "")
+		reasons := strings.Join(outputs(t, tgt).RebootReasons, "\n")
+		require.Contains(t, reasons, "intel-microcode came after the last start")
+		require.Contains(t, reasons, "pmxcfs still uses libraries that were replaced: libc.so.6")
+		require.NotContains(t, reasons, "corosync still uses", "it was restarted")
+		tgt.Must("pve1", "touch /var/run/reboot-required")
+		require.NotContains(t, strings.Join(outputs(t, tgt).RebootReasons, "\n"), "reboot-required")
+	})
 }
 
 func TestRebootPinsDecide(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Must("pve1", "proxmox-boot-tool kernel pin 6.17.2-1-pve 2>/dev/null")
-	tgt.Converge(upgradePackages(), "")
-	out := outputs(t, tgt)
-	require.False(t, out.RebootRequired, "%v", out.RebootReasons)
-	require.Equal(t, "6.17.2-1-pve", out.NextKernel)
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Must("pve1", "proxmox-boot-tool kernel pin 6.17.2-1-pve 2>/dev/null")
+		tgt.Converge(upgradePackages(), "")
+		out := outputs(t, tgt)
+		require.False(t, out.RebootRequired, "%v", out.RebootReasons)
+		require.Equal(t, "6.17.2-1-pve", out.NextKernel)
+	})
 }
 
 func TestUnattendedUpgradesAreWarnedOf(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Must("pve1", `apt-get install -y -q unattended-upgrades >/dev/null; mkdir -p /etc/apt/apt.conf.d; echo 'APT::Periodic::Unattended-Upgrade "1";' >/etc/apt/apt.conf.d/20auto-upgrades`)
-	_, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err)
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "unattended-upgrades is enabled")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Must("pve1", `apt-get install -y -q unattended-upgrades >/dev/null; mkdir -p /etc/apt/apt.conf.d; echo 'APT::Periodic::Unattended-Upgrade "1";' >/etc/apt/apt.conf.d/20auto-upgrades`)
+		_, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "unattended-upgrades is enabled")
+	})
 }
 
 func TestPlainHostsAreUpgradedToo(t *testing.T) {
 	t.Parallel()
-	tgt := labkit.New(t, 1, func(s *lab.Spec) {
-		s.Hosts = append(s.Hosts, lab.HostSpec{Name: "arbiter", Address: "192.0.2.50", Updates: []string{"libc"}})
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 1, func(s *lab.Spec) {
+			s.Hosts = append(s.Hosts, lab.HostSpec{Name: "arbiter", Address: "192.0.2.50", Updates: []string{"libc"}})
+		})
+		h, ok := tgt.Whole.Host("arbiter")
+		require.True(t, ok)
+		tgt.Of, tgt.All = h, nil
+		tgt.Converge(packagesDownload(), "")
+		tgt.Converge(upgradePackages(), "")
+		require.Contains(t, tgt.Must("arbiter", "dpkg-query -W libc6"), "2.41-12+deb13u1")
 	})
-	h, ok := tgt.Whole.Host("arbiter")
-	require.True(t, ok)
-	tgt.Of, tgt.All = h, nil
-	tgt.Converge(packagesDownload(), "")
-	tgt.Converge(upgradePackages(), "")
-	require.Contains(t, tgt.Must("arbiter", "dpkg-query -W libc6"), "2.41-12+deb13u1")
 }
 
 func TestPowerThatIsLostInTheMiddleOfAnUpgrade(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Converge(packagesDownload(), "")
-	tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1", Phase: "apt:setup:pve-cluster"})
-	changes, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err)
-	require.Error(t, tgt.Apply(changes))
-	tgt.Lab.Machine("pve1").PowerOn()
-	require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "pve1 is up", Timeout: 10 * time.Minute, Check: func(context.Context) error {
-		if !tgt.Lab.Machine("pve1").Accepting() {
-			return errors.New("it is not")
-		}
-		return nil
-	}}))
-	made := tgt.Converge(upgradePackages(), "")
-	require.Contains(t, made[0], "complete the interrupted installation with dpkg --configure -a (not finished: ")
-	require.Equal(t, "pve-manager\t9.2.2\n", tgt.Must("pve1", "dpkg --audit; dpkg-query -W pve-manager"))
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Converge(packagesDownload(), "")
+		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1", Phase: "apt:setup:pve-cluster"})
+		changes, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err)
+		require.Error(t, tgt.Apply(changes))
+		tgt.Lab.Machine("pve1").PowerOn()
+		require.NoError(t, tgt.WaitFor(t.Context(), module.Condition{Name: "pve1 is up", Timeout: 10 * time.Minute, Check: func(context.Context) error {
+			if !tgt.Lab.Machine("pve1").Accepting() {
+				return errors.New("it is not")
+			}
+			return nil
+		}}))
+		made := tgt.Converge(upgradePackages(), "")
+		require.Contains(t, made[0], "complete the interrupted installation with dpkg --configure -a (not finished: ")
+		require.Equal(t, "pve-manager\t9.2.2\n", tgt.Must("pve1", "dpkg --audit; dpkg-query -W pve-manager"))
+	})
 }
 
 func TestALockOfTheListsIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	id, err := tgt.Lab.AddFault(lab.Fault{Kind: "apt-lists-lock", Target: "pve1"})
-	require.NoError(t, err)
-	changes, err := tgt.Plan(packagesDownload(), "")
-	require.NoError(t, err)
-	stop := tgt.Lab.Clock().AfterFunc(70*time.Second, func() { _ = tgt.Lab.ClearFault(id) })
-	defer stop()
-	require.NoError(t, tgt.Apply(changes))
-	require.Contains(t, strings.Join(tgt.Logs(), "\n"), "the package lists are locked by another program, waiting")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		id, err := tgt.Lab.AddFault(lab.Fault{Kind: "apt-lists-lock", Target: "pve1"})
+		require.NoError(t, err)
+		changes, err := tgt.Plan(packagesDownload(), "")
+		require.NoError(t, err)
+		stop := tgt.Lab.Clock().AfterFunc(70*time.Second, func() { _ = tgt.Lab.ClearFault(id) })
+		defer stop()
+		require.NoError(t, tgt.Apply(changes))
+		require.Contains(t, strings.Join(tgt.Logs(), "\n"), "the package lists are locked by another program, waiting")
+	})
 }
 
 func TestAFullDiskStopsTheUpgradeBeforeItTouchesPackages(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", nil)
-	tgt.Must("pve1", "apt-get -q update")
-	changes, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err)
-	tgt.Fault(lab.Fault{Kind: "disk-full", Target: "pve1"})
-	err = tgt.Apply(changes)
-	require.ErrorContains(t, err, "No space left on device")
-	require.ErrorContains(t, err, "no package is left half installed")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", nil)
+		tgt.Must("pve1", "apt-get -q update")
+		changes, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err)
+		tgt.Fault(lab.Fault{Kind: "disk-full", Target: "pve1"})
+		err = tgt.Apply(changes)
+		require.ErrorContains(t, err, "No space left on device")
+		require.ErrorContains(t, err, "no package is left half installed")
+	})
 }
 
 func TestAGuestThatCameBackToADrainedNodeStopsItsUpgrade(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Guests = []labguest.Spec{{ID: 100, Running: true}, {ID: 101, Running: true}} })
-	tgt.Rolls = &module.Block{Name: "nodes"}
-	drained := ledger{Run: tgt.RunID, Node: "pve1", Guests: []ledgerGuest{{SID: "vm:101", Fate: fateLeft}}}
-	require.NoError(t, writeLedger(t.Context(), tgt, drained))
-	changes, err := tgt.Plan(upgradePackages(), "")
-	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on it")
-	tgt.Must("pve1", "qm stop 100")
-	tgt.Converge(upgradePackages(), "")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Guests = []labguest.Spec{{ID: 100, Running: true}, {ID: 101, Running: true}} })
+		tgt.Rolls = &module.Block{Name: "nodes"}
+		drained := ledger{Run: tgt.RunID, Node: "pve1", Guests: []ledgerGuest{{SID: "vm:101", Fate: fateLeft}}}
+		require.NoError(t, writeLedger(t.Context(), tgt, drained))
+		changes, err := tgt.Plan(upgradePackages(), "")
+		require.NoError(t, err)
+		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on it")
+		tgt.Must("pve1", "qm stop 100")
+		tgt.Converge(upgradePackages(), "")
+	})
 }
 
 func TestCephIsUpgradedAndItsDaemonsStayWhatTheyWere(t *testing.T) {
 	t.Parallel()
-	tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = nil })
-	tgt.Must("pve1", "yes | pveceph install --version squid --repository enterprise >/dev/null && pveceph init --network 192.0.2.0/24 && pveceph mon create >/dev/null")
-	tgt.Eventually("pve1", "ceph --connect-timeout 5 -s >/dev/null")
-	require.NoError(t, tgt.Lab.AddUpdates(nil, "ceph"))
-	tgt.Converge(upgradePackages(), "")
-	require.Equal(t, "19.2.4-pve1", outputs(t, tgt).Upgraded["ceph-mon"])
-	require.Contains(t, tgt.Must("pve1", "ceph-mon --version"), "ceph version 19.2.4 ")
-	require.Contains(t, tgt.Must("pve1", "ceph versions"), "ceph version 19.2.3 ", "it has not been restarted")
-	tgt.Must("pve1", "systemctl restart ceph-mon@pve1")
-	tgt.Eventually("pve1", "ceph --connect-timeout 5 versions | grep -q 'ceph version 19.2.4 '")
-	tgt.Fault(lab.Fault{Kind: "apt-major", Target: "pve1", Value: "ceph"})
-	tgt.Must("pve1", "apt-get -q update")
-	_, err := tgt.Plan(upgradePackages(), "")
-	require.ErrorContains(t, err, "the repositories offer ceph")
-	require.ErrorContains(t, err, "Ceph's next release has a procedure of its own")
+	synctest.Test(t, func(t *testing.T) {
+		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = nil })
+		tgt.Must("pve1", "yes | pveceph install --version squid --repository enterprise >/dev/null && pveceph init --network 192.0.2.0/24 && pveceph mon create >/dev/null")
+		tgt.Eventually("pve1", "ceph --connect-timeout 5 -s >/dev/null")
+		require.NoError(t, tgt.Lab.AddUpdates(nil, "ceph"))
+		tgt.Converge(upgradePackages(), "")
+		require.Equal(t, "19.2.4-pve1", outputs(t, tgt).Upgraded["ceph-mon"])
+		require.Contains(t, tgt.Must("pve1", "ceph-mon --version"), "ceph version 19.2.4 ")
+		require.Contains(t, tgt.Must("pve1", "ceph versions"), "ceph version 19.2.3 ", "it has not been restarted")
+		tgt.Must("pve1", "systemctl restart ceph-mon@pve1")
+		tgt.Eventually("pve1", "ceph --connect-timeout 5 versions | grep -q 'ceph version 19.2.4 '")
+		tgt.Fault(lab.Fault{Kind: "apt-major", Target: "pve1", Value: "ceph"})
+		tgt.Must("pve1", "apt-get -q update")
+		_, err := tgt.Plan(upgradePackages(), "")
+		require.ErrorContains(t, err, "the repositories offer ceph")
+		require.ErrorContains(t, err, "Ceph's next release has a procedure of its own")
+	})
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -59,7 +58,7 @@ func (quietView) Warn(string)              {}
 
 // onLab has a cluster that answers until down is set, and a schedule that waits for an approval.
 func onLab(t *testing.T, down *atomic.Bool) *client {
-	target := labkit.New(t, 1, func(s *lab.Spec) { s.Speed = 1 })
+	target := labkit.New(t, 1, nil)
 	c := newClient(t, fleettest.Hosts(func(ctx context.Context, host string) (transport.Conn, error) {
 		if down.Load() {
 			return nil, &transport.UnreachableError{Host: host, Cause: errors.New("no route to host")}

@@ -26,7 +26,6 @@ import (
 	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -68,7 +67,7 @@ func (silentView) Info(string)                    {}
 func (silentView) Warn(string)                    {}
 
 func newLab(t *testing.T, nodes int) *labkit.Target {
-	return labkit.New(t, nodes, func(s *lab.Spec) { s.Speed = 1 })
+	return labkit.New(t, nodes, nil)
 }
 
 func serve(t *testing.T, target *labkit.Target, site string) *onLab {

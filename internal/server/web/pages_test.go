@@ -21,7 +21,6 @@ import (
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -201,7 +200,7 @@ func TestScheduleAsksForOneFiring(t *testing.T) {
 
 func TestPauseAndResumeOnTheLab(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := labkit.New(t, 3, func(s *lab.Spec) { s.Speed = 1 })
+		cluster := labkit.New(t, 3, nil)
 		cluster.Form()
 		w := newWorld(t, fleettest.Hosts(cluster.Conn))
 		const weekly = "/schedules/north/weekly"
@@ -212,7 +211,7 @@ func TestPauseAndResumeOnTheLab(t *testing.T) {
 
 func TestPlanAndApplyOnTheLab(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, fleettest.Hosts(labkit.New(t, 3, func(s *lab.Spec) { s.Speed = 1 }).Conn))
+		w := newWorld(t, fleettest.Hosts(labkit.New(t, 3, nil).Conn))
 		assert.Regexp(t, "(?s)does not exist yet.*Updates.*Nodes.*pve3", w.get("/clusters/north/prod"))
 
 		w.role = access.Operate

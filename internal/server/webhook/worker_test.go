@@ -20,7 +20,6 @@ import (
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -75,7 +74,7 @@ func inWorld(t *testing.T, action string, test func(*testing.T, *world)) {
 		w.git(w.origin, "init", "-b", "main")
 		w.write(filepath.Join(w.origin, "south", "site.hcl"), "")
 		w.commit(greeting("first"))
-		w.World = fleettest.New(t, fleettest.Hosts(labkit.New(t, 1, func(s *lab.Spec) { s.Speed = 1 }).Conn), w.configure)
+		w.World = fleettest.New(t, fleettest.Hosts(labkit.New(t, 1, nil).Conn), w.configure)
 		w.cfg.Fleet = w.Fleet
 		w.open()
 		test(t, w)

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -28,18 +30,18 @@ type Target struct {
 	Lab *lab.Lab
 }
 
-// speed is how much faster than time the labs run. Faster, and daemons that write every ten seconds look dead on a busy
-// machine.
-const speed = 40
-
 // Password is root's on every node.
 const Password = "s3cret-root"
 
 // New builds nodes pve1 to pveN, with two corosync links each, and the inventory that wants them as cluster "lab". change
 // may alter the spec; hosts that it adds and that run no Proxmox VE become plain hosts of the inventory.
+//
+// It must be called within synctest.Test. There time passes only while everything waits, so the lab and the module share
+// one clock, and a busy machine cannot run into a time limit.
 func New(t testing.TB, n int, change func(*lab.Spec)) *Target {
 	t.Helper()
-	spec := lab.Spec{Seed: 1, Speed: speed}
+	require.NotPanics(t, synctest.Wait, "a lab needs simulated time: wrap the test in synctest.Test")
+	spec := lab.Spec{Seed: 1}
 	for i := range n {
 		spec.Hosts = append(spec.Hosts, lab.HostSpec{
 			Name: fmt.Sprintf("pve%d", i+1), Address: fmt.Sprintf("192.0.2.%d", 11+i), PVE: "9.1.8", RootPassword: Password,
@@ -70,6 +72,13 @@ func New(t testing.TB, n int, change func(*lab.Spec)) *Target {
 		return target.Conns[host].Run(ctx, j.Command)
 	}
 	return target
+}
+
+// Step runs a named part of a test whose parts share a lab. Simulated time allows no subtests.
+func Step(t testing.TB, name string, do func()) {
+	t.Helper()
+	t.Log("step:", name)
+	do()
 }
 
 func siteOf(spec lab.Spec) (*inventory.Site, *inventory.Cluster) {
@@ -210,6 +219,9 @@ type conn struct {
 func (c conn) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
 	if cmd.Request != nil {
 		return api.RunPvesh(ctx, c.host, cmd, c.Run)
+	}
+	if !c.m.Up() {
+		return transport.Result{}, &transport.UnreachableError{Host: c.host, Phase: "connect", Cause: syscall.EHOSTUNREACH}
 	}
 	argv := cmd.Argv
 	if cmd.Script != "" {

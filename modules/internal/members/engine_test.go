@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -15,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/sshx"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
@@ -27,47 +28,48 @@ import (
 func TestCallsThroughTheEngineUnderSudo(t *testing.T) {
 	for _, way := range []string{"https", "pvesh"} {
 		t.Run(way, func(t *testing.T) {
-			l, err := lab.New(lab.Spec{Seed: 1, Speed: 200, Hosts: []lab.HostSpec{{
-				Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", Guests: []guest.Spec{{ID: 100, Running: true}},
-				Users: []lab.UserSpec{{Name: "ops", Sudo: "nopasswd"}},
-			}}})
-			require.NoError(t, err)
-			defer l.Close()
-			require.NoError(t, l.Start(t.Context()))
-			if way == "pvesh" {
-				_, err = l.AddFault(lab.Fault{Kind: "no-forwarding", Target: "pve1"})
+			synctest.Test(t, func(t *testing.T) {
+				l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{{
+					Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", Guests: []guest.Spec{{ID: 100, Running: true}},
+					Users: []lab.UserSpec{{Name: "ops", Sudo: "nopasswd"}},
+				}}})
 				require.NoError(t, err)
-			}
-
-			const password = "a long password"
-			var token struct{ Value string }
-			var failedTask error
-			user := api.Call{
-				Method: http.MethodPost, Path: "/access/users", Params: url.Values{"userid": {"ann@pve"}},
-				Secrets: map[string][]secret.String{"password": {secret.New(password)}},
-			}
-			apply := func(ctx context.Context, target module.Target) error {
-				require.NoError(t, Call(ctx, target, "pve1", user, nil))
-				failedTask = Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/nodes/pve1/qemu/100/status/start"}, nil)
-				return Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/access/users/ann@pve/token/ci", SecretAnswer: true}, &token)
-			}
-			events, slow := applyOnLab(t, l, func(ctx context.Context, target module.Target, _ struct{}) ([]module.Change, error) {
-				conn, err := target.Conn(ctx, "pve1")
-				require.NoError(t, err)
-				require.ErrorAs(t, api.Do(ctx, conn, user, nil), new(*transport.ReadOnlyError))
-				if err := api.Do(ctx, conn, api.Get("/access/users/ann@pve", nil), nil); !api.Says(err, "no such user") {
-					return nil, err
+				defer l.Close()
+				if way == "pvesh" {
+					_, err = l.AddFault(lab.Fault{Kind: "no-forwarding", Target: "pve1"})
+					require.NoError(t, err)
 				}
-				return []module.Change{{ID: "ann", Summary: "create ann", Apply: apply}}, nil
-			})
 
-			require.Equal(t, way == "pvesh", slow)
-			require.ErrorContains(t, failedTask, "the task failed: VM 100 already running")
-			require.Contains(t, events, "pvesh create /access/users --userid ann@pve")
-			require.NotEmpty(t, token.Value)
-			for _, hidden := range []string{password, token.Value, "PVE:root@pam"} {
-				require.NotContains(t, events, hidden)
-			}
+				const password = "a long password"
+				var token struct{ Value string }
+				var failedTask error
+				user := api.Call{
+					Method: http.MethodPost, Path: "/access/users", Params: url.Values{"userid": {"ann@pve"}},
+					Secrets: map[string][]secret.String{"password": {secret.New(password)}},
+				}
+				apply := func(ctx context.Context, target module.Target) error {
+					require.NoError(t, Call(ctx, target, "pve1", user, nil))
+					failedTask = Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/nodes/pve1/qemu/100/status/start"}, nil)
+					return Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/access/users/ann@pve/token/ci", SecretAnswer: true}, &token)
+				}
+				events, slow := applyOnLab(t, l, func(ctx context.Context, target module.Target, _ struct{}) ([]module.Change, error) {
+					conn, err := target.Conn(ctx, "pve1")
+					require.NoError(t, err)
+					require.ErrorAs(t, api.Do(ctx, conn, user, nil), new(*transport.ReadOnlyError))
+					if err := api.Do(ctx, conn, api.Get("/access/users/ann@pve", nil), nil); !api.Says(err, "no such user") {
+						return nil, err
+					}
+					return []module.Change{{ID: "ann", Summary: "create ann", Apply: apply}}, nil
+				})
+
+				require.Equal(t, way == "pvesh", slow)
+				require.ErrorContains(t, failedTask, "the task failed: VM 100 already running")
+				require.Contains(t, events, "pvesh create /access/users --userid ann@pve")
+				require.NotEmpty(t, token.Value)
+				for _, hidden := range []string{password, token.Value, "PVE:root@pam"} {
+					require.NotContains(t, events, hidden)
+				}
+			})
 		})
 	}
 }
@@ -75,12 +77,7 @@ func TestCallsThroughTheEngineUnderSudo(t *testing.T) {
 // applyOnLab applies one task over SSH, and returns its events and whether pvesh was needed.
 func applyOnLab(t *testing.T, l *lab.Lab, plan func(context.Context, module.Target, struct{}) ([]module.Change, error)) (events string, slow bool) {
 	t.Helper()
-	access, err := l.Access(t.TempDir())
-	require.NoError(t, err)
-	d := sshx.New(sshx.Config{
-		DialContext: l.Dial, ExtraIdentities: []string{access.IdentityFile}, ExtraKnownHosts: []string{access.KnownHosts},
-	})
-	defer d.Close()
+	d := labkit.SSH(t, l)
 	site := &inventory.Site{Hosts: []inventory.Host{{
 		Name: "pve1", Address: "192.0.2.11", SSH: inventory.SSH{User: "ops", Become: inventory.Become{Method: "sudo"}},
 	}}}
@@ -103,7 +100,7 @@ func applyOnLab(t *testing.T, l *lab.Lab, plan func(context.Context, module.Targ
 	defer func() { require.NoError(t, e.Close()) }()
 	p, problems := e.Plan(t.Context(), rb)
 	require.False(t, problems.HasErrors(), "%v", problems)
-	_, err = e.Apply(t.Context(), rb, p)
+	_, err := e.Apply(t.Context(), rb, p)
 	require.NoError(t, err)
 	return told.String(), slow
 }
