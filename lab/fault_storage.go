@@ -6,7 +6,7 @@ import (
 )
 
 // storagePhases are the points of pvesm, of replication and of backups at which a fault can strike.
-var storagePhases = []string{"storage:add", "storage:set", "replication:sync", "backup:run"}
+var storagePhases = []string{"storage:add", "storage:set", "storage:download", "replication:sync", "backup:run"}
 
 // exportTrouble is a fault of what a host exports; the value names the export.
 func exportTrouble(what string) func(context.Context, *Lab, *host, Fault) (func() error, error) {

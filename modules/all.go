@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/modules/network"
 	"github.com/pxrun/pxrun/modules/node"
 	"github.com/pxrun/pxrun/modules/notification"
+	"github.com/pxrun/pxrun/modules/provision"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/storage"
 	"github.com/pxrun/pxrun/modules/system"
@@ -25,7 +26,7 @@ import (
 // All returns every built-in module. An import writes objects in this order, so a kind follows those that it refers to.
 func All() []module.Module {
 	return slices.Concat(
-		access.All(), notification.All(), storage.All(), node.All(), certificate.All(),
+		access.All(), notification.All(), storage.All(), provision.All(), node.All(), certificate.All(),
 		apiobject.All(), ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(),
 		network.All(), scripts.All(), system.All(), upgrade.All(),
 	)

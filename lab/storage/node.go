@@ -79,6 +79,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 		m.Register(path, program)
 	}
 	n.addPaths()
+	n.addDownloads()
 	n.addReplicationPaths()
 	n.addBackupPaths()
 	n.addDatacenterPaths()

@@ -94,6 +94,9 @@ func (n *Node) itemsOf(v *vfs.View, s pvetool.Section, content string) ([]item, 
 		if e.Mode.IsDir() || strings.HasSuffix(e.Name, ".log") || strings.HasSuffix(e.Name, ".notes") || strings.HasSuffix(e.Name, ".protected") {
 			continue
 		}
+		if strings.HasPrefix(e.Name, ".") || !n.named(content, e.Name) {
+			continue
+		}
 		i := item{volid: s.ID + ":" + content + "/" + e.Name, format: extension(e.Name), content: content, size: e.Size, ctime: e.ModTime.Unix()}
 		if content == "backup" {
 			if !backupName.MatchString(e.Name) {

@@ -1,0 +1,244 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/sourcegraph/conc/iter"
+)
+
+//go:embed image.md
+var imageDoc string
+
+type imageOut struct {
+	Volume string `hcl:"volume" doc:"The file's volume ID, such as nas:import/debian.qcow2. It is known in the plan."`
+}
+
+func imageModule() module.Module {
+	outputs := func(_ module.Target, a imageArgs) imageOut {
+		f, _ := a.file() // Validate has passed
+		return imageOut{Volume: f.volume()}
+	}
+	return module.Define(module.Spec{
+		Name: "image", Summary: "Put a cloud image, ISO, container template or snippet on a storage", Doc: imageDoc,
+		Scope: module.PerCluster, ExplicitFacts: true,
+	}, module.Funcs[imageArgs, imageOut]{
+		Probes: func(t module.Target, _ imageArgs) []module.Probe {
+			list := members.Probes(t)
+			if len(list) > 0 {
+				list = append(list, module.Probe{Host: list[0].Host, Command: storage.Probe()})
+			}
+			return list
+		},
+		Plan:  planImage,
+		Known: outputs,
+		Read:  func(_ context.Context, t module.Target, a imageArgs) (imageOut, error) { return outputs(t, a), nil },
+	})
+}
+
+func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Change, error) {
+	f, err := a.file()
+	if err != nil {
+		return nil, err
+	}
+	view, err := members.Recent(ctx, t, "image "+f.volume())
+	if err != nil {
+		return nil, err
+	}
+	store, err := readImageStore(ctx, t, view, f.storage)
+	if err != nil {
+		return nil, err
+	}
+	absent := a.Ensure == "absent"
+	if absent && (!store.exists || store.root() == "") {
+		return nil, nil
+	}
+	if refusal := store.refuse(f); refusal != nil && !absent {
+		if slices.Contains(module.SituationOf(t).Deferred, "storage") {
+			return []module.Change{{
+				ID: "image/" + f.volume(), Host: view.Actors[0], Action: module.Create, Summary: "add " + f.volume(),
+				Intent: f.volume(), Predicted: "an earlier task may set up storage " + f.storage,
+			}}, nil
+		}
+		return nil, refusal
+	}
+	places, err := store.places(t, view, f)
+	if err != nil {
+		return nil, err
+	}
+	copies, err := readCopies(ctx, t, store, places)
+	if err != nil {
+		return nil, err
+	}
+	p := imagePlan{imageFile: f, reader: view.Actors[0], forecast: store.forecast, places: places, copies: copies}
+	if absent {
+		return p.remove(ctx, t)
+	}
+	origin, err := a.origin(t, f)
+	if err != nil {
+		return nil, err
+	}
+	return p.provide(ctx, t, origin)
+}
+
+// readCopies reads all places at once. A storage that an earlier task makes usable counts as empty.
+func readCopies(ctx context.Context, t module.Target, store imageStore, places []imagePlace) ([]imageCopy, error) {
+	copies, failures := make([]imageCopy, len(places)), make([]error, len(places))
+	if store.fresh && store.mountPoint() != "" {
+		return copies, nil
+	}
+	iter.Iterator[imagePlace]{MaxGoroutines: len(places)}.ForEachIdx(places, func(i int, p *imagePlace) {
+		copies[i], failures[i] = p.read(ctx, t)
+	})
+	var refusals module.Refusals
+	for i, err := range failures {
+		if p := places[i]; err != nil && store.forecast == "" {
+			refusals = append(refusals, &module.Refusal{
+				Host: p.node, Gate: "image " + p.volume(), Saw: fmt.Sprintf("storage %s cannot be read: %v", p.storage, err),
+				Want: "an active storage", Look: "pvesm status --storage " + p.storage, Fix: "repair the storage, or leave the node out with --limit",
+			})
+		}
+	}
+	if len(refusals) > 0 {
+		return nil, refusals
+	}
+	return copies, nil
+}
+
+// imagePlan is what was read about a file.
+type imagePlan struct {
+	imageFile
+	reader   string // a quorate node
+	forecast string
+	places   []imagePlace
+	copies   []imageCopy // by place
+}
+
+// change begins the change of a place.
+func (p imagePlan) change(at imagePlace, action module.Action, verb string) module.Change {
+	c := module.Change{
+		ID: "image/" + p.volume(), Host: at.node, Action: action, Summary: verb + " " + p.volume(), Group: "image",
+		Predicted: p.forecast, Intent: p.volume(),
+	}
+	if !at.shared {
+		c.ID, c.Summary = c.ID+"@"+at.node, c.Summary+" on "+at.node
+	}
+	return c
+}
+
+func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) ([]module.Change, error) {
+	var users []imageUser
+	if p.content == snippets && slices.ContainsFunc(p.copies, func(c imageCopy) bool { return c.exists && c.checksum != o.checksum }) {
+		var err error
+		if users, err = readImageUsers(ctx, t, p.reader, p.volume()); err != nil {
+			return nil, err
+		}
+	}
+	var changes []module.Change
+	for i, at := range p.places {
+		switch have := p.copies[i]; {
+		case have.checksum == o.checksum:
+		case p.content == snippets:
+			changes = append(changes, p.writeSnippet(at, have, o, renewedBy(at, users)))
+		default:
+			changes = append(changes, p.fetchImage(at, have, o))
+		}
+	}
+	if len(changes) > 0 && o.hidden {
+		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, with any password or token in it. "+
+			"Use one that expires, or download the file yourself and use source")
+	}
+	return changes, nil
+}
+
+func (p imagePlan) fetchImage(at imagePlace, have imageCopy, o imageOrigin) module.Change {
+	algorithm, _, _ := strings.Cut(o.checksum, ":")
+	// A file of unknown content may be the right one. That cannot be told of one that was unpacked.
+	verify := have.exists && !strings.HasPrefix(have.checksum, algorithm) && p.unpacker == ""
+	c := p.change(at, module.Create, "add")
+	switch {
+	case verify:
+		c = p.change(at, module.Update, "verify")
+		c.Summary += ", and replace it if its checksum differs"
+	case have.exists:
+		c = p.change(at, module.Update, "replace")
+	}
+	if have.exists {
+		c.Before = map[string]any{"checksum": cmp.Or(have.checksum, "(not known)")}
+	}
+	c.After = map[string]any{"checksum": o.checksum, "from": o.shown}
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if verify {
+			if same, err := at.adopt(ctx, t, o.checksum); same || err != nil {
+				return err
+			}
+		}
+		return at.fetch(ctx, t, o)
+	}
+	return c
+}
+
+func (p imagePlan) writeSnippet(at imagePlace, have imageCopy, o imageOrigin, renewed string) module.Change {
+	shown := func(text, checksum, hidden string) map[string]any {
+		switch {
+		case o.text.Sensitive():
+			text = hidden
+		case len(text) > shownLimit || !utf8.ValidString(text):
+			text = checksum
+		}
+		return map[string]any{"content": text}
+	}
+	c := p.change(at, module.Create, "add")
+	if have.exists {
+		c = p.change(at, module.Update, "replace")
+		c.Before = shown(have.text, have.checksum, "(another secret)")
+	}
+	c.After = shown(o.text.Reveal(), o.checksum, "(secret)")
+	if have.exists && renewed != "" {
+		c.Summary += "; at the next start, cloud-init sees a new instance and makes new SSH host keys on " + renewed
+		c.Risk, c.Facts = module.RiskDisruptive, []any{renewed}
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error { return at.write(ctx, t, o.text) }
+	return c
+}
+
+func (p imagePlan) remove(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if !slices.ContainsFunc(p.copies, func(c imageCopy) bool { return c.exists }) {
+		return nil, nil
+	}
+	users, err := readImageUsers(ctx, t, p.reader, p.volume())
+	if err != nil {
+		return nil, err
+	}
+	var using []string
+	for _, u := range users {
+		if u.plannedFor(t, module.Update) {
+			p.forecast = fmt.Sprintf("guest %d uses it, and is changed by an earlier task", u.id)
+		} else {
+			using = append(using, fmt.Sprintf("guest %d (%s)", u.id, u.key))
+		}
+	}
+	if len(using) > 0 {
+		return nil, &module.Refusal{
+			Gate: "remove " + p.volume(), Saw: "used by " + strings.Join(using, ", "), Want: "a file that no guest or snapshot names",
+			Look: "grep -rF " + p.volume() + " /etc/pve/nodes", Fix: "take it out of these guests and their snapshots first",
+		}
+	}
+	var changes []module.Change
+	for i, at := range p.places {
+		if p.copies[i].exists {
+			c := p.change(at, module.Delete, "remove")
+			c.Risk, c.Apply = module.RiskDestructive, at.delete
+			changes = append(changes, c)
+		}
+	}
+	return changes, nil
+}

@@ -1,0 +1,88 @@
+package provision
+
+import (
+	"crypto/sha256"
+	"crypto/sha512"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+const (
+	// snippetLimit is what Proxmox VE reads of a VM's snippets in all.
+	snippetLimit = 3 << 20
+	// slowToHash is the size from which a plan advises to state a source's checksum.
+	slowToHash = 64 << 20
+)
+
+// imageOrigin is where a file comes from.
+type imageOrigin struct {
+	url      *url.URL
+	source   string
+	text     secret.Text // of a snippet
+	checksum string      // ALGORITHM:HEX, in lower case
+	shown    string      // the URL without credentials, or the source's name
+	hidden   bool        // the URL may hold a password or a token
+}
+
+// origin reads what is local of the file's origin.
+func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
+	o := imageOrigin{url: a.address(), source: string(a.Source), text: a.Content, checksum: strings.ToLower(a.Checksum), shown: a.originName()}
+	if o.url != nil {
+		o.shown = (&url.URL{Scheme: o.url.Scheme, Host: o.url.Host, Path: o.url.Path}).String()
+		o.hidden = a.URL.Sensitive() || o.url.User != nil || o.url.RawQuery != ""
+		return o, nil
+	}
+	if o.source != "" {
+		if err := o.readSource(t, f); err != nil {
+			return o, fmt.Errorf("source: %w", err)
+		}
+	}
+	if f.content != snippets {
+		return o, nil
+	}
+	text := []byte(o.text.Reveal())
+	sum := fmt.Sprintf("sha256:%x", sha256.Sum256(text))
+	if o.checksum != "" && o.checksum != sum && o.checksum != fmt.Sprintf("sha512:%x", sha512.Sum512(text)) {
+		return o, fmt.Errorf("checksum: the snippet %s has another one; correct it, or leave it out", f.name)
+	}
+	o.checksum = sum
+	return o, nil
+}
+
+func (o *imageOrigin) readSource(t module.Target, f imageFile) error {
+	info, err := os.Stat(o.source)
+	switch {
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is not a regular file", o.source)
+	case f.content == snippets && info.Size() > snippetLimit:
+		return fmt.Errorf("%s is too large for a snippet: if it is an image, set name with the ending of its format", o.source)
+	case f.content == snippets:
+		text, err := os.ReadFile(o.source)
+		o.text = secret.Plain(string(text))
+		return err
+	case o.checksum != "":
+		return nil
+	}
+	file, err := os.Open(o.source)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // only read
+	sum := sha256.New()
+	if _, err := io.Copy(sum, file); err != nil {
+		return err
+	}
+	o.checksum = fmt.Sprintf("sha256:%x", sum.Sum(nil))
+	if info.Size() > slowToHash {
+		t.Warn("", fmt.Sprintf("every plan reads all of %s. To avoid that, set checksum = %q", o.shown, o.checksum))
+	}
+	return nil
+}

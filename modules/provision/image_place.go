@@ -1,0 +1,235 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// imageStore is a storage as it is after the earlier tasks.
+type imageStore struct {
+	config.Section
+	// exists and fresh say that it is there, and that an earlier task adds it.
+	exists, fresh bool
+	// forecast is why it may differ from what is read now.
+	forecast string
+}
+
+func readImageStore(ctx context.Context, t module.Target, view *members.View, id string) (imageStore, error) {
+	node := view.Actors[0]
+	site, err := module.Remember(t, node+" image storages", module.UntilWrite, func() (*storage.Site, error) {
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		return storage.Read(ctx, node, conn)
+	})
+	if err != nil {
+		return imageStore{}, err
+	}
+	if why := site.Missing("storages"); why != "" {
+		return imageStore{}, fmt.Errorf("%s: %s", node, why)
+	}
+	s := imageStore{forecast: view.Coming}
+	s.Section, s.exists = site.Storage(id)
+	values := map[string]string{}
+	maps.Copy(values, s.Values)
+	s.ID, s.Values = id, values
+	for _, p := range t.Planned() {
+		if p.ID == "storage/"+id || p.ID == p.Host+"/ceph-storage/"+id {
+			s.follow(p.Change)
+		}
+	}
+	return s, nil
+}
+
+// follow applies an earlier task's change of the storage.
+func (s *imageStore) follow(c module.Change) {
+	s.exists, s.fresh = c.Action != module.Delete, s.fresh || c.Action == module.Create
+	s.forecast = "an earlier task sets up storage " + s.ID
+	before, _ := c.Before.(map[string]any)
+	after, _ := c.After.(map[string]any)
+	for option := range before {
+		delete(s.Values, option)
+	}
+	for option, value := range after {
+		s.Values[option] = fmt.Sprint(value)
+	}
+	s.Type = cmp.Or(s.Values["type"], s.Type)
+}
+
+// mounted reports whether Proxmox VE mounts the storage itself.
+func (s imageStore) mounted() bool {
+	return slices.Contains([]string{"nfs", "cifs", "cephfs", "glusterfs"}, s.Type)
+}
+
+// root is the storage's folder; "" if it holds no files.
+func (s imageStore) root() string {
+	if s.mounted() {
+		return cmp.Or(s.Values["path"], "/mnt/pve/"+s.ID)
+	}
+	return s.Values["path"]
+}
+
+// mountPoint is what must be mounted for the folder to be the storage; "" if nothing.
+func (s imageStore) mountPoint() string {
+	switch at := s.Values["is_mountpoint"]; {
+	case path.IsAbs(at):
+		return at
+	case s.mounted() || config.Bool(at):
+		return s.root()
+	}
+	return ""
+}
+
+// refuse says why the storage cannot take a file; nil if it can.
+func (s imageStore) refuse(f imageFile) *module.Refusal {
+	r := &module.Refusal{Gate: "image " + f.volume(), Want: "an enabled storage for " + f.content, Look: "cat /etc/pve/storage.cfg"}
+	switch {
+	case !s.exists:
+		r.Saw, r.Fix = "there is no storage "+s.ID, "correct storage, or add it in an earlier task"
+	case s.root() == "":
+		r.Saw = fmt.Sprintf("storage %s is of type %s, which holds no files", s.ID, s.Type)
+		r.Fix = "name a storage of type dir, nfs, cifs or cephfs"
+	case config.Bool(s.Values["disable"]):
+		r.Saw, r.Fix = "storage "+s.ID+" is disabled", "enable it in an earlier task"
+	case storage.Rejects(s.Section, f.content):
+		held := storage.Content(s.Section)
+		r.Saw = fmt.Sprintf("storage %s holds only %s", s.ID, strings.Join(held, ", "))
+		held = append(slices.DeleteFunc(slices.Clone(held), func(c string) bool { return c == "none" }), f.content)
+		r.Fix = fmt.Sprintf(`in an earlier task "storage" %q, of type %s, write content = ["%s"]`, s.ID, s.Type, strings.Join(held, `", "`))
+	default:
+		return nil
+	}
+	return r
+}
+
+// imagePlace is a copy of a file: the one on a shared storage, or that of a node.
+type imagePlace struct {
+	imageFile
+	node, dir, mount string
+	shared           bool
+}
+
+// places are the copies that the task looks after.
+func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]imagePlace, error) {
+	folder := cmp.Or(config.ParseProperties(s.Values["content-dirs"], "")[f.content], f.folder)
+	p := imagePlace{imageFile: f, dir: path.Join(s.root(), folder), mount: s.mountPoint(), shared: storage.Shared(s.Section)}
+	allowed, hosts := storage.NodesOf(s.Section, view.Nodes), module.TaskHosts(t)
+	nodes := slices.DeleteFunc(slices.Clone(allowed), func(n string) bool { return !slices.Contains(hosts, n) || !t.Selected(n) })
+	if len(nodes) == 0 {
+		return nil, &module.Refusal{
+			Gate: "image " + f.volume(), Saw: fmt.Sprintf("storage %s is only on %s", s.ID, cmp.Or(strings.Join(allowed, ", "), "other nodes")),
+			Want: "a node of the task that has the storage", Look: "cat /etc/pve/storage.cfg", Fix: "add one of them to the task's hosts and to --limit",
+		}
+	}
+	if p.shared {
+		acting := slices.IndexFunc(nodes, func(n string) bool { return slices.Contains(view.Actors, n) })
+		nodes = nodes[max(acting, 0):][:1]
+	}
+	places := make([]imagePlace, len(nodes))
+	for i, node := range nodes {
+		p.node = node
+		places[i] = p
+	}
+	return places, nil
+}
+
+func (p imagePlace) path() string { return p.dir + "/" + p.name }
+
+// stamp is a hidden file with the line "CHECKSUM SIZE MTIME". It holds while the file has that size and time.
+func (p imagePlace) stamp() string { return p.dir + "/." + p.name + ".pxrun" }
+
+// imageCopy is what is at a place.
+type imageCopy struct {
+	exists bool
+	// checksum is that of a snippet, or what a valid stamp says; "" if it is not known.
+	checksum string
+	text     string // the beginning of a snippet
+}
+
+const (
+	imageReadSeconds = 10
+	// shownLimit is the size up to which a plan shows a snippet's text.
+	shownLimit = 32 << 10
+)
+
+var errNotMounted = errors.New("it is not mounted")
+
+// read looks at the place. As Proxmox VE does before any use, it lets the node mount the storage if it has not.
+func (p imagePlace) read(ctx context.Context, t module.Target) (imageCopy, error) {
+	have, err := p.look(ctx, t)
+	if !errors.Is(err, errNotMounted) {
+		return have, err
+	}
+	if err := storage.Active(ctx, p.storage, []string{p.node}, t.Conn)[p.node]; err != nil {
+		return have, fmt.Errorf("%w: %w", errNotMounted, err)
+	}
+	return p.look(ctx, t)
+}
+
+func (p imagePlace) look(ctx context.Context, t module.Target) (imageCopy, error) {
+	var reads []frame.Read
+	add := func(name string, argv ...string) {
+		reads = append(reads, frame.Read{Name: name, Seconds: imageReadSeconds, Command: shellescape.QuoteCommand(argv)})
+	}
+	add("mount", "mountpoint", "-q", cmp.Or(p.mount, "/"))
+	add("file", "stat", "-L", "-c", "%s %Y", p.path())
+	if p.content == snippets {
+		add("sum", "sha256sum", p.path())
+		add("text", "head", "-c", fmt.Sprint(shownLimit+1), p.path())
+	} else {
+		add("sum", "cat", p.stamp())
+	}
+	conn, err := t.Conn(ctx, p.node)
+	if err != nil {
+		return imageCopy{}, err
+	}
+	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: time.Minute})
+	if err != nil {
+		return imageCopy{}, err
+	}
+	answers, err := frame.Parse(r.Stdout)
+	if err != nil {
+		return imageCopy{}, err
+	}
+	return p.parse(answers)
+}
+
+func (p imagePlace) parse(answers map[string]frame.Answer) (imageCopy, error) {
+	switch mount := answers["mount"]; {
+	case mount.Hung():
+		return imageCopy{}, storage.ErrHangs
+	case mount.RC != 0:
+		return imageCopy{}, errNotMounted
+	}
+	stat, statWhy := answers["file"].Found()
+	sum, sumWhy := answers["sum"].Found()
+	if why := cmp.Or(statWhy, sumWhy); why != "" {
+		return imageCopy{}, errors.New(why)
+	}
+	have := imageCopy{exists: stat != nil}
+	checksum, rest, _ := strings.Cut(strings.TrimSpace(string(sum)), " ")
+	switch {
+	case !have.exists:
+	case p.content == snippets:
+		have.checksum, have.text = "sha256:"+checksum, string(answers["text"].Text)
+	case rest == strings.TrimSpace(string(stat)):
+		have.checksum = checksum
+	}
+	return have, nil
+}
