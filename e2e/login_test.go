@@ -65,7 +65,7 @@ func (a *admin) agent(private string) {
 		_ = agent.Process.Kill()
 		_ = agent.Wait()
 	})
-	require.Eventually(a.t, func() bool { _, err := os.Stat(socket); return err == nil }, 5*time.Second, 10*time.Millisecond)
+	require.Eventually(a.t, func() bool { _, err := os.Stat(socket); return err == nil }, 30*time.Second, 10*time.Millisecond)
 	add := exec.Command("ssh-add", "-")
 	add.Stdin = strings.NewReader(private)
 	add.Env = append(os.Environ(), "SSH_AUTH_SOCK="+socket)

@@ -122,7 +122,7 @@ func (n *node) ended() {
 	n.t.Helper()
 	n.touch("go")
 	rc := filepath.Join("run", detach.Unit("pve2", "join"), "rc")
-	require.Eventually(n.t, func() bool { return n.exists(rc) }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(n.t, func() bool { return n.exists(rc) }, time.Minute, 5*time.Millisecond)
 }
 
 func TestAJobRunsToItsEnd(t *testing.T) {

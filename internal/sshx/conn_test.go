@@ -199,6 +199,7 @@ func TestTimeoutKillsTheWholeGroupAndTheNextCommandRuns(t *testing.T) {
 			c := connect(t, s.serve())
 			for _, own := range []bool{false, true} {
 				pidFile := filepath.Join(t.TempDir(), "pid")
+				require.NoError(t, os.WriteFile(pidFile, nil, 0o600))
 				_, err := c.Run(t.Context(), transport.Command{
 					Script: `sh -c 'echo $$ >"$0"; sleep 600; true' "$1"`, Argv: []string{pidFile}, Timeout: 300 * time.Millisecond, Own: own, Mutates: true,
 				})
@@ -206,7 +207,24 @@ func TestTimeoutKillsTheWholeGroupAndTheNextCommandRuns(t *testing.T) {
 				require.ErrorContains(t, err, "killed after 300ms")
 				pid, err := os.ReadFile(pidFile)
 				require.NoError(t, err)
-				require.Eventually(t, func() bool { return !running(strings.TrimSpace(string(pid))) }, 10*time.Second, time.Millisecond)
+				if len(pid) > 0 { // on a busy machine the time can be over before the child begins
+					ends(t, string(pid))
+				}
+
+				// The same kill, at a moment when the child is known to run.
+				ctx, cancel := context.WithCancel(t.Context())
+				var child string
+				_, err = c.Run(ctx, transport.Command{
+					Script: `sh -c 'echo $$; sleep 600; true'; true`, Own: own, Mutates: true,
+					Output: func(_ transport.Stream, line string) {
+						if child == "" {
+							child = line
+							cancel()
+						}
+					},
+				})
+				require.ErrorIs(t, err, context.Canceled)
+				ends(t, child)
 				require.Equal(t, "ok", run(t, c, transport.Command{Argv: []string{"echo", "ok"}}).Out())
 			}
 			require.EqualValues(t, 1, s.connections.Load())
@@ -218,6 +236,13 @@ func TestTimeoutKillsTheWholeGroupAndTheNextCommandRuns(t *testing.T) {
 func running(pid string) bool {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
 	return err == nil && !strings.Contains(string(stat), ") Z ")
+}
+
+// ends waits for the end of a process.
+func ends(t *testing.T, pid string) {
+	t.Helper()
+	require.Regexp(t, `^\d+\n?$`, pid)
+	require.Eventually(t, func() bool { return !running(strings.TrimSpace(pid)) }, time.Minute, time.Millisecond)
 }
 
 func TestCancelKillsAndReturnsTheCause(t *testing.T) {

@@ -39,7 +39,11 @@ func TestUnreachableHostsAreExplained(t *testing.T) {
 	port := closed.Addr().(*net.TCPAddr).Port
 	require.NoError(t, closed.Close())
 	host := func(address string, port int) inventory.Host {
-		return inventory.Host{Name: "pve1", Address: address, SSH: inventory.SSH{Port: port, ConnectTimeout: 300 * time.Millisecond}}
+		return inventory.Host{Name: "pve1", Address: address, SSH: inventory.SSH{Port: port, ConnectTimeout: time.Minute}}
+	}
+	impatient := func(h inventory.Host) inventory.Host {
+		h.SSH.ConnectTimeout = 300 * time.Millisecond
+		return h
 	}
 	notSSH, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -74,10 +78,10 @@ func TestUnreachableHostsAreExplained(t *testing.T) {
 		phase, text string
 	}{
 		"refused":      {host("127.0.0.1", port), "connect", "connection refused"},
-		"no such name": {host("no-such-host.invalid", 22), "resolve", "no-such-host.invalid"},
+		"no such name": {impatient(host("no-such-host.invalid", 22)), "resolve", "no-such-host.invalid"},
 		"no SSH":       {host("127.0.0.1", at(notSSH)), "handshake", ""},
 		"hangs up":     {host("127.0.0.1", at(slam)), "handshake", "closed the connection before the key exchange"},
-		"says nothing": {host("127.0.0.1", at(mute)), "handshake", "no answer in time (300ms)"},
+		"says nothing": {impatient(host("127.0.0.1", at(mute))), "handshake", "no answer in time (300ms)"},
 		"no address":   {host("", 22), "configure", "no address"},
 		"bad become":   {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Become: inventory.Become{Method: "doas"}}}, "configure", `"doas"`},
 		"bad jump":     {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Jump: []string{"a@b:99999"}}}, "configure", "invalid port"},

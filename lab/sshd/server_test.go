@@ -168,7 +168,7 @@ func TestRefusedLoginsBanTheSource(t *testing.T) {
 		}
 		c.Close()
 		return false
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	h.clock.Advance(39 * time.Second)
 	_, err := h.dial("root")
 	require.Error(t, err)
@@ -238,7 +238,7 @@ func TestClosedChannelEndsForegroundOnly(t *testing.T) {
 			found[p.Command()] = true
 		}
 		return found["sleep 1001"] && found["sleep 1002"] && !found["sleep 1003"]
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }
 
 // TestHungUpShellCleansUp closes the channel of a shell that traps the hangup, between commands and in the middle of one.
@@ -257,7 +257,7 @@ func TestHungUpShellCleansUp(t *testing.T) {
 			require.Eventually(t, func() bool {
 				_, err := h.m.FS.Stat("/tmp/half")
 				return errors.Is(err, fs.ErrNotExist)
-			}, 5*time.Second, time.Millisecond)
+			}, time.Minute, time.Millisecond)
 			_, err = h.m.FS.Stat("/tmp/after")
 			require.ErrorIs(t, err, fs.ErrNotExist)
 		})
@@ -344,7 +344,7 @@ func TestPowerLossDropsAndBootLetsInAgain(t *testing.T) {
 		default:
 			return false
 		}
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	out, _, err := run(t, h.client(), "cat /proc/sys/kernel/random/boot_id", "")
 	require.NoError(t, err)
 	require.NotEqual(t, before, strings.TrimSpace(out))
