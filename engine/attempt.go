@@ -136,6 +136,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.owe(n, c, true)
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
+	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
+		return errors.Join(err, r.crossOff(context.WithoutCancel(ctx), []module.Change{c}))
+	}
 	return err
 }
 

@@ -56,3 +56,11 @@ func (u Undo) Describe() string {
 		return "to do: " + u.Summary
 	}
 }
+
+// RevertedError is the failure of a change that has nevertheless taken back all that its Undoes name.
+type RevertedError struct{ Cause error }
+
+func (e *RevertedError) Error() string { return e.Cause.Error() }
+
+// Unwrap gives the cause.
+func (e *RevertedError) Unwrap() error { return e.Cause }
