@@ -89,6 +89,7 @@ func New(spec Spec) (*Lab, error) {
 	l.ha = ha.New(l.world, l.guests)
 	l.guests.OnMoved(l.storage.GuestMoved)
 	l.guests.StorageUsable(l.storage.Usable)
+	l.guests.KeepImages(l.storage)
 	l.guests.AddResources(l.storage.Resources)
 	l.guests.Systems(l.net.Find)
 	if err := l.makeKey(); err != nil {

@@ -79,7 +79,9 @@ func (h *Host) Remove(id int) error {
 
 // addToPool enters a guest in a resource pool, which is made if there is none.
 func (a *actor) addToPool(pool string, id int) error {
-	const file = "/etc/pve/user.cfg"
+	const file = userFile
+	a.w.pools.Lock()
+	defer a.w.pools.Unlock()
 	text, _ := a.view.ReadFile(file) // none is an empty one
 	lines := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "pool:"+pool+":") })

@@ -2,12 +2,13 @@ package guest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"strconv"
+	"maps"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -19,23 +20,13 @@ func (h *Host) addPaths() {
 	}
 	for _, k := range []*kind{vm, ct} {
 		handle("get", "/"+k.api, map[string]pvetool.Option{"full": flag}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiList(r, k), nil })
-		handle("get", "/"+k.api+"/{vmid}/config", map[string]pvetool.Option{"current": flag}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiConfig(r, k) })
 		handle("get", "/"+k.api+"/{vmid}/status/current", nil, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiStatus(r, k) })
 		handle("get", "/"+k.api+"/{vmid}/feature", map[string]pvetool.Option{"feature": text}, func(_ context.Context, r pvetool.Request) (any, error) { return h.apiFeature(r, k) })
 		if k == vm || h.node.Release().Major() >= 9 { // containers have it since 9
 			handle("get", "/"+k.api+"/{vmid}/migrate", map[string]pvetool.Option{"target": text}, func(_ context.Context, r pvetool.Request) (any, error) { return h.preconditions(r, k) })
 		}
-		options := map[string]pvetool.Option{"target": text}
-		for name, o := range map[*kind]map[string]pvetool.Option{vm: vmMigrateOptions, ct: ctMigrateOptions}[k] {
-			options[name] = o
-		}
-		h.create(k, "/migrate", options, []string{"target"}, func(ctx context.Context, c *call) int {
-			c.args = []string{c.o.Values["target"]}
-			return migrate(ctx, c)
-		})
-		h.create(k, "/status/start", nil, nil, start)
-		h.create(k, "/status/stop", map[string]pvetool.Option{"timeout": num, "skiplock": flag}, nil, stop)
-		h.create(k, "/status/shutdown", map[string]pvetool.Option{"timeout": num, "forceStop": flag}, nil, shutdown)
+		h.addCommands(k)
+		h.addReads(k)
 	}
 	handle("create", "/startall", map[string]pvetool.Option{"force": flag, "vms": text}, h.apiStartAll)
 	handle("create", "/stopall", map[string]pvetool.Option{"timeout": num, "force-stop": flag, "max-workers": num, "vms": text}, h.apiStopAll)
@@ -74,39 +65,95 @@ func (h *Host) proxied(verb string, do func(ctx context.Context, r pvetool.Reque
 	}
 }
 
-// create adds a path that starts a task: its log comes first, then its id; the exit status is 0 whatever happened.
-func (h *Host) create(k *kind, path string, options map[string]pvetool.Option, required []string, do func(ctx context.Context, c *call) int) {
-	h.node.API().Handle(pvetool.Route{
-		Verb: "create", Path: "/nodes/{node}/" + k.api + "/{vmid}" + path, Options: options, Required: required,
-		Do: h.proxied("create", func(ctx context.Context, r pvetool.Request) (any, error) {
-			id, err := parseID(r.Path["vmid"])
-			if err != nil {
-				return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"vmid: " + err.Error()}}
+// commandRoutes are the paths that do what a subcommand does. The words after a command's ID are required parameters.
+var commandRoutes = sync.OnceValue(func() map[*kind][]commandRoute {
+	routes := map[*kind][]commandRoute{}
+	for k, table := range commandTables() {
+		add := func(verb, path string, cmd command) {
+			r := commandRoute{cmd: cmd, Route: pvetool.Route{Verb: verb, Path: "/" + k.api + path, Options: options{}, Required: cmd.positional[1:]}}
+			if path == "" {
+				r.Required = cmd.positional
 			}
-			p := *r.Proc
-			var errs bytes.Buffer
-			p.Stderr = &errs
-			c := &call{actor: h.byProgram(&p), k: k, id: id, o: r.Options, p: &p}
-			code := do(ctx, c)
-			if c.upid == "" && code != 0 {
-				return nil, refusalIn(errs.String())
+			maps.Copy(r.Options, cmd.options)
+			for _, name := range r.Required {
+				r.Options[name] = text
 			}
-			if ctx.Err() != nil || code == pvetool.ExitKilled {
-				return nil, pvetool.ErrKilled
-			}
-			_, _ = io.WriteString(r.Proc.Stderr, errs.String())
-			return c.upid, nil
-		}),
-	})
+			routes[k] = append(routes[k], r)
+		}
+		add("create", "", table["create"])
+		add("delete", "/{vmid}", table["destroy"])
+		add("set", "/{vmid}/config", table["set"])
+		add("set", "/{vmid}/resize", table["resize"])
+		for _, name := range []string{"migrate", "clone", "template", "status/start", "status/stop", "status/shutdown", "status/reboot"} {
+			add("create", "/{vmid}/"+name, table[strings.TrimPrefix(name, "status/")])
+		}
+		if k == vm {
+			add("create", "/{vmid}/config", command{positional: []string{"vmid"}, options: table["set"].options, do: setInTask})
+			add("set", "/{vmid}/unlink", table["unlink"])
+			add("set", "/{vmid}/cloudinit", table["cloudinit update"])
+		}
+	}
+	return routes
+})
+
+type commandRoute struct {
+	pvetool.Route
+	cmd command
 }
 
-// refusalIn is the error that a command has printed. One of parameters loses its last line, the command's synopsis.
-func refusalIn(printed string) error {
-	lines := strings.Split(strings.TrimSpace(printed), "\n")
-	if head, ok := strings.CutPrefix(lines[0], "400 "); ok && len(lines) > 1 {
-		return &pvetool.ParamError{Head: head, Lines: lines[1 : len(lines)-1]}
+// addCommands adds them. A task's log comes first, then its ID; the exit status is 0 whatever happened in it.
+func (h *Host) addCommands(k *kind) {
+	for _, route := range commandRoutes()[k] {
+		route.Do = func(ctx context.Context, r pvetool.Request) (any, error) {
+			id, err := parseID(cmp.Or(r.Path["vmid"], r.Options.Values["vmid"]))
+			if err != nil {
+				return nil, invalid("vmid", err.Error())
+			}
+			c := &call{actor: h.byProgram(r.Proc), k: k, id: id, o: r.Options, p: r.Proc}
+			for _, name := range route.cmd.positional[1:] {
+				c.args = append(c.args, r.Options.Values[name])
+			}
+			if code := route.cmd.do(ctx, c); ctx.Err() != nil || code == pvetool.ExitKilled {
+				return nil, pvetool.ErrKilled
+			}
+			if c.upid == "" {
+				return nil, c.refusal
+			}
+			return c.upid, nil
+		}
+		h.HandleOnNode(route.Route)
 	}
-	return fmt.Errorf("%s", printed)
+}
+
+// addReads adds the paths that answer from a guest's config.
+func (h *Host) addReads(k *kind) {
+	add := func(verb, path string, known options, answer func(id int, conf *Config, o pvetool.Options) (any, error)) {
+		h.HandleOnNode(pvetool.Route{Verb: verb, Path: "/" + k.api + "/{vmid}/" + path, Options: known, Do: func(_ context.Context, r pvetool.Request) (any, error) {
+			id, conf, err := h.guestOf(r, k)
+			if err != nil {
+				return nil, err
+			}
+			return answer(id, conf, r.Options)
+		}})
+	}
+	add("get", "config", options{"current": flag}, func(_ int, conf *Config, o pvetool.Options) (any, error) { return conf.object(k, o.Is("current")), nil })
+	add("get", "pending", nil, func(_ int, conf *Config, _ pvetool.Options) (any, error) { return conf.pendingRows(k), nil })
+	if k == ct {
+		add("get", "interfaces", nil, func(id int, conf *Config, _ pvetool.Options) (rows any, _ error) {
+			if h.runs(id) {
+				rows = h.interfaces(ct, id, conf)
+			}
+			return rows, nil
+		})
+		return
+	}
+	add("get", "cloudinit", nil, func(_ int, conf *Config, _ pvetool.Options) (any, error) { return conf.cloudRows(), nil })
+	add("create", "agent/ping", nil, func(id int, conf *Config, _ pvetool.Options) (any, error) {
+		return pvetool.Object{"result": pvetool.Object{}}, h.agentAnswers(id, conf)
+	})
+	add("get", "agent/network-get-interfaces", nil, func(id int, conf *Config, _ pvetool.Options) (any, error) {
+		return pvetool.Object{"result": h.interfaces(vm, id, conf)}, h.agentAnswers(id, conf)
+	})
 }
 
 func (h *Host) apiList(r pvetool.Request, k *kind) any {
@@ -144,24 +191,15 @@ func (h *Host) apiStatus(r pvetool.Request, k *kind) (any, error) {
 	return o, nil
 }
 
-func (h *Host) apiConfig(r pvetool.Request, k *kind) (any, error) {
-	_, conf, err := h.guestOf(r, k)
-	if err != nil {
-		return nil, err
+// object is a config as the API gives it.
+func (c *Config) object(k *kind, current bool) pvetool.Object {
+	values := c.merged()
+	if current {
+		values = c.Values
 	}
-	values := conf.merged()
-	if r.Options.Is("current") {
-		values = conf.Values
+	o := k.shown(values)
+	if o["digest"] = c.digest(); len(c.Description) > 0 {
+		o["description"] = c.description(k)
 	}
-	o := pvetool.Object{"digest": conf.digest()}
-	if len(conf.Description) > 0 {
-		o["description"] = pvetool.DecodeText(strings.Join(conf.Description, "\n"))
-	}
-	for key, value := range values {
-		o[key] = value
-		if n, err := strconv.Atoi(value); err == nil && key != "name" && key != "tags" {
-			o[key] = n
-		}
-	}
-	return o, nil
+	return o
 }

@@ -19,6 +19,8 @@ type Config struct {
 	// Snapshots are the sections of snapshots by name, Special further sections that are kept as they are.
 	Snapshots map[string]map[string]string
 	Special   map[string]string
+
+	file string // as it was loaded
 }
 
 func newConfig() *Config {
@@ -69,11 +71,13 @@ func ParseConfig(text string) *Config {
 		if !ok || key == "" {
 			continue
 		}
-		into[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		if into[strings.TrimSpace(key)] = strings.TrimSpace(value); line == "boot:  " {
+			into[key] = " " // an empty boot order
+		}
 	}
 	if gone, ok := c.Pending["delete"]; ok {
 		delete(c.Pending, "delete")
-		c.Deleted = strings.FieldsFunc(gone, func(r rune) bool { return r == ',' || r == ' ' || r == ';' })
+		c.Deleted = splitList(gone)
 	}
 	return c
 }
@@ -127,15 +131,10 @@ func (c *Config) String() string {
 func (c *Config) merged() map[string]string {
 	out := maps.Clone(c.Values)
 	for _, key := range c.Deleted {
-		delete(out, key)
+		delete(out, strings.TrimPrefix(key, "!"))
 	}
 	maps.Copy(out, c.Pending)
 	return out
-}
-
-// applyPending makes pending changes current, as a start does.
-func (c *Config) applyPending() {
-	c.Values, c.Pending, c.Deleted = c.merged(), map[string]string{}, nil
 }
 
 func (c *Config) is(key string) bool { return c.Values[key] == "1" }
@@ -195,6 +194,14 @@ func (k *kind) nameOf(c *Config, id int) string {
 		return fmt.Sprintf("VM %d", id)
 	}
 	return fmt.Sprintf("CT%d", id)
+}
+
+// lockPath is the file whose lock guards a guest's config.
+func (k *kind) lockPath(id int) string {
+	if k == ct {
+		return fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", id)
+	}
+	return fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", id)
 }
 
 // file is the path of a guest's config, as messages have it.

@@ -75,13 +75,13 @@ func stop(ctx context.Context, c *call) int {
 			return c.fail(fmt.Errorf("CT %d not running", c.id))
 		}
 	}
-	return c.task(ctx, c.k.task+"stop", func(ctx context.Context, _ func(string)) error {
+	return c.task(ctx, c.k.task+"stop", func(ctx context.Context, say func(string)) error {
 		if conf != nil && !c.o.Is("skiplock") {
 			if err := locked(c.k, conf); err != nil {
 				return err
 			}
 		}
-		return c.halt(ctx, c.k, c.id, 0, true)
+		return c.powerDown(ctx, c.k, c.id, 0, true, say)
 	})
 }
 
@@ -109,9 +109,42 @@ func shutdown(ctx context.Context, c *call) int {
 	})
 }
 
-// powerDown is halt with the second wait that a container gets.
+// reboot is qm reboot and pct reboot: a shutdown and a start, which applies what is pending.
+func reboot(ctx context.Context, c *call) int {
+	conf, err := c.load(c.k, c.id)
+	if err == nil && !c.runs(c.id) {
+		err = fmt.Errorf("%s %d not running", c.k.noun, c.id)
+	}
+	if err != nil {
+		return c.fail(err)
+	}
+	timeout := cmp.Or(time.Duration(c.o.Int("timeout"))*time.Second, c.k.defaultShutdown(conf))
+	return c.task(ctx, c.k.task+"reboot", func(ctx context.Context, say func(string)) error {
+		if err := locked(c.k, conf); err != nil {
+			return err
+		}
+		if err := c.powerDown(ctx, c.k, c.id, timeout, false, say); err != nil {
+			return err
+		}
+		if c.k == ct {
+			return c.launch(ctx, ct, c.id, startOptions{}, say)
+		}
+		// qmeventd starts a VM again, after this task has ended.
+		c.m.Work([]string{"/usr/sbin/qm", "cleanup", strconv.Itoa(c.id)}, func(ctx context.Context) {
+			_ = c.byDaemon(ctx).startInTask(ctx, vm, c.id) // its task has the error
+		})
+		return nil
+	})
+}
+
+// powerDown is halt with the second wait that a container gets. A VM that is down takes its pending changes.
 func (a *actor) powerDown(ctx context.Context, k *kind, id int, timeout time.Duration, force bool, say func(string)) error {
 	err := a.halt(ctx, k, id, timeout, force)
+	if err == nil && k == vm {
+		if conf, gone := a.load(k, id); gone == nil && a.node.Writable() {
+			return a.applyPending(ctx, k, id, conf, say)
+		}
+	}
 	if !errors.Is(err, errStillRuns) {
 		return err
 	}
@@ -148,10 +181,7 @@ func (h *Host) startAll(ctx context.Context, force bool, only map[int]bool) {
 				continue
 			}
 			say(fmt.Sprintf("Starting %s %d", k.noun, id))
-			_, err = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: k.task + "start", ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
-				return a.launch(ctx, k, id, startOptions{}, say)
-			}))
-			if err != nil {
+			if err := a.startInTask(ctx, k, id); err != nil {
 				say(fmt.Sprintf("Starting %s %d failed: %s", k.noun, id, err))
 			}
 			if ctx.Err() != nil {

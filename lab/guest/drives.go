@@ -39,7 +39,7 @@ var (
 	mountKey = regexp.MustCompile(`^rootfs$|^mp\d+$`)
 	spareKey = regexp.MustCompile(`^unused\d+$`)
 	// volumeName takes the owner's id out of a volume's name, with the image that a clone is based on.
-	volumeName = regexp.MustCompile(`^(?:\d+/)?(?:(base-\d+-[^/]+)/)?(?:\d+/)?((?:vm|base|subvol|basevol)-(\d+)-[^/]+)$`)
+	volumeName = regexp.MustCompile(`^(?:\d+/)?(?:(base(?:vol)?-\d+-[^/]+)/)?(?:\d+/)?((?:vm|base|subvol|basevol)-(\d+)-[^/]+)$`)
 )
 
 // drivesOf lists what a section of a config stores data on, by key.
@@ -109,13 +109,10 @@ func formatSize(n int64) string {
 
 // with is the drive's value in a config with another volume.
 func (d drive) with(file string) string {
-	parts := []string{file}
-	for _, key := range slices.Sorted(maps.Keys(d.opts)) {
-		if key != "" && key != "file" && key != "volume" {
-			parts = append(parts, key+"="+d.opts[key])
-		}
+	if path, ok := d.opts["mp"]; ok {
+		file += ",mp=" + path
 	}
-	return strings.Join(parts, ",")
+	return printProperties(file, d.opts, "file", "volume", "mp")
 }
 
 // storage is an entry of storage.cfg.
@@ -144,15 +141,12 @@ func parseStorages(text string) map[string]*storage {
 		one.chained = s.Values["snapshot-as-volume-chain"] == "1"
 		disable, ok := s.Values["disable"]
 		one.disabled = ok && disable != "0"
-		split := func(text string) []string {
-			return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == ';' })
-		}
 		if nodes, ok := s.Values["nodes"]; ok {
-			one.nodes = split(nodes)
+			one.nodes = splitList(nodes)
 		}
 		one.content = []string{"images", "rootdir"}
 		if content, ok := s.Values["content"]; ok {
-			one.content = split(content)
+			one.content = splitList(content)
 		}
 		out[s.ID] = one
 	}
@@ -166,6 +160,8 @@ func parseStorages(text string) map[string]*storage {
 func (s *storage) on(node string) bool {
 	return !s.disabled && (s.nodes == nil || slices.Contains(s.nodes, node))
 }
+
+func (s *storage) holds(content string) bool { return slices.Contains(s.content, content) }
 
 // check is Proxmox's check of a storage on a node: its refusal, or nil.
 func checkStorage(all map[string]*storage, id, node string) error {

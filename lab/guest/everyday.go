@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +13,8 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// everydayCommands are the subcommands that users' scripts call and pxrun itself does not.
+// everydayCommands are the subcommands for snapshots, templates, clones and the agent.
 func (k *kind) everydayCommands() map[string]command {
-	type options = map[string]pvetool.Option
 	named := []string{"vmid", "snapname"}
 	table := map[string]command{
 		"snapshot":     {positional: named, options: options{"description": text}, do: takeSnapshot},
@@ -22,9 +22,9 @@ func (k *kind) everydayCommands() map[string]command {
 		"rollback":     {positional: named, options: options{"start": flag}, do: rollback},
 		"listsnapshot": {positional: []string{"vmid"}, options: options{}, do: listSnapshots},
 		"template":     {positional: []string{"vmid"}, options: options{}, do: makeTemplate},
-		"resize":       {positional: []string{"vmid", "disk", "size"}, options: options{}, do: resize},
+		"resize":       {positional: []string{"vmid", "disk", "size"}, options: declare("digest skiplock:b"), do: resize},
 		"clone": {positional: []string{"vmid", "newid"}, do: clone, options: options{
-			k.nameKey: text, "description": text, "full": flag, "storage": text, "target": text, "snapname": text, "pool": text, "bwlimit": num,
+			k.nameKey: k.schema()[k.nameKey], "description": text, "full": flag, "storage": text, "target": text, "snapname": text, "pool": text, "bwlimit": num,
 		}},
 	}
 	if k == vm {
@@ -51,6 +51,9 @@ func resize(ctx context.Context, c *call) int {
 		return c.fail(pvetool.Invalid("size", "value does not match the regex pattern"))
 	}
 	return c.taskWithoutStatus(ctx, "resize", func(conf *Config) error {
+		if digest := c.o.Values["digest"]; digest != "" && digest != conf.digest() {
+			return errors.New("checksum mismatch (file change by other user?)")
+		}
 		drives := c.k.drivesOf(conf.Values)
 		i := slices.IndexFunc(drives, func(d drive) bool { return d.key == key && !d.unused })
 		if i < 0 {
@@ -70,7 +73,7 @@ func resize(ctx context.Context, c *call) int {
 		}
 		d.opts["size"] = formatSize(size)
 		conf.Values[key] = d.with(d.file)
-		return nil
+		return c.w.images.SetImage(ctx, c.node, d.file, c.id, size)
 	})
 }
 
@@ -80,14 +83,20 @@ func agentCommand(_ context.Context, c *call) int {
 	if err != nil {
 		return c.fail(err)
 	}
-	m, err := c.agent(conf)
-	if err != nil {
+	if err := c.agentAnswers(c.id, conf); err != nil {
 		return c.fail(err)
 	}
 	switch c.args[0] {
 	case "ping":
 	case "get-host-name":
-		c.p.Printf("{\n   \"host-name\" : %q\n}\n", m.Name())
+		name := vm.nameOf(conf, c.id)
+		if m := c.w.inside(c.id); m != nil {
+			name = m.Name()
+		}
+		c.p.Printf("{\n   \"host-name\" : %q\n}\n", name)
+	case "network-get-interfaces":
+		printed, _ := json.MarshalIndent(c.interfaces(vm, c.id, conf), "", "   ") // texts and numbers have a form in JSON
+		c.p.Printf("%s\n", printed)
 	default:
 		return c.fail(fmt.Errorf("the agent's command %s is not simulated", c.args[0]))
 	}

@@ -17,7 +17,7 @@ func TestConfigsComeBackAsTheyWere(t *testing.T) {
 	c := guest.ParseConfig(text)
 	require.Equal(t, []string{"serial0", "usb0"}, c.Deleted)
 	require.Equal(t, "64", c.Snapshots["before"]["memory"])
-	require.Equal(t, strings.Replace(text, "boot:  ", "boot: ", 1), c.String())
+	require.Equal(t, text, c.String())
 }
 
 func TestSpecsAsPeopleWriteThem(t *testing.T) {

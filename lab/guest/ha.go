@@ -51,7 +51,11 @@ func (w *World) Start(ctx context.Context, node, sid string) error {
 	if err != nil || a.runs(id) {
 		return err
 	}
-	_, err = a.node.Tasks().Background(ctx, &pvetool.Task{Kind: k.task + "start", ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
+	return a.startInTask(ctx, k, id)
+}
+
+func (a *actor) startInTask(ctx context.Context, k *kind, id int) error {
+	_, err := a.node.Tasks().Background(ctx, &pvetool.Task{Kind: k.task + "start", ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
 		return a.launch(ctx, k, id, startOptions{}, say)
 	}))
 	return err

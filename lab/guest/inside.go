@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -96,15 +97,11 @@ func has(ctx context.Context, m *machine.Machine, name string) bool {
 
 // agent returns the system that answers as a machine's guest agent.
 func (c *call) agent(conf *Config) (*machine.Machine, error) {
-	enabled := strings.TrimPrefix(strings.Split(conf.Values["agent"], ",")[0], "enabled=")
-	m := c.w.inside(c.id)
-	switch {
-	case !slices.Contains([]string{"1", "on", "yes", "true"}, enabled):
-		return nil, fmt.Errorf("No QEMU guest agent configured") //nolint:revive,staticcheck // Proxmox's words
-	case !c.runs(c.id):
-		return nil, fmt.Errorf("VM %d is not running", c.id)
-	case m == nil:
-		return nil, fmt.Errorf("QEMU guest agent is not running")
+	if err := c.agentAnswers(c.id, conf); err != nil {
+		return nil, err
 	}
-	return m, nil
+	if m := c.w.inside(c.id); m != nil {
+		return m, nil
+	}
+	return nil, errors.New("programs in a guest without a host of the lab inside are not simulated")
 }

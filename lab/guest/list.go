@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -119,8 +118,11 @@ func showConfig(_ context.Context, c *call) int {
 			return c.fail(fmt.Errorf("snapshot '%s' does not exist", name))
 		}
 	}
-	if len(conf.Description) > 0 {
-		c.p.Printf("description: %s\n", strings.Join(conf.Description, "%0A"))
+	if len(conf.Description) > 0 && c.o.Values["snapshot"] == "" {
+		values["description"] = pvetool.EncodeText(conf.description(c.k))
+	}
+	if values["cipassword"] != "" {
+		values["cipassword"] = hiddenPassword
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		c.p.Printf("%s: %s\n", key, values[key])
@@ -134,22 +136,15 @@ func pending(_ context.Context, c *call) int {
 	if err != nil {
 		return c.fail(err)
 	}
-	keys := map[string]bool{}
-	for _, set := range []map[string]string{conf.Values, conf.Pending} {
-		for key := range set {
-			keys[key] = true
+	for _, row := range conf.pendingRows(c.k) {
+		if row["key"] == "digest" {
+			continue
 		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		now, ok := conf.Values[key]
-		if ok {
-			c.p.Printf("cur %s: %s\n", key, now)
+		if now, ok := row["value"]; ok {
+			c.p.Printf("%s %s: %v\n", map[bool]string{true: "cur", false: "del"}[row["delete"] == nil], row["key"], now)
 		}
-		if next, ok := conf.Pending[key]; ok {
-			c.p.Printf("new %s: %s\n", key, next)
-		}
-		if slices.Contains(conf.Deleted, key) {
-			c.p.Printf("del %s: %s\n", key, now)
+		if next, ok := row["pending"]; ok {
+			c.p.Printf("new %s: %v\n", row["key"], next)
 		}
 	}
 	return 0

@@ -54,7 +54,7 @@ func migrate(ctx context.Context, c *call) int {
 	var param *pvetool.ParamError
 	switch {
 	case errors.As(err, &param):
-		pvetool.Usage(c.p, param, c.k.tool()+" migrate <vmid> <target> [OPTIONS]")
+		c.fail(param)
 		return pvetool.ExitNoEntry
 	case err != nil:
 		return c.fail(err)
@@ -381,6 +381,11 @@ func (m *migration) reassign(ctx context.Context) error {
 	}
 	if err := m.view.Rename(configPath(m.k, m.name, m.id), configPath(m.k, m.target, m.id)); err != nil {
 		return fmt.Errorf("Failed to move config to node '%s' - rename failed: %s", m.target, machine.Reason(err)) //nolint:staticcheck // Proxmox's words
+	}
+	for _, v := range m.volumes {
+		if !v.synced {
+			m.carry(ctx, v.id, v.to)
+		}
 	}
 	m.w.mu.Lock()
 	moved := m.w.moved

@@ -102,13 +102,8 @@ func (c *call) relocate(ctx context.Context, d drive, to string, say func(string
 	}
 	say(fmt.Sprintf("create full clone of drive %s (%s)", d.key, d.file))
 	at := c.storages()[to]
-	c.w.mu.Lock()
-	usable := c.w.usable
-	c.w.mu.Unlock()
-	if usable != nil {
-		if err := usable(ctx, c.node, to); err != nil {
-			return err
-		}
+	if err := c.reach(ctx, c.storages(), to); err != nil {
+		return err
 	}
 	live := c.runs(c.id)
 	if live {
@@ -121,12 +116,13 @@ func (c *call) relocate(ctx context.Context, d drive, to string, say func(string
 		return err
 	}
 	return c.change(ctx, c.k, c.id, func(conf *Config) error {
-		volume := at.newVolume(c.k, c.id, c.o.Values["format"], conf.names(c.k))
-		conf.Values[d.key] = d.with(volume)
-		if !c.o.Is("delete") || conf.inSnapshot(c.k, d.file) {
-			conf.Values[conf.freeKey("unused")] = d.file
+		e := c.editing(c.k, c.id, conf, say)
+		volume, err := e.allocate(ctx, at, c.o.Values["format"], d.size(), func(free string) string { return free })
+		if err == nil {
+			err = e.detach(ctx, d.key, conf.Values[d.key], c.o.Is("delete"))
 		}
-		return nil
+		conf.Values[d.key] = d.with(volume)
+		return err
 	})
 }
 

@@ -1,7 +1,15 @@
 package guest
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -13,7 +21,7 @@ func storedTags(given string, style map[string]string) string {
 		given = strings.ToLower(given)
 	}
 	var tags []string
-	for tag := range strings.FieldsFuncSeq(given, func(r rune) bool { return strings.ContainsRune(",; ", r) }) {
+	for _, tag := range splitList(given) {
 		if !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
@@ -40,4 +48,130 @@ func bytesAsCharacters(output string) string {
 		characters[i] = rune(output[i])
 	}
 	return string(characters)
+}
+
+// givenOptions are the options of a config among a call's parameters, as they are stored.
+func (c *call) givenOptions() (map[string]string, error) {
+	values := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(c.o.Values)) {
+		if _, isOption := c.k.schema()[key]; isOption {
+			values[key] = c.stored(key, c.o.Values[key])
+		}
+	}
+	if disc, ok := values["cdrom"]; ok {
+		values["ide2"] = strings.TrimSuffix(disc, ",media=cdrom") + ",media=cdrom"
+		delete(values, "cdrom")
+	}
+	for line := range strings.Lines(pvetool.DecodeText(values["sshkeys"])) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' && !publicKey.MatchString(line) {
+			return values, errors.New("SSH public key validation error")
+		}
+	}
+	return values, nil
+}
+
+var (
+	publicKey    = regexp.MustCompile(`(ssh|ecdsa|sk)-\S+ +AAAA`)
+	passwordHash = regexp.MustCompile(`^\$([156]|2[ay])(\$.+){2}`)
+)
+
+func (c *call) stored(key, value string) string {
+	switch {
+	case c.k.schema()[key].Kind == pvetool.Int:
+		return strconv.Itoa(integer(value))
+	case key == "tags":
+		return storedTags(value, c.datacenter("tag-style"))
+	case key == "cipassword" && !passwordHash.MatchString(value):
+		salt := c.newUUID()[:8]
+		sum := sha256.Sum256([]byte(salt + value))
+		return "$5$" + salt + "$" + base64.RawStdEncoding.EncodeToString(sum[:])
+	case key == "vmgenid" && value == "1":
+		return c.newUUID()
+	case family(key) == "net":
+		return c.storedNIC(c.k, value)
+	case c.k == ct && (key == "nameserver" || key == "searchdomain"):
+		return strings.Join(splitList(value), " ")
+	}
+	return value
+}
+
+// storedNIC is a network card in its normal form. One without a MAC address gets a new one.
+func (a *actor) storedNIC(k *kind, value string) string {
+	opts := properties(value)
+	if k == ct {
+		if opts["type"] = "veth"; opts["hwaddr"] == "" {
+			opts["hwaddr"] = a.newMAC()
+		}
+		return printProperties("name="+opts["name"], opts, "name")
+	}
+	model, mac := cmp.Or(opts[""], opts["model"]), opts["macaddr"]
+	for name := range strings.SplitSeq(nicModels, "|") {
+		if opts[name] != "" {
+			model, mac = name, opts[name]
+		}
+	}
+	if mac == "" {
+		mac = a.newMAC()
+	}
+	return printProperties(model+"="+mac, opts, "model", "macaddr", model)
+}
+
+// printProperties writes first, then the other properties in order, with booleans as 0 and 1.
+func printProperties(first string, opts map[string]string, skip ...string) string {
+	parts := []string{first}
+	for _, key := range slices.Sorted(maps.Keys(opts)) {
+		if key != "" && !slices.Contains(skip, key) {
+			value, _ := pvetool.Option{Kind: deviceProperties[key].Kind}.Normalise(opts[key])
+			parts = append(parts, key+"="+value)
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// random is the next of a sequence that is the same in every lab.
+func (h *Host) random() [sha256.Size]byte {
+	return sha256.Sum256(fmt.Append(nil, h.w.draws.Add(1)))
+}
+
+func (h *Host) newMAC() string {
+	r := h.random()
+	return fmt.Sprintf("BC:24:11:%02X:%02X:%02X", r[0], r[1], r[2])
+}
+
+func (h *Host) newUUID() string {
+	r := h.random()
+	return fmt.Sprintf("%x-%x-%x-%x-%x", r[:4], r[4:6], r[6:8], r[8:10], r[10:16])
+}
+
+// shown are options as the API gives them.
+func (k *kind) shown(values map[string]string) pvetool.Object {
+	o := pvetool.Object{}
+	var raw [][]string
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		switch value := values[key]; {
+		case strings.HasPrefix(key, "lxc."):
+			for line := range strings.SplitSeq(value, "\n") {
+				raw = append(raw, []string{key, line})
+			}
+			o["lxc"] = raw
+		case key == "cipassword":
+			o[key] = hiddenPassword
+		case k.schema()[key].Kind != pvetool.String:
+			o[key] = integer(value)
+		default:
+			o[key] = value
+		}
+	}
+	return o
+}
+
+const hiddenPassword = "**********"
+
+// description is as the API gives it: a container's keeps its last line end.
+func (c *Config) description(k *kind) string {
+	text := pvetool.DecodeText(strings.Join(c.Description, "\n"))
+	if k == ct {
+		return text + "\n"
+	}
+	return strings.TrimRight(text, " \t\n")
 }

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"errors"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 )
 
 func (c *Config) digest() string {
-	return fmt.Sprintf("%x", sha1.Sum([]byte(c.String()))) //nolint:gosec // as above
+	return fmt.Sprintf("%x", sha1.Sum([]byte(cmp.Or(c.file, c.String())))) //nolint:gosec // as above
 }
 
 // preconditions are what pvesh get …/migrate says (reference §6.4).

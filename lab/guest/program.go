@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -24,6 +26,9 @@ type call struct {
 	o    pvetool.Options
 	p    *machine.Proc
 	upid string // of the task that was started
+	// synopsis follows a refusal of parameters on the command line. A call of the API has none, and keeps its refusal.
+	synopsis string
+	refusal  error
 }
 
 // command is a subcommand of qm or pct.
@@ -48,6 +53,13 @@ var (
 	num  = pvetool.Option{Kind: pvetool.Int}
 )
 
+const createParameters = "pool start:b storage bwlimit:i0 "
+
+// commandTables are built once, for all nodes.
+var commandTables = sync.OnceValue(func() map[*kind]map[string]command {
+	return map[*kind]map[string]command{vm: vm.commands(), ct: ct.commands()}
+})
+
 // commands is the table of subcommands.
 func (k *kind) commands() map[string]command {
 	table := map[string]command{
@@ -62,16 +74,20 @@ func (k *kind) commands() map[string]command {
 		"stop":     {positional: []string{"vmid"}, options: map[string]pvetool.Option{"skiplock": flag, "timeout": num, "migratedfrom": text, "keepActive": flag, "overrule-shutdown": flag}, do: stop},
 		"shutdown": {positional: []string{"vmid"}, options: map[string]pvetool.Option{"skiplock": flag, "timeout": num, "forceStop": flag, "keepActive": flag}, do: shutdown},
 		"unlock":   {positional: []string{"vmid"}, do: unlock},
-		"set":      {positional: []string{"vmid"}, do: set},
-		"create":   {positional: []string{"vmid"}, do: create},
-		"destroy":  {positional: []string{"vmid"}, options: map[string]pvetool.Option{"purge": flag, "skiplock": flag, "force": flag, "destroy-unreferenced-disks": flag}, do: destroy},
+		"reboot":   {positional: []string{"vmid"}, options: declare("timeout:i0"), do: reboot},
+		"destroy":  {positional: []string{"vmid"}, options: declare("purge:b skiplock:b force:b destroy-unreferenced-disks:b"), do: destroy},
 	}
 	if k == vm {
+		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest force:b skiplock:b background_delay:i1-30 import-working-storage"), do: set}
+		table["create"] = command{positional: []string{"vmid"}, options: k.schemaWith(createParameters + "import-working-storage"), do: create}
+		table["unlink"] = command{positional: []string{"vmid"}, options: declare("idlist! force:b"), do: unlink}
+		table["cloudinit update"] = command{positional: []string{"vmid"}, do: updateCloudInit}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: vmMigrateOptions, do: migrate}
 		table["guest exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"timeout": num, "synchronous": flag, "pass-stdin": flag}, do: agentExecute}
 		table["move-disk"] = command{positional: []string{"vmid", "disk"}, options: map[string]pvetool.Option{"storage": text, "format": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}
 	} else {
-		table["create"] = command{positional: []string{"vmid", "ostemplate"}, do: create}
+		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest"), do: set}
+		table["create"] = command{positional: []string{"vmid", "ostemplate"}, options: k.schemaWith(createParameters + "password ssh-public-keys ignore-unpack-errors:b"), do: create}
 		table["exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"keep-env": flag}, do: execute}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: ctMigrateOptions, do: migrate}
 		table["move-volume"] = command{positional: []string{"vmid", "volume"}, options: map[string]pvetool.Option{"storage": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}
@@ -82,7 +98,7 @@ func (k *kind) commands() map[string]command {
 
 // program is qm or pct.
 func (h *Host) program(k *kind) machine.Program {
-	table := k.commands()
+	table := commandTables()[k]
 	return func(ctx context.Context, p *machine.Proc) int {
 		if p.UID != 0 {
 			return pvetool.Die(p, pvetool.ExitDie, "please run as root")
@@ -105,7 +121,7 @@ func (h *Host) program(k *kind) machine.Program {
 		if (name == "disk" || name == "volume") && len(rest) > 0 && rest[0] == "move" {
 			name, rest = "move-"+map[*kind]string{vm: "disk", ct: "volume"}[k], rest[1:]
 		}
-		if (name == "guest" || name == "disk") && len(rest) > 0 {
+		if (name == "guest" || name == "disk" || name == "cloudinit") && len(rest) > 0 {
 			name, rest = name+" "+rest[0], rest[1:]
 		}
 		cmd, ok := table[strings.ReplaceAll(name, "_", "-")]
@@ -123,15 +139,11 @@ func (h *Host) run(ctx context.Context, p *machine.Proc, k *kind, name string, c
 		synopsis += " <" + word + ">"
 	}
 	synopsis += " [OPTIONS]"
-	known := maps.Clone(cmd.options)
-	if cmd.options == nil {
-		known = configOptions(rest)
-	}
 	var words []string
 	if at := slices.Index(rest, "--"); cmd.words && at >= 0 {
 		rest, words = rest[:at], rest[at+1:]
 	}
-	o, perr := pvetool.Parse(rest, known)
+	o, perr := pvetool.Parse(k.withKeyFile(p, rest), cmd.options)
 	if perr != nil {
 		return pvetool.Usage(p, perr, synopsis)
 	}
@@ -146,7 +158,7 @@ func (h *Host) run(ctx context.Context, p *machine.Proc, k *kind, name string, c
 	case len(o.Positional) > want && !cmd.words:
 		return pvetool.Usage(p, &pvetool.ParamError{Head: "too many arguments"}, synopsis)
 	}
-	c := &call{actor: h.byProgram(p), k: k, o: o, p: p}
+	c := &call{actor: h.byProgram(p), k: k, o: o, p: p, synopsis: synopsis}
 	if want > 0 {
 		id, err := parseID(o.Positional[0])
 		if err != nil {
@@ -164,16 +176,16 @@ func last(words []string) string {
 	return words[len(words)-1]
 }
 
-// configOptions takes every option: those of a config are too many to list, and the lab does not check them.
-func configOptions(args []string) map[string]pvetool.Option {
-	known := map[string]pvetool.Option{}
-	for _, arg := range args {
-		if name, ok := strings.CutPrefix(arg, "-"); ok {
-			name, _, _ = strings.Cut(strings.TrimPrefix(name, "-"), "=")
-			known[name] = pvetool.Option{}
+// withKeyFile replaces the file that follows --sshkeys with its encoded content, as qm does.
+func (k *kind) withKeyFile(p *machine.Proc, args []string) []string {
+	at := slices.IndexFunc(args, func(arg string) bool { return arg == "--sshkeys" || arg == "-sshkeys" }) + 1
+	if k == vm && at > 0 && at < len(args) {
+		if keys, err := p.View().ReadFile(args[at]); err == nil {
+			args = slices.Clone(args)
+			args[at] = strings.ReplaceAll(url.QueryEscape(string(keys)), "+", "%20")
 		}
 	}
-	return known
+	return args
 }
 
 func parseID(word string) (int, error) {
@@ -191,6 +203,12 @@ func parseID(word string) (int, error) {
 func (c *call) fail(err error) int {
 	if errors.Is(err, context.Canceled) || errors.Is(err, pvetool.ErrKilled) {
 		return pvetool.ExitKilled
+	}
+	if c.refusal = err; c.synopsis == "" {
+		return pvetool.ExitDie
+	}
+	if wrong, ok := errors.AsType[*pvetool.ParamError](err); ok {
+		return pvetool.Usage(c.p, wrong, c.synopsis)
 	}
 	code := pvetool.ExitDie
 	var absent *missing

@@ -254,9 +254,8 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := locked(k, c); err != nil && !o.skipLock {
 		return err
 	}
-	if o.incoming == "" && len(c.Pending)+len(c.Deleted) > 0 {
-		c.applyPending()
-		if err := a.store(k, id, c); err != nil {
+	if o.incoming == "" {
+		if err := a.prepare(ctx, k, id, c, say); err != nil {
 			return err
 		}
 	}
@@ -279,12 +278,31 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	return a.enter(i)
 }
 
-// activate makes sure that the guest's volumes can be reached.
-func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(string) string) error {
-	all := a.storages()
+// prepare applies what is pending and writes the cloud-init drive.
+func (a *actor) prepare(ctx context.Context, k *kind, id int, c *Config, say func(string)) error {
+	if err := a.applyPending(ctx, k, id, c, say); err != nil {
+		return err
+	}
+	if changed, err := a.writeCloudDrive(ctx, c, say); err != nil || !changed {
+		return err
+	}
+	return a.store(k, id, c)
+}
+
+// reach makes sure that a storage can be used on the node.
+func (a *actor) reach(ctx context.Context, all map[string]*storage, sid string) error {
 	a.w.mu.Lock()
 	usable := a.w.usable
 	a.w.mu.Unlock()
+	if err := checkStorage(all, sid, a.name); err != nil || usable == nil {
+		return err
+	}
+	return usable(ctx, a.node, sid)
+}
+
+// activate makes sure that the guest's volumes can be reached.
+func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(string) string) error {
+	all := a.storages()
 	for _, d := range k.drivesOf(c.Values) {
 		sid, _, ok := d.volume()
 		if !ok || d.unused || d.file == "none" {
@@ -293,13 +311,8 @@ func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(str
 		if moved != nil {
 			sid = moved(sid)
 		}
-		if err := checkStorage(all, sid, a.name); err != nil {
+		if err := a.reach(ctx, all, sid); err != nil {
 			return err
-		}
-		if usable != nil {
-			if err := usable(ctx, a.node, sid); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

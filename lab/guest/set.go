@@ -1,151 +1,249 @@
 package guest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// plain are options that a running machine takes over at once; every other one waits for its next start.
-var plain = []string{"name", "tags", "lock", "onboot", "startup", "description", "protection", "hookscript", "template", "digest"}
+var invalid = pvetool.Invalid
 
-// hotplug are kinds of devices that a running machine takes over at once.
-var hotplug = regexp.MustCompile(`^(scsi|virtio|sata|ide|net|usb|unused)\d+$`)
-
-func (c *call) waits(key string) bool {
-	return c.k == vm && c.runs(c.id) && !slices.Contains(plain, key) && !hotplug.MatchString(key)
+// splitList reads a list as Proxmox does.
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",; ", r) })
 }
 
-// set is qm set and pct set.
+// update is one call that changes a config. Changes first become pending; then those that can take effect do.
+type update struct {
+	*call
+	values         map[string]string
+	remove, revert []string
+}
+
+// set is qm set, pct set and PUT of a config.
 func set(ctx context.Context, c *call) int {
-	if _, err := c.load(c.k, c.id); err != nil {
-		return c.fail(err)
+	u, err := c.update()
+	if err == nil {
+		err = u.run(ctx, func(line string) { c.p.Printf("%s\n", line) })
 	}
-	var words []string
-	for _, key := range slices.Sorted(maps.Keys(c.o.Values)) {
-		if key != "digest" && key != "skiplock" {
-			words = append(words, "-"+key+" "+c.o.Values[key])
-		}
-	}
-	if len(words) == 0 {
-		return pvetool.Usage(c.p, &pvetool.ParamError{Head: "no options specified"}, c.k.tool()+" set <vmid> [OPTIONS]")
-	}
-	if c.k == vm {
-		c.p.Printf("update VM %d: %s\n", c.id, strings.Join(words, " "))
-	}
-	err := c.change(ctx, c.k, c.id, func(conf *Config) error {
-		if err := locked(c.k, conf); err != nil && !c.o.Is("skiplock") {
-			return err
-		}
-		for key := range strings.FieldsFuncSeq(c.o.Values["delete"], func(r rune) bool { return r == ',' || r == ' ' }) {
-			c.unset(conf, key)
-		}
-		for _, key := range slices.Sorted(maps.Keys(c.o.Values)) {
-			if slices.Contains([]string{"delete", "digest", "skiplock", "force"}, key) {
-				continue
-			}
-			if err := c.assign(conf, key, c.o.Values[key]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
 	if err != nil {
 		return c.fail(err)
 	}
 	return 0
 }
 
-func (c *call) unset(conf *Config, key string) {
-	if key == "description" {
-		conf.Description = nil
+// setInTask is POST of a VM's config.
+func setInTask(ctx context.Context, c *call) int {
+	u, err := c.update()
+	if err != nil {
+		return c.fail(err)
 	}
-	if _, ok := conf.Pending[key]; ok {
-		delete(conf.Pending, key)
+	return c.task(ctx, "qmconfig", u.run)
+}
+
+// unlink is qm unlink.
+func unlink(ctx context.Context, c *call) int {
+	c.o.Values["delete"] = c.o.Values["idlist"]
+	delete(c.o.Values, "idlist")
+	return set(ctx, c)
+}
+
+// update checks a call before any lock is taken.
+func (c *call) update() (*update, error) {
+	values, err := c.givenOptions()
+	if err != nil {
+		return nil, err
 	}
-	value, ok := conf.Values[key]
-	switch {
-	case !ok:
-	case c.waits(key):
-		conf.Deleted = append(conf.Deleted, key)
-	default:
-		delete(conf.Values, key)
-		for _, d := range c.k.drivesOf(map[string]string{key: value}) {
-			if _, _, isVolume := d.volume(); isVolume && !d.unused && !d.cdrom {
-				conf.Values[conf.freeKey("unused")] = d.file
+	u := &update{call: c, values: values, remove: splitList(c.o.Values["delete"]), revert: splitList(c.o.Values["revert"])}
+	if len(values)+len(u.remove)+len(u.revert) == 0 {
+		return nil, errors.New("no options specified")
+	}
+	for name, keys := range map[string][]string{"delete": u.remove, "revert": u.revert} {
+		for _, key := range keys {
+			if _, known := c.k.schema()[key]; !known {
+				return nil, invalid(name, "unknown option '"+key+"'")
+			}
+			if _, both := values[key]; both {
+				return nil, invalid("delete", fmt.Sprintf("you can't use '-%s' and -%s %[1]s' at the same time", key, name))
 			}
 		}
 	}
+	conf, err := c.load(c.k, c.id)
+	if err != nil {
+		return nil, err
+	}
+	return u, cmp.Or(c.checkDrives(values), u.check(conf))
 }
 
-// freeKey is the first key of a family that is not taken: unused0, unused1, ….
-func (c *Config) freeKey(family string) string {
-	for n := 0; ; n++ {
-		key := family + strconv.Itoa(n)
-		if _, taken := c.Values[key]; !taken {
-			return key
+func (u *update) check(conf *Config) error {
+	if digest := u.o.Values["digest"]; digest != "" && digest != conf.digest() {
+		if u.k == ct {
+			return errors.New("detected modified configuration - file changed by other user? Try again.") //nolint:revive,staticcheck // Proxmox's words
 		}
+		return errors.New("checksum mismatch (file change by other user?)")
 	}
-}
-
-var newDisk = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9._-]*):(\d+(?:\.\d+)?)(,.*)?$`)
-
-// assign sets one option, with the disk that "storage:GiB" asks for.
-func (c *call) assign(conf *Config, key, value string) error {
-	switch key {
-	case "tags":
-		value = storedTags(value, c.datacenter("tag-style"))
-	case "description":
-		conf.Description = commentLines(value)
-		return nil
+	if err := locked(u.k, conf); err != nil && !u.o.Is("skiplock") {
+		return err
 	}
-	if m := newDisk.FindStringSubmatch(value); m != nil && (diskKey.MatchString(key) || mountKey.MatchString(key)) {
-		all := c.storages()
-		if err := checkStorage(all, m[1], c.name); err != nil {
-			return err
-		}
-		gib, err := strconv.ParseFloat(m[2], 64)
-		if err != nil {
-			return err
-		}
-		at := all[m[1]]
-		if !slices.Contains(at.content, c.k.diskType) {
-			return fmt.Errorf("storage '%s' does not support content-type '%s'", at.id, c.k.diskType)
-		}
-		volume := at.newVolume(c.k, c.id, properties(m[3])["format"], conf.names(c.k))
-		value = fmt.Sprintf("%s%s,size=%s", volume, m[3], formatSize(int64(gib*(1<<30))))
-		c.p.Printf("%s: successfully created disk '%s,size=%s'\n", key, volume, formatSize(int64(gib*(1<<30))))
+	next := &Config{Values: conf.merged()}
+	maps.Copy(next.Values, u.values)
+	if u.values["memory"]+u.values["balloon"] != "" && next.number("balloon", 0) > next.number("memory", u.k.memory) {
+		return errors.New("balloon value too large (must be smaller than assigned memory)")
 	}
-	if c.waits(key) {
-		conf.Pending[key] = value
-		conf.Deleted = slices.DeleteFunc(conf.Deleted, func(gone string) bool { return gone == key })
-		return nil
-	}
-	conf.Values[key] = value
 	return nil
 }
 
-// names are the names of all volumes that a config knows, with their storage and without folder and format.
-func (c *Config) names(k *kind) map[string]bool {
-	out := map[string]bool{}
-	sections := []map[string]string{c.Values, c.Pending}
-	for _, snapshot := range c.Snapshots {
-		sections = append(sections, snapshot)
-	}
-	for _, values := range sections {
-		for _, d := range k.drivesOf(values) {
-			if sid, name, ok := d.volume(); ok {
-				out[sid+":"+baseName(name)] = true
-			}
+func (u *update) run(ctx context.Context, say func(string)) error {
+	var failed error
+	err := u.change(ctx, u.k, u.id, func(conf *Config) error {
+		if err := u.check(conf); err != nil {
+			return err
+		}
+		if u.k == vm {
+			say(u.announcement())
+		}
+		e := u.editing(u.k, u.id, conf, say)
+		if failed = u.stage(ctx, e); failed == nil {
+			failed = e.settle(ctx, u.call, func(key string) bool { return u.touches(key) || key == "boot" })
+		} else if u.k == ct {
+			return failed // a VM keeps what has become pending so far
+		}
+		return ctx.Err()
+	})
+	return cmp.Or(err, failed)
+}
+
+func (u *update) touches(key string) bool {
+	_, given := u.values[key]
+	return given || slices.Contains(u.remove, key)
+}
+
+func (u *update) announcement() string {
+	line := fmt.Sprintf("update VM %d:", u.id)
+	for _, key := range slices.Sorted(maps.Keys(u.o.Values)) {
+		switch key {
+		case "digest", "output-format", "noproxy":
+		case "cipassword":
+			line += " -cipassword <hidden>"
+		default:
+			line += " -" + key + " " + u.o.Values[key]
 		}
 	}
-	return out
+	return line
+}
+
+// stage makes the changes pending.
+func (u *update) stage(ctx context.Context, e *editor) error {
+	for _, key := range u.revert {
+		if err := e.unstage(ctx, key); err != nil {
+			return err
+		}
+	}
+	for _, key := range u.remove {
+		if err := u.stageRemoval(ctx, e, key); err != nil {
+			return err
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(u.values)) {
+		if err := u.stageValue(ctx, e, key, u.values[key]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unstage drops the pending change of an option. A disk that was made for it becomes unused.
+func (e *editor) unstage(ctx context.Context, key string) error {
+	value := e.conf.Pending[key]
+	delete(e.conf.Pending, key)
+	e.conf.Deleted = slices.DeleteFunc(e.conf.Deleted, func(gone string) bool { return strings.TrimPrefix(gone, "!") == key })
+	if d, ok := vm.driveOf(key, value); !ok || properties(e.conf.Values[key])[""] == d.file {
+		return nil
+	}
+	return e.detach(ctx, key, value, false)
+}
+
+func (u *update) stageRemoval(ctx context.Context, e *editor, key string) error {
+	conf := e.conf
+	_, current := conf.Values[key]
+	_, isDrive := u.k.driveOf(key, "x")
+	switch {
+	case key == "description" && len(conf.Description) > 0:
+		conf.Description = nil
+		return nil
+	case !current && conf.Pending[key] == "":
+		fmt.Fprintf(u.p.Stderr, "cannot delete '%s' - not set in current configuration!\n", key)
+		return nil
+	case u.k == ct && slices.Contains([]string{"memory", "rootfs", "ostype"}, key):
+		return fmt.Errorf("unable to delete required option '%s'", key)
+	case key == "unprivileged":
+		return fmt.Errorf("unable to delete read-only option: '%s'", key)
+	case conf.is("protection") && (isDrive || spareKey.MatchString(key)):
+		return fmt.Errorf("can't remove drive '%s' - protection mode enabled", key)
+	}
+	if order := conf.bootOrder(); slices.Contains(order, key) {
+		conf.Pending["boot"] = bootValue(slices.DeleteFunc(order, func(device string) bool { return device == key }))
+	}
+	err := e.unstage(ctx, key)
+	if u.o.Is("force") {
+		key = "!" + key
+	}
+	if current {
+		conf.Deleted = append(conf.Deleted, key)
+	}
+	return err
+}
+
+func (u *update) stageValue(ctx context.Context, e *editor, key, value string) (err error) {
+	conf := e.conf
+	d, isDrive := u.k.driveOf(key, value)
+	switch {
+	case key == "description":
+		conf.Description = commentLines(value)
+		return nil
+	case key == "unprivileged":
+		return fmt.Errorf("unable to modify read-only option: '%s'", key)
+	case key == "cipassword":
+		conf.Values[key] = value
+		return nil
+	case key == "boot":
+		for _, device := range splitList(properties(value)["order"]) {
+			if conf.merged()[device]+u.values[device] == "" {
+				return fmt.Errorf("invalid bootorder: device '%s' does not exist'", device)
+			}
+		}
+	case isDrive && u.k == ct && conf.is("protection"):
+		return fmt.Errorf("can't update CT %d drive '%s' - protection mode enabled", u.id, key)
+	case isDrive && u.k == vm:
+		if value, err = e.attach(ctx, u.call, d); err != nil {
+			e.undo(ctx)
+			return err
+		}
+		e.made = nil
+		if order := conf.bootOrder(); len(order) > 0 && d.cdrom && !d.cloud && !slices.Contains(order, key) && !strings.Contains(value, "-cloudinit") {
+			conf.Pending["boot"] = bootValue(append(order, key))
+		}
+	}
+	err = e.unstage(ctx, key)
+	if now, ok := conf.Values[key]; !ok || now != value {
+		conf.Pending[key] = value
+	}
+	return err
+}
+
+func (c *Config) bootOrder() []string { return splitList(properties(c.merged()["boot"])["order"]) }
+
+func bootValue(devices []string) string {
+	if len(devices) == 0 {
+		return " "
+	}
+	return "order=" + strings.Join(devices, ";")
 }
 
 // unlock is qm unlock and pct unlock.
@@ -154,61 +252,4 @@ func unlock(ctx context.Context, c *call) int {
 		return c.fail(err)
 	}
 	return 0
-}
-
-// create is qm create and pct create: a guest from its options, without an operating system.
-func create(ctx context.Context, c *call) int {
-	path := configPath(c.k, c.name, c.id)
-	if where, ok := c.anywhere(c.id); ok {
-		return c.fail(fmt.Errorf("unable to create %s %d - %s %d already exists on node '%s'", c.k.noun, c.id, c.k.noun, c.id, where))
-	}
-	return c.task(ctx, c.k.task+"create", func(context.Context, func(string)) error {
-		conf := newConfig()
-		if c.k == vm {
-			conf.Values["boot"] = " "
-		}
-		conf.Values["memory"] = strconv.Itoa(c.k.memory)
-		for _, key := range slices.Sorted(maps.Keys(c.o.Values)) {
-			switch key {
-			case "start", "storage", "password", "pool":
-			default:
-				if err := c.assign(conf, key, c.o.Values[key]); err != nil {
-					return err
-				}
-			}
-		}
-		if err := c.view.WriteFile(path, []byte(conf.String()), 0o640); err != nil {
-			return fmt.Errorf("unable to create %s %d - %w", c.k.noun, c.id, err)
-		}
-		return nil
-	})
-}
-
-// anywhere finds the node on which a guest's config lies.
-func (a *actor) anywhere(id int) (node string, ok bool) {
-	if _, err := a.view.Lstat("/etc/pve/nodes"); err != nil {
-		return "", false
-	}
-	return a.node.HolderOf(id)
-}
-
-// destroy is qm destroy and pct destroy.
-func destroy(ctx context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	switch {
-	case err != nil:
-		return c.fail(err)
-	case c.managed(c.k, c.id) && !c.o.Is("purge"):
-		return c.fail(fmt.Errorf("unable to remove %s %d - used in HA resources and purge parameter not set", c.k.noun, c.id))
-	case c.runs(c.id):
-		return c.fail(&statusError{fmt.Sprintf("%s %d is running - destroy failed", c.k.noun, c.id), 25})
-	case locked(c.k, conf) != nil && !c.o.Is("skiplock"):
-		return c.fail(locked(c.k, conf))
-	}
-	return c.task(ctx, c.k.task+"destroy", func(context.Context, func(string)) error {
-		if err := c.linkedClones(conf); err != nil {
-			return err
-		}
-		return c.view.Remove(configPath(c.k, c.name, c.id))
-	})
 }

@@ -32,16 +32,20 @@ const (
 type World struct {
 	cluster *cluster.World
 	opt     Options
+	images  Images
+	pools   sync.Mutex   // held while a guest joins or leaves a pool
+	draws   atomic.Int64 // of MAC addresses and UUIDs
 
 	// mu guards what follows and the hosts' state. Neither the cluster's model nor a file system is asked while it is held.
 	mu        sync.Mutex
 	hosts     map[string]*Host
-	locks     map[int]chan struct{} // of a guest's config file
-	boots     map[int]int           // how often each guest was started
-	dirty     map[int]bool          // live migrations of these never end
-	deaf      map[int]bool          // these ignore a shutdown
-	systems   map[int]string        // the names of the machines that are inside of guests
-	systemd   map[int]int           // the versions of systemd in containers
+	copies    map[string]int // that are writing to each storage
+	blank     map[int]bool   // VMs whose disks hold no system
+	boots     map[int]int    // how often each guest was started
+	dirty     map[int]bool   // live migrations of these never end
+	deaf      map[int]bool   // these ignore a shutdown
+	systems   map[int]string // the names of the machines that are inside of guests
+	systemd   map[int]int    // the versions of systemd in containers
 	find      func(name string) *machine.Machine
 	oldRows   map[int]bool // guests that .rrd has twice
 	rows      map[int]*row // what pvestatd last told of each guest
@@ -59,9 +63,10 @@ func New(w *cluster.World, o Options) *World {
 		o.DiskSpeed = defaultDiskSpeed
 	}
 	return &World{
-		cluster: w, opt: o, hosts: map[string]*Host{}, locks: map[int]chan struct{}{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]*row{},
+		cluster: w, opt: o, hosts: map[string]*Host{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]*row{},
 		oldRows: map[int]bool{},
 		systemd: map[int]int{},
+		images:  noImages{}, copies: map[string]int{}, blank: map[int]bool{},
 	}
 }
 
@@ -97,11 +102,12 @@ type Host struct {
 	name string
 
 	running map[int]*instance // guarded by World.mu
+	locks   map[string]int    // by file: the number of readers, or -1; guarded by World.mu
 }
 
 // Install puts qm, pct and what belongs to them on a node.
 func (w *World) Install(node *cluster.Node) (*Host, error) {
-	h := &Host{w: w, node: node, m: node.Machine(), name: node.Name(), running: map[int]*instance{}}
+	h := &Host{w: w, node: node, m: node.Machine(), name: node.Name(), running: map[int]*instance{}, locks: map[string]int{}}
 	w.mu.Lock()
 	w.hosts[h.name] = h
 	w.mu.Unlock()
@@ -188,7 +194,9 @@ func (a *actor) load(k *kind, id int) (*Config, error) {
 	case err != nil:
 		return nil, fmt.Errorf("unable to read '%s': %s", configPath(k, a.name, id), machine.Reason(err))
 	}
-	return ParseConfig(string(text)), nil
+	c := ParseConfig(string(text))
+	c.file = string(text)
+	return c, nil
 }
 
 // store writes a guest's config as Proxmox does: beside it, then renamed.
@@ -227,34 +235,30 @@ const lockWait = 10 * time.Second
 
 // lockFile takes the lock of a guest's config file.
 func (a *actor) lockFile(ctx context.Context, k *kind, id int) (unlock func(), err error) {
-	a.w.mu.Lock()
-	lock := a.w.locks[id]
-	if lock == nil {
-		lock = make(chan struct{}, 1)
-		a.w.locks[id] = lock
+	return a.flock(ctx, k.lockPath(id), lockWait, false)
+}
+
+// flock takes the lock of a file on the node.
+func (h *Host) flock(ctx context.Context, file string, wait time.Duration, shared bool) (unlock func(), err error) {
+	step := map[bool]int{true: 1, false: -1}[shared]
+	add := func(n int, always bool) bool {
+		h.w.mu.Lock()
+		defer h.w.mu.Unlock()
+		free := always || h.locks[file] == 0 || shared && h.locks[file] > 0
+		if free {
+			h.locks[file] += n
+		}
+		return free
 	}
-	a.w.mu.Unlock()
-	unlock = func() { <-lock }
-	select {
-	case lock <- struct{}{}:
-		return unlock, nil
-	default:
-	}
-	for start := a.w.cluster.Clock().Elapsed(); a.w.cluster.Clock().Elapsed()-start < lockWait; {
-		if err := a.m.Sleep(ctx, 100*time.Millisecond); err != nil {
+	for start := h.m.Clock().Elapsed(); !add(step, false); {
+		if h.m.Clock().Elapsed()-start >= wait {
+			return nil, fmt.Errorf("can't lock file '%s' - got timeout", file)
+		}
+		if err := h.m.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return nil, err
 		}
-		select {
-		case lock <- struct{}{}:
-			return unlock, nil
-		default:
-		}
 	}
-	file := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", id)
-	if k == ct {
-		file = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", id)
-	}
-	return nil, fmt.Errorf("can't lock file '%s' - got timeout", file)
+	return func() { add(-step, true) }, nil
 }
 
 // locked is the refusal of a guest whose config holds a lock, or nil.

@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/vfs"
+)
+
+// activated finds a storage of a node and activates it.
+func (w *World) activated(ctx context.Context, node *cluster.Node, id string) (*Node, *vfs.View, pvetool.Section, error) {
+	w.mu.Lock()
+	n := w.nodes[node.Name()]
+	w.mu.Unlock()
+	if n == nil {
+		return nil, nil, pvetool.Section{}, fmt.Errorf("node '%s' has no storages", node.Name())
+	}
+	v := *n.n.Machine().FS.View
+	v.Ctx = ctx
+	s, err := readConfig(&v).enabled(id, n.name)
+	if err == nil {
+		err = n.activate(ctx, &v, s)
+	}
+	return n, &v, s, err
+}
+
+// Images lists the sizes of the guests' volumes on a storage, by volume ID.
+func (w *World) Images(ctx context.Context, node *cluster.Node, id string) (map[string]int64, error) {
+	n, v, s, err := w.activated(ctx, node, id)
+	if err != nil {
+		return nil, err
+	}
+	items, err := n.itemsOf(v, s, "images")
+	sizes := map[string]int64{}
+	for _, i := range items {
+		sizes[i.volid] = i.size
+	}
+	return sizes, err
+}
+
+// SetImage creates or resizes a volume of a guest. A negative size removes it, if it exists.
+func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, vmid int, size int64) error {
+	id, name, _ := strings.Cut(volid, ":")
+	n, v, s, err := w.activated(ctx, node, id)
+	if err != nil {
+		return err
+	}
+	if s.Values["path"] != "" {
+		return setImageFile(v, fmt.Sprintf("%s/%d/%s", subdir(s, "images"), vmid, path.Base(name)), size)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, other := range w.nodes {
+		if other == n || sharedStorage(s) {
+			other.held = slices.DeleteFunc(other.held, func(v *volume) bool { return v.storage == id && v.name == name })
+		}
+	}
+	if size >= 0 {
+		n.held = append(n.held, &volume{storage: id, name: name, vmid: vmid, size: size})
+	}
+	return nil
+}
+
+func setImageFile(v *vfs.View, file string, size int64) error {
+	if size >= 0 {
+		if err := mkdirs(v, path.Dir(file)); err != nil {
+			return err
+		}
+		return v.WriteFile(file, fmt.Appendf(nil, "%d\n", size), 0o640)
+	}
+	if err := v.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_ = v.Remove(path.Dir(file)) // only the last volume takes the folder with it
+	return nil
+}
