@@ -3,10 +3,8 @@ package siteimport
 import (
 	"slices"
 
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // objectTask is a task for objects that a module has listed.
@@ -31,9 +29,7 @@ func (w *writer) objects() {
 		default:
 			setList(b, "hosts", t.hosts)
 		}
-		for _, arg := range t.Args {
-			b.SetAttributeRaw(arg.Name, valueTokens(arg.Value))
-		}
+		object.Write(b, t.Args)
 	}
 }
 
@@ -67,21 +63,8 @@ func (w *writer) objectTasks() (tasks []*objectTask) {
 	return tasks
 }
 
-// valueTokens quotes the key "for", which would start an expression.
-func valueTokens(v cty.Value) hclwrite.Tokens {
-	tokens := hclwrite.TokensForValue(v)
-	for _, t := range tokens {
-		if t.Type == hclsyntax.TokenIdent && string(t.Bytes) == "for" {
-			t.Bytes = []byte(`"for"`)
-		}
-	}
-	return tokens
-}
-
 func argsText(args []object.Arg) string {
 	file := hclwrite.NewEmptyFile()
-	for _, arg := range args {
-		file.Body().SetAttributeValue(arg.Name, arg.Value)
-	}
+	object.Write(file.Body(), args)
 	return string(file.Bytes())
 }

@@ -36,6 +36,7 @@ func Parse(kind Kind, id int, node, text string) Guest {
 // sections are the parts of a config. The values of a repeated raw LXC key are joined by line ends.
 type sections struct {
 	current, pending map[string]string
+	cloudInit        map[string]string
 	snapshots        map[string]map[string]string
 	unknown          []string // names of sections
 }
@@ -51,6 +52,8 @@ func sectionsOf(text string) sections {
 			switch {
 			case strings.EqualFold(strings.TrimPrefix(name, "pve:"), "pending"):
 				into = c.pending
+			case name == "special:cloudinit":
+				c.cloudInit = into
 			case !strings.Contains(name, ":"):
 				c.snapshots[name] = into
 			case !slices.Contains(knownSections, name):
@@ -70,6 +73,21 @@ func sectionsOf(text string) sections {
 		}
 	}
 	return c
+}
+
+// File is the options in a guest's config. The values of a repeated raw LXC key are joined by line ends.
+type File struct {
+	// Current are in effect; Next will be after the next start.
+	Current, Next map[string]string
+	// CloudInit has the old values of what has changed since the cloud-init drive was written, and the list "added".
+	CloudInit map[string]string
+	Snapshots map[string]map[string]string
+}
+
+// ParseFile reads the options of a config, without its comments.
+func ParseFile(text string) File {
+	c := sectionsOf(text)
+	return File{Current: c.current, Next: c.next(), CloudInit: c.cloudInit, Snapshots: c.snapshots}
 }
 
 // cutOption takes "key: value" apart, and "lxc.key = value". ok is false for any other line.

@@ -1,6 +1,9 @@
 package guest
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // qemuFlagsFile lists the CPU flags that the installed QEMU knows (qemu-server 8.4 to 9.2.6, query_understood_cpu_flags).
 const qemuFlagsFile = "/usr/share/kvm/recognized-CPUID-flags-x86_64"
@@ -52,4 +55,24 @@ func lostFlag(from, to *Node) string {
 // sameDesign reports whether two nodes have processors of one design. Their names may still differ, with clock rate and core count.
 func sameDesign(a, b *Node) bool {
 	return a.Vendor == b.Vendor && (a.Model == b.Model || a.signature != "" && a.signature == b.signature)
+}
+
+// CommonCPU is the best portable CPU type that runs on all nodes, given the flags in /proc/cpuinfo of each.
+func CommonCPU(nodes ...map[string]bool) string {
+	all := func(flags ...string) bool {
+		return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(has map[string]bool) bool {
+			return slices.ContainsFunc(flags, func(flag string) bool { return !has[flag] })
+		})
+	}
+	switch {
+	case !all(levels["x86-64-v2"]...):
+		return "kvm64"
+	case !all("aes"):
+		return "x86-64-v2"
+	case !all(levels["x86-64-v3"]...):
+		return "x86-64-v2-AES"
+	case !all(levels["x86-64-v4"]...):
+		return "x86-64-v3"
+	}
+	return "x86-64-v4"
 }

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -36,10 +38,35 @@ type Declared struct {
 	Notes []string
 }
 
-// Arg is an argument of a task.
+// Arg is an argument of a task, or a nested block.
 type Arg struct {
 	Name  string
 	Value cty.Value
+	// Block is set instead of Value.
+	Block *Block
+}
+
+// Block is the labels and the body of a nested block.
+type Block struct {
+	Labels []string
+	Args   []Arg
+}
+
+// Write appends arguments to the body of a task.
+func Write(body *hclwrite.Body, args []Arg) {
+	for _, arg := range args {
+		if arg.Block != nil {
+			Write(body.AppendNewBlock(arg.Name, arg.Block.Labels).Body(), arg.Block.Args)
+			continue
+		}
+		tokens := hclwrite.TokensForValue(arg.Value)
+		for _, t := range tokens {
+			if t.Type == hclsyntax.TokenIdent && string(t.Bytes) == "for" { // as a key, it would start an expression
+				t.Bytes = []byte(`"for"`)
+			}
+		}
+		body.SetAttributeRaw(arg.Name, tokens)
+	}
 }
 
 // Declare writes an object's values as arguments. It leaves out secrets, and what is as if it were not set.
@@ -56,13 +83,13 @@ func (fs Fields) Declare(key string, have Values) (args []Arg, secrets []string)
 	for _, f := range fs {
 		switch {
 		case f.Key:
-			args = append(args, Arg{f.Arg, cty.StringVal(key)})
+			args = append(args, Arg{Name: f.Arg, Value: cty.StringVal(key)})
 		case f.Arg != "" && !f.Secret && !f.Same(have[f.Name], ""):
-			args = append(args, Arg{f.Arg, f.value(f.typ, have[f.Name])})
+			args = append(args, Arg{Name: f.Arg, Value: f.value(f.typ, have[f.Name])})
 		}
 	}
 	if len(options) > 0 {
-		args = append(args, Arg{"options", cty.ObjectVal(options)})
+		args = append(args, Arg{Name: "options", Value: cty.ObjectVal(options)})
 	}
 	return args, secrets
 }

@@ -1,0 +1,103 @@
+package guestconf
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/sha512"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-crypt/x/crypt"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+// cloudInit adds the drive and compares the password.
+func (c *comparison) cloudInit() {
+	switch key := c.have.cloudInitDrive(); {
+	case !c.want.cloudInit:
+	case key == "":
+		c.newCloudInitDrive()
+	case c.have.Next[key] == "":
+		c.update(key, wish{}, nil) // cancels its pending deletion
+	}
+	password := c.want.password.Reveal()
+	if password == "" || matches(c.have.Next["cipassword"], password) {
+		return
+	}
+	c.Secrets["cipassword"] = c.want.password
+	// An update hashes the password, but a creation stores it as it comes. Windows needs it in plain text.
+	if c.creating() && !c.windows() && !hashForm.MatchString(password) {
+		salt := rand.Text()[:16]
+		hash := crypt.KeySHACrypt(sha256.New, []byte(password), []byte(salt), standardRounds)
+		c.Secrets["cipassword"] = secret.New("$5$" + salt + "$" + string(hash))
+	}
+	c.field("cipassword", c.have.Next["cipassword"], password, c.when("cipassword", nil))
+}
+
+func (c *comparison) newCloudInitDrive() {
+	slots := []string{"ide2", "ide0", "ide3", "ide1", "sata5"}
+	// The kernels of some cloud images lack the driver for IDE drives of q35, and OVMF may hide them.
+	if (c.after("bios") == "ovmf" || strings.Contains(c.after("machine"), "q35")) && strings.HasPrefix(c.after("scsihw"), "virtio") {
+		slots = slices.Insert(slots, 0, "scsi30")
+	}
+	free := slices.IndexFunc(slots, func(key string) bool {
+		_, declared := c.want.wishes[key]
+		return !declared && c.have.latest(key) == ""
+	})
+	switch storage := cmp.Or(c.want.driveStorage, c.firstStorage()); {
+	case storage == "":
+		c.refuse("the VM has no cloud-init drive and no disk", "a new cloud-init drive has a storage", "set storage in cloud_init")
+	case free < 0:
+		c.refuse("these slots are taken: "+strings.Join(slots, ", "), "one is free for the cloud-init drive", "free one of them")
+	default:
+		when := NewInstance
+		if c.env.Fresh || config.Bool(c.have.Current["template"]) {
+			when = Now
+		}
+		c.Set[slots[free]] = storage + ":cloudinit"
+		c.field(slots[free], "", storage+":cloudinit", when)
+	}
+}
+
+const standardRounds = 5000
+
+var (
+	// hashForm is what Proxmox VE takes for a hash and stores as it is.
+	hashForm = regexp.MustCompile(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
+	shaCrypt = regexp.MustCompile(`^\$([56])\$(?:rounds=(\d{4,7})\$)?([^$]{0,16})\$([^$]+)$`)
+)
+
+// matches reports whether a config has a password. Proxmox VE hashes with SHA-256 crypt. A hash of a kind that cannot
+// be verified counts as different, and is replaced once.
+func matches(stored, password string) bool {
+	m := shaCrypt.FindStringSubmatch(stored)
+	if m == nil || stored == password {
+		return stored == password
+	}
+	hash, rounds := sha256.New, standardRounds
+	if m[1] == "6" {
+		hash = sha512.New
+	}
+	if m[2] != "" {
+		rounds, _ = strconv.Atoi(m[2]) // the pattern allows only a few digits
+	}
+	return string(crypt.KeySHACrypt(hash, []byte(password), []byte(m[3]), rounds)) == m[4]
+}
+
+func hidden(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "(hidden)"
+}
+
+var keyData = regexp.MustCompile(`AAAA[A-Za-z0-9+/]{20,}([A-Za-z0-9+/]{8}=*)`)
+
+// keyNames shortens encoded public keys for a plan.
+func keyNames(encoded string) string {
+	return keyData.ReplaceAllString(strings.Join(lines(config.DecodeText(encoded)), ", "), "…$1")
+}
