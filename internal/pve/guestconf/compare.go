@@ -156,6 +156,7 @@ func (c *comparison) update(key string, w wish, initial properties) {
 		c.remove(key, "")
 		return
 	}
+	c.checkGateways(key, w, merged)
 	for name, value := range base {
 		if merged[name] != "" && c.same(key, name, value, merged[name]) {
 			merged[name] = value // another spelling would count as a change that needs a restart
@@ -176,6 +177,16 @@ func (c *comparison) update(key string, w wish, initial properties) {
 			label += "." + name
 		}
 		c.field(label, next[name], merged[name], when)
+	}
+}
+
+// checkGateways refuses a declared gateway that meets no static address in the config.
+func (c *comparison) checkGateways(key string, w wish, merged properties) {
+	for _, six := range []string{"", "6"} {
+		if w.props["gw"+six] != "" && !strings.Contains(merged["ip"+six], "/") {
+			c.refuse(key+" has no static address for its gateway", "a gateway needs a static address",
+				fmt.Sprintf("set address%s, or remove gateway%s", six, six))
+		}
 	}
 }
 
