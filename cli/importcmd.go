@@ -31,6 +31,7 @@ type importOptions struct {
 	hostKeys string
 	force    bool
 	ansible  bool
+	guests   bool
 	clusters []string
 	// keepAddress writes a single node with the address that was typed, under which its host key is known.
 	keepAddress bool
@@ -44,7 +45,7 @@ func newImportCommand(a *app) *cobra.Command {
 		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site file from an existing cluster or an Ansible inventory", GroupID: groupLook, Args: cobra.ExactArgs(1),
 		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes one HCL file. The file has
 the inventory with links, ids and votes, and a runbook with the cluster's configuration: QDevice, datacenter options, storages,
-Ceph, HA, replication and backup jobs.
+Ceph, HA, replication and backup jobs. With --guests it also has the VMs and containers.
 
 The cluster is not changed. The file is loaded and planned before it is written: what would fail or change something becomes a
 comment. All that is left out is listed on standard error. With --lab the node belongs to the lab of the site in -i.
@@ -63,9 +64,10 @@ settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnre
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
 	f.BoolVar(&o.ansible, "ansible", false, "the argument is an Ansible inventory: a file or a folder")
 	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
+	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
 	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	o.loginFlags(f)
-	for _, name := range []string{"identity", "host-keys", "lab"} {
+	for _, name := range []string{"identity", "host-keys", "lab", "guests"} {
 		cmd.MarkFlagsMutuallyExclusive("ansible", name)
 	}
 	return cmd
@@ -130,7 +132,7 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 			others.add(conn)
 		}
 		return conn, err
-	}, a.Modules.All())
+	}, siteimport.Modules(a.Modules.All(), o.guests))
 	if err != nil {
 		return result, err
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
 )
 
@@ -14,9 +15,18 @@ type objectTask struct {
 	hosts []string // nil for a module of the whole cluster
 }
 
-// objects writes what the modules have listed.
-func (w *writer) objects() {
-	for _, t := range w.objectTasks() {
+func makesGuests(module string) bool { return module == "vm" || module == "container" }
+
+// Modules are those whose objects an import writes. Guests are written on request.
+func Modules(all []module.Module, guests bool) []module.Module {
+	return slices.DeleteFunc(slices.Clone(all), func(m module.Module) bool { return !guests && makesGuests(m.Spec().Name) })
+}
+
+// objects writes the guests that the modules have listed, or the other objects. Guests come first, since HA, jobs, pools
+// and ACLs refer to them. So a guest's task does not name its pool: the pool's task has its members.
+func (w *writer) objects(guests bool) {
+	for _, t := range w.objectTasks(guests) {
+		t.Args = slices.DeleteFunc(t.Args, func(arg object.Arg) bool { return guests && arg.Name == "pool" })
 		name := t.Name
 		if w.tasks[word(name)] > 0 {
 			name = t.module + "_" + name
@@ -34,9 +44,12 @@ func (w *writer) objects() {
 }
 
 // objectTasks makes one task of those that are equal on several nodes, and notes what is left out.
-func (w *writer) objectTasks() (tasks []*objectTask) {
+func (w *writer) objectTasks(guests bool) (tasks []*objectTask) {
 	byText := map[string]*objectTask{}
 	for _, l := range w.Objects {
+		if makesGuests(l.Module) != guests {
+			continue
+		}
 		if l.Err != nil {
 			w.note("not imported: %s, which could not be read on %s: %v", l.Module, l.Node, l.Err)
 			continue

@@ -18,7 +18,7 @@ func writtenObjects(listings ...existing.Listing) (text string, notes []string) 
 	file := hclwrite.NewEmptyFile()
 	found := &Found{Nodes: make([]pve.NodeState, 3), Objects: listings}
 	w := &writer{Found: found, cluster: "lab", book: file.Body(), tasks: map[string]int{}}
-	w.objects()
+	w.objects(false)
 	return string(hclwrite.Format(file.Bytes())), w.notes
 }
 

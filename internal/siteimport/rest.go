@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -78,8 +79,9 @@ func (w *writer) rest() {
 		}
 	}
 	w.restOfFiles(string(text[fileList]))
-	if n := len(w.Storage.Guests); n > 0 {
-		w.note("not imported: guests (%d)", n)
+	asked := slices.ContainsFunc(w.Objects, func(l existing.Listing) bool { return makesGuests(l.Module) })
+	if n := len(w.Storage.Guests); n > 0 && !asked {
+		w.note("not imported: guests (%d); --guests writes them", n)
 	}
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's CRUSH rules, users and further options")

@@ -70,9 +70,10 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.datacenter()
 	w.ceph()
 	w.storages()
+	w.objects(true)
 	w.highAvailability()
 	w.replication()
-	w.objects()
+	w.objects(false)
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
 	w.rest()
 	return text, w.notes, err

@@ -2,18 +2,21 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -100,13 +103,26 @@ func overridable(err error, override string) error {
 	return err
 }
 
-// needsGuest is Session.Needs for a guest, which no task declares.
+// needsGuest is Session.Needs for a guest.
 func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
 	all, err := s.List(ctx, guests)
-	if err != nil || all[id] != nil {
+	if err != nil {
 		return err
 	}
+	number, _ := strconv.Atoi(id) // callers have checked its form
+	forecast := members.ForeseeGuests(s.Target).Forecast(number, all[id] != nil)
+	if s.Forecast = cmp.Or(s.Forecast, forecast); forecast != "" || all[id] != nil {
+		return nil
+	}
 	return s.Refuse("there is no guest "+id, "an existing guest", "create the guest first, or correct its ID")
+}
+
+// keepsGuests refuses guests that an earlier task destroys: Proxmox VE removes their ACL entries and pool membership.
+func keepsGuests(s *reconcile.Session, ids ...int) error {
+	if r := members.ForeseeGuests(s.Target).Refuse("", ids...); r != nil {
+		return s.Refuse(r.Saw, r.Want, r.Fix)
+	}
+	return nil
 }
 
 // read runs a script that changes nothing, and returns its output.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -130,6 +131,11 @@ func checkGrant(ctx context.Context, s *reconcile.Session, a aclArgs, step recon
 	g := parseGrant(step.Want.Key)
 	if step.Want.Absent && step.Have == nil {
 		return nil
+	}
+	if id, err := strconv.Atoi(strings.TrimPrefix(g.path, "/vms/")); err == nil && !step.Want.Absent {
+		if err := keepsGuests(s, id); err != nil {
+			return err
+		}
 	}
 	existing, err := s.List(ctx, subjects[g.kind])
 	switch left := existing[g.subject] == nil; {

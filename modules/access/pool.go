@@ -78,6 +78,9 @@ func listPools(ctx context.Context, s *reconcile.Session) (object.Objects, error
 }
 
 func checkPool(ctx context.Context, s *reconcile.Session, a poolArgs, step reconcile.Step) error {
+	if err := keepsGuests(s, a.Guests...); err != nil && !step.Want.Absent {
+		return err
+	}
 	if step.Action == "" {
 		return nil
 	}

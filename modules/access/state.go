@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -42,6 +43,9 @@ func (st state) after(changes []module.Change) state {
 	}
 	for _, c := range changes {
 		kind, key, _ := strings.Cut(c.ID, "/")
+		if added, ok := c.Intent.(guest.Guest); ok && next[pools.Name][added.Pool] != nil {
+			next.setMembers(added.Pool, append(elements(next[pools.Name][added.Pool]["vms"]), key))
+		}
 		if c.Action == module.Delete {
 			next.remove(kind, key)
 		} else if next[kind] != nil {
@@ -51,6 +55,12 @@ func (st state) after(changes []module.Change) state {
 	return next
 }
 
+func (st state) setMembers(id string, vms []string) {
+	pool := maps.Clone(st[pools.Name][id])
+	pool["vms"] = strings.Join(vms, ",")
+	st[pools.Name][id] = pool
+}
+
 // remove takes an object away, with what refers to it.
 func (st state) remove(kind, key string) {
 	delete(st[kind], key)
@@ -58,6 +68,11 @@ func (st state) remove(kind, key string) {
 		g := parseGrant(entry)
 		return kind == roles.Name && g.role == key || kind == subjects[g.kind].Name && g.subject == key
 	})
+	for id, pool := range st[pools.Name] {
+		if kind == guests.Name {
+			st.setMembers(id, without(pool["vms"], key))
+		}
+	}
 	if kind != groups.Name {
 		return
 	}

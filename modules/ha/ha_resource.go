@@ -176,8 +176,12 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 	gate := "put " + sid + " under HA"
 	guest, exists := w.Guest(sid)
 	want := ha.Resource{SID: sid, State: args.State, MaxRestart: 1, MaxRelocate: 1, Failback: true, Group: args.Group}
-	predicted := ""
+	if refusal := w.stays(gate, sid); refusal != nil {
+		return step{}, refusal
+	}
+	predicted := w.earlier.Forecast(guestID(sid), exists)
 	switch {
+	case !exists && predicted != "":
 	case !exists && w.coming == "":
 		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Fix: "correct the id, or create the guest first"}
 	case !exists:

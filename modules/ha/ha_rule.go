@@ -156,6 +156,8 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 		return nil, wrongType(gate, have, args.Type)
 	case args.Affinity == "" && have.Affinity != "":
 		return nil, otherAffinity(gate, have)
+	case len(unmanaged) > 0 && w.stays(gate, unmanaged[0]) != nil:
+		return nil, w.stays(gate, unmanaged[0])
 	case len(unmanaged) > 0:
 		return nil, &module.Refusal{
 			Gate: gate, Saw: names(unmanaged) + " not under HA", Want: "guests managed by HA", Look: "ha-manager config",

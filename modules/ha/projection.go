@@ -1,12 +1,15 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // lookAhead reads the world as the earlier tasks of the plan will leave it.
@@ -16,12 +19,46 @@ func lookAhead(ctx context.Context, t module.Target) (*world, error) {
 		return nil, err
 	}
 	w.projected = map[string]bool{}
+	w.projectGuests(members.ForeseeGuests(t))
 	for _, p := range t.Planned() {
 		if p.Module == "ha_resource" || p.Module == "ha_group" || p.Module == "ha_rule" {
 			w.project(p.Change)
 		}
 	}
 	return w, nil
+}
+
+// projectGuests applies what earlier tasks do to guests. One that is destroyed leaves HA and its rules.
+func (w *world) projectGuests(earlier members.Guests) {
+	w.earlier = earlier
+	w.Guests = slices.DeleteFunc(w.Guests, func(g ha.Guest) bool {
+		gone := earlier.Gone(guestID(g.SID))
+		if gone {
+			w.projected[g.SID] = true
+			w.projectResource(g.SID, nil)
+		}
+		return gone
+	})
+	for _, g := range earlier.Added {
+		w.Guests = append(w.Guests, ha.Guest{SID: g.SID(), Node: g.Node, Name: g.Name, Template: g.Template})
+	}
+	for i, g := range w.Guests {
+		w.Guests[i].Running = cmp.Or(earlier.Status[guestID(g.SID)], g.Running)
+	}
+}
+
+func guestID(sid string) int {
+	_, number, _ := strings.Cut(sid, ":")
+	id, _ := strconv.Atoi(number) // no guest has the ID 0
+	return id
+}
+
+// stays refuses a guest that an earlier task destroys, or creates as the other kind.
+func (w *world) stays(gate, sid string) *module.Refusal {
+	if g, added := w.earlier.Added[guestID(sid)]; added && g.SID() != sid {
+		return &module.Refusal{Gate: gate, Saw: "an earlier task creates " + g.String(), Want: sid, Fix: "write " + g.SID() + ", or correct the ID"}
+	}
+	return w.earlier.Refuse(gate, guestID(sid))
 }
 
 // project applies a planned change of this family to the state. It is the inverse of shownResource, shownGroup and shownRule.

@@ -13,7 +13,7 @@ import (
 func (w *world) ask(ctx context.Context, t module.Target, sids []string) {
 	byNode := map[string][]string{}
 	for _, sid := range sids {
-		if _, managed := w.Resource(sid); managed {
+		if _, managed := w.Resource(sid); managed || w.earlier.Status[guestID(sid)] != "" {
 			continue
 		}
 		if g, there := w.Guest(sid); there && !g.Template {

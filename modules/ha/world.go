@@ -31,6 +31,8 @@ type world struct {
 	packages map[string]map[string]string
 	// projected are the resources ("vm:100"), rules ("rule:db") and groups ("group:db") that State has as earlier tasks will leave them.
 	projected map[string]bool
+	// earlier is what earlier tasks do to guests.
+	earlier family.Guests
 }
 
 // probes lists the reads that look makes: the nodes, and the HA files of the first node.

@@ -131,7 +131,7 @@ func (s *story) holdLock() {
 // imported imports the cluster. Nothing may be left out because its plan is not empty.
 func (s *story) imported(step string) {
 	file := filepath.Join(s.home, "imported.hcl")
-	s.expect(0, "import", "root@192.0.2.11", "--identity", s.key(), "--force", "-o", file)
+	s.expect(0, "import", "root@192.0.2.11", "--identity", s.key(), "--guests", "--force", "-o", file)
 	text, err := os.ReadFile(file)
 	require.NoError(s.t, err)
 	require.NotContains(s.t, string(text), "# Left out")

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -185,8 +186,11 @@ func checkBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, 
 	if err != nil {
 		return err
 	}
-	if refusal := w.backupTarget(a); refusal != nil {
+	if refusal := cmp.Or(w.backupTarget(a), w.earlier.Refuse("backup job "+a.ID, a.Guests...)); refusal != nil {
 		return module.Refusals{refusal}
+	}
+	for _, id := range storage.Covered(config.Section{Values: step.Want.Values}, w.Guests, w.Pools) {
+		s.Forecast = cmp.Or(s.Forecast, w.earlier.Forecast(id, true))
 	}
 	w.warnUncovered(s.Target, a, config.Section{Values: step.Want.Values})
 	if step.Action != "" {
@@ -240,7 +244,7 @@ func (w *world) backupTarget(a backupJobArgs) *module.Refusal {
 func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Section) {
 	covered := storage.Covered(wanted, w.Guests, w.Pools)
 	for _, id := range a.Guests {
-		if !slices.Contains(covered, id) {
+		if !slices.Contains(covered, id) && w.earlier.Forecast(id, false) == "" {
 			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
 		}
 	}

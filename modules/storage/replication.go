@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -121,6 +122,10 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 		j := slices.IndexFunc(w.Jobs, func(j storage.Job) bool {
 			return j.Guest == a.Guest && j.Removing == "" && (a.Number == nil || j.ID == a.name(*a.Number))
 		})
+		if _, added := w.earlier.Added[a.Guest]; added {
+			return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target), "a target that the guest is not on", "",
+				"give the guest's task another node, or name another target")
+		}
 		if j < 0 {
 			return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target), "a target that the guest is not on", "cat /etc/pve/.vmlist",
 				"name the node that the copy is to be on, or migrate the guest away first")
@@ -207,6 +212,16 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if a.Ensure == "absent" {
 		return w.planNoReplication(t, a)
 	}
+	exists := slices.ContainsFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
+	forecast := w.earlier.Forecast(a.Guest, exists)
+	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {
+		return nil, module.Refusals{refusal}
+	}
+	if !exists && forecast != "" { // nothing is known of the guest
+		return []module.Change{{
+			ID: "replication/" + a.name(a.number(w.Jobs)), Host: w.Actors[0], Action: module.Create, Summary: a.gate(), Predicted: forecast,
+		}}, nil
+	}
 	d, refusal := w.decide(a)
 	if refusal != nil {
 		return nil, module.Refusals{refusal}
@@ -218,7 +233,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		}
 		id = a.name(a.number(w.Jobs))
 	}
-	change := module.Change{ID: "replication/" + id, Host: d.source, Predicted: w.Coming}
+	change := module.Change{ID: "replication/" + id, Host: d.source, Predicted: cmp.Or(forecast, w.Coming)}
 	for _, r := range w.Drives {
 		if r.Guest == a.Guest && slices.Contains(w.coming, r.Storage()) {
 			change.Predicted = "storage " + r.Storage() + " is created by an earlier task"

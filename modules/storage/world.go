@@ -1,11 +1,16 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -27,16 +32,51 @@ type world struct {
 	*storage.Site
 	// coming are names of storages that earlier tasks of the plan are going to make.
 	coming []string
+	// earlier is what earlier tasks do to guests. Site has the guests, drives and pools as they leave them.
+	earlier members.Guests
 }
 
 func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
-	w := &world{View: view, Site: site}
+	w := &world{View: view, Site: site, earlier: members.ForeseeGuests(t)}
+	if site != nil && len(w.earlier.Added)+len(w.earlier.Removed) > 0 {
+		w.Site = withGuests(*site, w.earlier)
+	}
 	for _, p := range t.Planned() {
 		if id, ok := strings.CutPrefix(p.ID, "storage/"); ok && p.Module == "storage" && p.Action == module.Create {
 			w.coming = append(w.coming, id)
 		}
 	}
 	return w
+}
+
+// withGuests is a copy of a site, in which earlier tasks have created and destroyed their guests.
+func withGuests(site storage.Site, earlier members.Guests) *storage.Site {
+	site.Guests = slices.DeleteFunc(slices.Clone(site.Guests), func(g pve.Guest) bool {
+		id, _ := strconv.Atoi(g.ID) // no guest has the ID 0
+		return earlier.Gone(id)
+	})
+	site.Drives = slices.DeleteFunc(slices.Clone(site.Drives), func(r storage.Reference) bool { return earlier.Gone(r.Guest) })
+	site.Jobs = slices.DeleteFunc(slices.Clone(site.Jobs), func(j storage.Job) bool { return earlier.Gone(j.Guest) })
+	pools := map[string][]int{}
+	for name, ids := range site.Pools {
+		pools[name] = slices.DeleteFunc(slices.Clone(ids), earlier.Gone)
+	}
+	for _, id := range slices.Sorted(maps.Keys(earlier.Added)) {
+		g := earlier.Added[id]
+		site.Guests = append(site.Guests, pve.Guest{ID: strconv.Itoa(id), Node: g.Node, Type: g.Kind.API()})
+		if g.Pool != "" {
+			pools[g.Pool] = append(pools[g.Pool], id)
+		}
+		for _, v := range g.Volumes {
+			if v.Storage != "" {
+				site.Drives = append(site.Drives, storage.Reference{
+					Guest: id, Node: g.Node, Key: v.Key, Volume: cmp.Or(v.File, v.Storage+":"), Replicate: v.Replicate && !v.CDROM,
+				})
+			}
+		}
+	}
+	site.Pools = pools
+	return &site
 }
 
 // look reads the world from the first node that may be acted on and whose /etc/pve answers.
