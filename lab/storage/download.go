@@ -145,6 +145,7 @@ func (n *Node) download(ctx context.Context, v *vfs.View, out io.Writer, from *u
 		fmt.Fprintln(out, "calculating checksum of existing file...OK, got correct file already, no need to download")
 		return nil
 	}
+	fmt.Fprintf(out, "--%s--  %s\n", n.n.Machine().Now().Format(time.DateTime), strings.Replace(from.Redacted(), ":xxxxx@", ":*password*@", 1))
 	if strings.Contains(from.Path, missingWord) {
 		fmt.Fprintln(out, "HTTP request sent, awaiting response... 404 Not Found")
 		return errors.New("download failed: exit code 8")

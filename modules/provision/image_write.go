@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -123,7 +124,7 @@ func (p imagePlace) fetch(ctx context.Context, t module.Target, o imageOrigin) e
 	if o.url != nil {
 		how, transfer = "download", p.download
 	}
-	err := transfer(ctx, t, o, part)
+	err := module.Untouched(transfer(ctx, t, o, part))
 	if err == nil {
 		_, err = p.run(ctx, t, how, finishScript, part, o.checksum, how, p.unpacker)
 	}
@@ -150,11 +151,15 @@ func (p imagePlace) download(ctx context.Context, t module.Target, o imageOrigin
 	} else {
 		call.Params.Set("url", o.url.String())
 	}
-	if err := members.Call(ctx, t, p.node, call, nil); err != nil {
-		return fmt.Errorf("download %s: %w", o.shown, err)
+	err := members.Call(ctx, t, p.node, call, nil)
+	if failed, ok := errors.AsType[*api.Error](err); ok {
+		return fmt.Errorf("%s: download %s: %s", p.node, o.shown, urlInLog.ReplaceAllString(failed.Message, "$1$2"))
 	}
-	return nil
+	return err
 }
+
+// urlInLog matches a URL as wget logs it, also after a redirection. The groups leave out its login and its query.
+var urlInLog = regexp.MustCompile(`(https?://)(?:[^/\s]*@)?([^?\s]*)(?:\?\S*)?`)
 
 func (p imagePlace) upload(ctx context.Context, t module.Target, o imageOrigin, part string) error {
 	file, err := os.Open(o.source)
