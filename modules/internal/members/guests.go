@@ -1,0 +1,87 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+)
+
+// Guests is what the earlier tasks of a plan do to guests, for tasks that refer to one.
+type Guests struct {
+	// Added are the guests that they create, as those will be.
+	Added map[int]guest.Guest
+	// Removed are the guests that they destroy, and do not create again.
+	Removed map[int]bool
+	// Status is "running" or "stopped" for the guests that they start or stop.
+	Status map[int]string
+
+	deferred bool // a task that is planned later may create any guest
+}
+
+// ForeseeGuests reads the changes guest/ID, guest/ID/start and guest/ID/stop of earlier tasks.
+func ForeseeGuests(t module.Target) Guests {
+	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
+	g.deferred = slices.ContainsFunc(module.SituationOf(t).Deferred, func(m string) bool { return m == "vm" || m == "container" })
+	planned := t.Planned()
+	for i := range planned {
+		c := &planned[i].Change
+		rest, ok := strings.CutPrefix(c.ID, "guest/")
+		if !ok {
+			continue
+		}
+		number, what, _ := strings.Cut(rest, "/")
+		id, _ := strconv.Atoi(number) // no guest has the ID 0
+		switch added, creates := c.Intent.(guest.Guest); {
+		case what == "start":
+			g.Status[id] = "running"
+		case what == "stop":
+			g.Status[id] = "stopped"
+		case what != "":
+		case c.Action == module.Delete:
+			g.Removed[id] = true
+			delete(g.Added, id)
+		case c.Action == module.Create && creates:
+			g.Added[id], g.Status[id] = added, "stopped"
+			if added.Status != "" {
+				g.Status[id] = added.Status
+			}
+			delete(g.Removed, id)
+		}
+	}
+	return g
+}
+
+// Gone reports whether the guest that has an ID now is destroyed, even if another one takes the ID.
+func (g Guests) Gone(id int) bool {
+	_, added := g.Added[id]
+	return added || g.Removed[id]
+}
+
+// Forecast is why a guest will or may exist when the earlier tasks are done; "" if they do not make it. exists says
+// whether it does now.
+func (g Guests) Forecast(id int, exists bool) string {
+	if added, ok := g.Added[id]; ok {
+		return "an earlier task creates " + added.String()
+	}
+	if g.deferred && !exists {
+		return fmt.Sprintf("an earlier task that is planned later may create guest %d", id)
+	}
+	return ""
+}
+
+// Refuse refuses a reference to guests of which an earlier task destroys one; nil if none does.
+func (g Guests) Refuse(gate string, ids ...int) *module.Refusal {
+	for _, id := range ids {
+		if g.Removed[id] {
+			return &module.Refusal{
+				Gate: gate, Saw: fmt.Sprintf("an earlier task destroys guest %d", id), Want: "a guest that stays",
+				Fix: "take the guest out of this task, or keep it",
+			}
+		}
+	}
+	return nil
+}
