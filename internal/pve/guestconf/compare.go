@@ -19,9 +19,10 @@ type Edit struct {
 	Set     map[string]string
 	Delete  []string
 	Secrets map[string]secret.String
-	// Then are the parameters of a second call, which corrects what Proxmox VE changes by itself in the first.
-	Then   map[string]string
-	Resize []Resize
+	Resize  []Resize
+	// Then are the parameters of a second call, which corrects what Proxmox VE has left wrong so far: a boot order that
+	// it has extended, or the old size of a disk.
+	Then map[string]string
 	// Destroy are volumes that are unused after the first call. Deleting the key Config.Unused destroys each.
 	Destroy []Volume
 
@@ -133,9 +134,10 @@ func merge(base properties, w wish) properties {
 
 // differences are the names of the properties that are not as wanted.
 func (c *comparison) differences(key string, have, want properties) []string {
-	unset := formatOf(c.have.Kind, key).unset
+	f := formatOf(c.have.Kind, key)
 	return slices.DeleteFunc(sorted(have, want), func(name string) bool {
-		return c.same(key, name, have[name], want[name]) || name != "" && c.same(key, name, have[name], cmp.Or(want[name], unset[name]))
+		return f.drive && name == "size" || c.same(key, name, have[name], want[name]) ||
+			name != "" && c.same(key, name, have[name], cmp.Or(want[name], f.unset[name]))
 	})
 }
 
@@ -157,9 +159,9 @@ func (c *comparison) update(key string, w wish, initial properties) {
 		return
 	}
 	c.checkGateways(key, w, merged)
-	for name, value := range base {
-		if merged[name] != "" && c.same(key, name, value, merged[name]) {
-			merged[name] = value // another spelling would count as a change that needs a restart
+	for name, value := range merged {
+		if !w.whole && c.have.latest(key) != "" && c.same(key, name, base[name], value) {
+			merged[name] = base[name] // another spelling would count as a change that needs a restart
 		}
 	}
 	c.Set[key] = f.print(merged)

@@ -5,6 +5,7 @@
 package guestconf
 
 import (
+	"cmp"
 	"crypto/sha1" //nolint:gosec // Proxmox VE's digest of a config
 	"fmt"
 	"maps"
@@ -51,13 +52,16 @@ func Parse(kind guest.Kind, text string) Config {
 			comments.WriteString(comment)
 		}
 	}
+	cores := c.Current["cores"]
 	for _, values := range []map[string]string{c.Current, c.Next} {
 		values["description"] = trimEnd(config.DecodeText(comments.String() + values["description"]))
 		values["env"] = strings.ReplaceAll(values["lxc.environment.runtime"], "\n", "\x00")
 		delete(values, "lxc.environment.runtime")
 		if smp := values["smp"]; smp != "" && values["sockets"] == "" {
 			values["sockets"] = smp
-			delete(values, "cores") // Proxmox VE drops it with the next write
+			if values["cores"] == cores {
+				delete(values, "cores") // Proxmox VE drops it with the next write
+			}
 		}
 		delete(values, "smp")
 		maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
@@ -112,6 +116,16 @@ func (c Config) latest(key string) string {
 		return value
 	}
 	return c.Current[key]
+}
+
+// size is that of the latest volume of a key. A resize leaves the old one in a pending value.
+func (c Config) size(key string) string {
+	f := formatOf(c.Kind, key)
+	latest, current := f.parse(c.latest(key)), f.parse(c.Current[key])
+	if current[f.bare] == latest[f.bare] {
+		return cmp.Or(current["size"], latest["size"])
+	}
+	return latest["size"]
 }
 
 // cloudInitDrive is the key of the cloud-init drive, or "".

@@ -171,6 +171,7 @@ func (d *declaration) nic(key string, p properties, cloudInit bool) {
 func (d *declaration) drive(key string, p properties, volume string) {
 	f, storage := formatOf(d.Kind, key), storageOf(volume)
 	place := text(nil, "storage", storage)
+	p["size"] = d.size(key)
 	if size := guest.ParseSize(p["size"]); size > 0 && storage != "" && fixedProperties[key] == "" {
 		place = text(place, "size", string(sizeOf(size)))
 	}

@@ -22,6 +22,7 @@ func (c *comparison) drive(key string, w wish) {
 	f := formatOf(c.have.Kind, key)
 	have := f.parse(c.have.latest(key))
 	volume := have[f.bare]
+	have["size"] = c.have.size(key)
 	switch {
 	case family(key) == "unused", w.gone() && w.volume != "" && w.volume != volume:
 		c.destroyUnused(key, w)
@@ -92,6 +93,17 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 	default:
 		c.Resize = append(c.Resize, Resize{Disk: key, Size: string(sizeOf(wanted))})
 		c.field(key+".size", have["size"], string(sizeOf(wanted)), Now)
+		c.carrySize(key, sizeOf(wanted))
+	}
+}
+
+// carrySize sets a VM's grown disk again, which makes Proxmox VE read its size. A resize leaves the old size in a
+// pending value, the next start puts that into the config, and a resize to the real size writes nothing.
+func (c *comparison) carrySize(key string, size Size) {
+	if f := formatOf(c.have.Kind, key); c.have.Kind == guest.VM && !c.env.Fresh {
+		p := f.parse(cmp.Or(c.Set[key], c.have.Next[key]))
+		p["size"] = string(size)
+		c.Then[key] = f.print(p)
 	}
 }
 

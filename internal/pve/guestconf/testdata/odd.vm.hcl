@@ -1,6 +1,7 @@
 name        = "Web-1"
 description = "Line 1: ü $${x} %%{y} \"z\"\n\n  [indented]"
 tags        = ["Web", "a", "b"]
+cores       = 4
 memory      = 4096
 startup = {
   order = 2
