@@ -50,6 +50,9 @@ func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
 type source func(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error)
 
 func sourceOf(m module.Module) source {
+	if _, optional := m.(object.Optional); optional {
+		return nil
+	}
 	if s, ok := m.(object.Source); ok {
 		return s.Existing
 	}

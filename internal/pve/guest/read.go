@@ -86,7 +86,7 @@ func siteOf(node string, answers map[string]frame.Answer) *Site {
 	return s
 }
 
-// datacenter reads what concerns migrations.
+// datacenter reads what concerns guests.
 func (s *Site) datacenter(text string) {
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -101,6 +101,8 @@ func (s *Site) datacenter(text string) {
 		case "bwlimit":
 			limits := config.ParseProperties(value, "default")
 			s.MigrationLimit = number(cmp.Or(limits["migration"], limits["default"]), 0)
+		case "tag-style":
+			s.TagStyle = value
 		case "max_workers":
 			s.MaxWorkers = number(value, 0)
 		}

@@ -21,6 +21,12 @@ type Source interface {
 	Existing(ctx context.Context, node string, conn transport.Conn) ([]Declared, error)
 }
 
+// Optional is a Source whose objects are listed only on request, as guests are.
+type Optional interface {
+	Source
+	OnRequest()
+}
+
 // Lister is a module that can name its objects for drift, but does not write their tasks.
 type Lister interface {
 	IDs(ctx context.Context, node string, conn transport.Conn) ([]string, error)

@@ -1,0 +1,188 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Life are the arguments that say where a guest comes from, and whether it runs.
+type Life struct {
+	ID              int           `hcl:"id" min:"100" max:"999999999" doc:"The guest's ID. It identifies the guest on whichever node it is."`
+	Node            string        `hcl:"node,optional" doc:"The node to create it on (default: chosen by HA rules and free memory). It is not used afterwards."`
+	Pool            string        `hcl:"pool,optional" doc:"The resource pool that it is in."`
+	Clone           int           `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. It is not used afterwards."`
+	Full            bool          `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
+	Storage         string        `hcl:"storage,optional" doc:"The storage of a full clone's disks (default: those of its source)."`
+	Template        *bool         `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
+	State           string        `hcl:"state,optional" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
+	Restart         bool          `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails; the HA manager powers the guest off."`
+	RenameFrom      *string       `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
+	Ensure          string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"absent destroys it with its disks. That needs name as well as id."`
+}
+
+// lifecycle is a task of the module vm or container.
+type lifecycle struct {
+	Life
+	kind guest.Kind
+	// name is declared, or else the task's. named says which.
+	name  string
+	named bool
+	image string // of a container
+	want  guestconf.Want
+}
+
+func (l Life) template() bool { return l.Template != nil && *l.Template }
+
+// validate checks the arguments against each other. name is the declared one.
+func (l Life) validate(name string) error {
+	var errs []error
+	no := func(wrong bool, at, text string) {
+		if wrong {
+			errs = append(errs, schema.At(at, errors.New(text)))
+		}
+	}
+	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Name the ID of its source")
+	no(l.Clone == 0 && l.Full, "full", "it applies only to a clone. Set clone, or remove full")
+	no(l.Clone == 0 && l.Storage != "", "storage", "it applies only to a clone. Set storage in the block of each disk")
+	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove state")
+	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
+	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set name")
+	return errors.Join(errs...)
+}
+
+func guestID(id int) string { return "guest/" + strconv.Itoa(id) }
+
+type guestOut struct {
+	ID   int    `hcl:"id" doc:"Its ID."`
+	Name string `hcl:"name" doc:"Its name."`
+	Node string `hcl:"node" doc:"The node that it is on; empty if it does not exist."`
+	SID  string `hcl:"sid" doc:"Its name in HA, such as vm:101."`
+	// MACs are for DHCP reservations and the like.
+	MACs map[string]string `hcl:"macs" doc:"Its MAC addresses, by the slots of its interfaces."`
+}
+
+// guestArgs are the arguments of vm or container.
+type guestArgs interface {
+	// declared returns the task. Its name defaults to the given one.
+	declared(task string) (*lifecycle, error)
+}
+
+// guestModule is vm or container.
+type guestModule[A guestArgs] struct {
+	module.Module
+	kind guest.Kind
+}
+
+func defineGuest[A guestArgs](kind guest.Kind, spec module.Spec) module.Module {
+	spec.Scope, spec.ExplicitFacts, spec.ItemsAtOnce = module.PerCluster, true, true
+	known := func(t module.Target, a A) guestOut {
+		l, _ := a.declared(t.Task()) // the plan reports the error
+		return guestOut{ID: l.ID, Name: l.name, SID: guest.Guest{Kind: kind, ID: l.ID}.SID()}
+	}
+	return &guestModule[A]{kind: kind, Module: module.Define(spec, module.Funcs[A, guestOut]{
+		Known: known,
+		Plan: func(ctx context.Context, t module.Target, a A) ([]module.Change, error) {
+			l, err := a.declared(t.Task())
+			if err != nil {
+				return nil, err
+			}
+			return l.plan(ctx, t)
+		},
+		Read: func(ctx context.Context, t module.Target, a A) (guestOut, error) {
+			l, _ := a.declared(t.Task()) // it was planned
+			return l.read(ctx, t, known(t, a))
+		},
+	})}
+}
+
+func (l *lifecycle) read(ctx context.Context, t module.Target, out guestOut) (guestOut, error) {
+	e, done := earlierOf(t)
+	joins := e.joins
+	done()
+	w, err := lookAtGuests(ctx, t, l.String(), joins, l.ids()...)
+	if err != nil {
+		return out, err
+	}
+	g, _ := w.Guest(l.ID)
+	out.Node, out.MACs = g.Node, map[string]string{}
+	for key, value := range guest.ParseFile(w.texts[l.ID]).Next {
+		if mac := macAddress.FindString(value); mac != "" && strings.HasPrefix(key, "net") {
+			out.MACs[key] = mac
+		}
+	}
+	return out, nil
+}
+
+// Known implements module.Foreseer.
+func (m *guestModule[A]) Known(t module.Target, args any) any {
+	if f, ok := m.Module.(module.Foreseer); ok {
+		return f.Known(t, args)
+	}
+	return nil
+}
+
+// Declares implements module.Declarer.
+func (m *guestModule[A]) Declares(t module.Target, args any) []string {
+	a, _ := args.(*A)
+	l, _ := (*a).declared(t.Task()) // the plan reports the error
+	return []string{guestID(l.ID)}
+}
+
+// OnRequest implements object.Optional.
+func (*guestModule[A]) OnRequest() {}
+
+// Existing implements object.Source.
+func (m *guestModule[A]) Existing(ctx context.Context, node string, conn transport.Conn) (tasks []object.Declared, err error) {
+	site, texts, err := guest.ReadWhole(ctx, node, conn)
+	if err != nil {
+		return nil, err
+	}
+	if why := site.Missing("configs", "users"); why != "" {
+		return nil, fmt.Errorf("%s: %s", node, why)
+	}
+	for _, g := range site.Guests {
+		if g.Kind == m.kind {
+			tasks = append(tasks, declareGuest(g, guestconf.Parse(g.Kind, texts[g.ID])))
+		}
+	}
+	return tasks, nil
+}
+
+// declareGuest writes the task of a guest. It leaves out where the guest is, and whether it runs.
+func declareGuest(g guest.Guest, c guestconf.Config) object.Declared {
+	task := object.Declared{Name: cmp.Or(c.Name(), fmt.Sprint(g.Kind, g.ID)), IDs: []string{guestID(g.ID)}}
+	if _, unfinished := cutMark(c, g.ID); unfinished || creationLock(g) {
+		task.Notes = []string{fmt.Sprintf("%s is still being created, and is not imported", g)}
+		return task
+	}
+	task.Args = []object.Arg{{Name: "id", Value: cty.NumberIntVal(int64(g.ID))}}
+	if g.Template {
+		task.Args = append(task.Args, object.Arg{Name: "template", Value: cty.True})
+	}
+	if g.Pool != "" {
+		task.Args = append(task.Args, object.Arg{Name: "pool", Value: cty.StringVal(g.Pool)})
+	}
+	if c.Name() == "" {
+		task.Args = append(task.Args, object.Arg{Name: "rename_from", Value: cty.StringVal("")})
+	}
+	args, leftOut := guestconf.Declare(c)
+	task.Args = append(task.Args, args...)
+	if len(leftOut) > 0 {
+		task.Notes = []string{fmt.Sprintf("%s of %s: not imported, and left alone", strings.Join(leftOut, ", "), g)}
+	}
+	return task
+}

@@ -1,0 +1,269 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// blueprint is a guest with its config, as it is or as an earlier task leaves it.
+type blueprint struct {
+	guest.Guest
+	config guestconf.Config
+}
+
+// origin is how a new guest is made.
+type origin struct {
+	how   string // for the summary
+	edit  guestconf.Edit
+	after guestconf.Config
+	needs needs
+	// only is the one node that can get it; "" if any can. holds are slots beside those of its storages.
+	only  string
+	holds []string
+	// call makes it on a node, and is sent to the node via.
+	call func(node string) (via string, c api.Call)
+}
+
+// planCreation plans a new guest in two changes. Only the first holds its storages. leftover says that an earlier creation
+// still has the ID.
+func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
+	l, name := p.lifecycle, p.lifecycle.String()
+	c := module.Change{ID: guestID(p.ID), Action: module.Create, Summary: "create " + name, Facts: []any{name}, Setting: true}
+	if p.comparing {
+		c.Apply = func(context.Context, module.Target) error { return errGone }
+		return []module.Change{c}, nil
+	}
+	from := p.fromScratch
+	if p.Clone != 0 {
+		from = p.fromClone
+	}
+	o, err := from()
+	if err != nil {
+		return nil, err
+	}
+	if err := p.require("", p.lacksPool(p.Pool)); err != nil {
+		return nil, err
+	}
+	if c.Host, err = p.place(o.needs, o.only); err != nil {
+		return nil, err
+	}
+	g := p.foresee(o.after, c.Host, p.template())
+	g.Pool = p.Pool
+	c.Summary += " on " + c.Host + o.how
+	if leftover {
+		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, " + c.Summary
+	}
+	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, p.shown(o.edit)
+	c.Slots = p.storageSlots(c.Host, storagesOf(g))
+	for _, slot := range o.holds {
+		c.Slots[slot] = 1
+	}
+	via, call := o.call(c.Host)
+	if call.Timeout = copyWait; p.Pool != "" {
+		call.Params.Set("pool", p.Pool)
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error { return l.create(ctx, t, via, call, leftover) }
+	node, _ := p.nodeOf(g)
+	return []module.Change{c, p.finishing(g, p.env(node), guestconf.Edit{}, false)}, nil
+}
+
+// foresee tells later tasks what the guest will be.
+func (p *planning) foresee(c guestconf.Config, node string, template bool) guest.Guest {
+	g := c.Guest(p.ID, node)
+	g.Template = template
+	p.earlier.blueprints[p.ID] = blueprint{g, c}
+	return g
+}
+
+func (p *planning) shown(edit guestconf.Edit) map[string]string {
+	shown := map[string]string{}
+	for _, f := range edit.Fields {
+		shown[f.Name] = cmp.Or(f.After, "removed")
+	}
+	if p.Pool != "" {
+		shown["pool"] = p.Pool
+	}
+	return shown
+}
+
+// freshEnv is the Env of a guest that has no node yet.
+func (p *planning) freshEnv() guestconf.Env {
+	return guestconf.Env{ID: p.ID, Fresh: true, TagStyle: p.TagStyle}
+}
+
+func (p *planning) fromScratch() (origin, error) {
+	if p.kind == guest.CT && p.image == "" {
+		return origin{}, p.refuse(p.gate+" does not exist", "something to create it from", "set image or clone")
+	}
+	env := p.freshEnv()
+	if p.kind == guest.VM {
+		env.CPU = p.commonCPU()
+	}
+	edit, refusals := guestconf.Creation(p.want, env)
+	if len(refusals) > 0 {
+		return origin{}, refusals
+	}
+	o := origin{edit: edit, after: guestconf.Config{Kind: p.kind}.After(edit, p.ID)}
+	params := parameters(edit.Set)
+	params.Set("vmid", strconv.Itoa(p.ID))
+	params.Set("description", withMark(edit.Set["description"], p.ID))
+	if p.image != "" {
+		params.Set("ostemplate", p.image)
+		o.how = " from " + p.image
+	}
+	o.needs = needsOf(p.kind, params)
+	o.call = func(node string) (string, api.Call) {
+		return node, api.Call{Method: http.MethodPost, Path: api.Join("/nodes", node, p.kind.API()), Params: params, Secrets: secretsOf(edit)}
+	}
+	return o, nil
+}
+
+// commonCPU is the CPU type that migrates between all nodes.
+func (p *planning) commonCPU() string {
+	if was := p.approved(); was != nil {
+		if g, ok := was.Intent.(guest.Guest); ok {
+			return g.CPU
+		}
+	}
+	var flags []map[string]bool
+	for _, n := range p.capacityOf(p.nodes).nodes {
+		if n.Err == nil {
+			flags = append(flags, n.Flags)
+		}
+	}
+	cpu := guest.CommonCPU(flags...)
+	if len(flags) < len(p.nodes) && cpu > "x86-64-v2-AES" { // the node that does not answer may be the oldest
+		return "x86-64-v2-AES"
+	}
+	return cpu
+}
+
+// source finds the guest to clone. known is false if an earlier task may make it, in a way that the plan cannot foresee.
+func (p *planning) source() (src blueprint, known bool, err error) {
+	if src, known = p.earlier.blueprints[p.Clone]; known {
+		p.forecast = fmt.Sprintf("an earlier task makes %s", src)
+		return src, true, nil
+	}
+	g, there := p.Guest(p.Clone)
+	if !there || p.earlier.removes(guestID(p.Clone)) {
+		return src, false, p.require("", lack{
+			saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), look: "pvesh get /cluster/resources --type vm",
+			fix: "correct clone, or put the task of the template before this one", coming: p.anything(),
+		})
+	}
+	src = blueprint{g, guestconf.Parse(g.Kind, p.texts[g.ID])}
+	if g.Kind == guest.CT && g.Lock == "disk" { // it is being cloned, and this clone waits
+		g.Lock = ""
+	}
+	node, d := p.nodeOf(g)
+	_, unfinished := cutMark(src.config, g.ID)
+	switch busy := p.busy(node, d); {
+	case busy != nil:
+		err = busy
+	case unfinished:
+		err = p.refuse(fmt.Sprintf("the creation of %s is not finished", g), "a complete source", "apply its task first")
+	case g.Kind == guest.CT && d.Running():
+		err = p.refuse(g.String()+" is running", "a template, or a stopped container", "shut it down first")
+	case !p.t.Selected(g.Node):
+		err = p.refuse(fmt.Sprintf("%s is on %s, which --limit leaves out", g, g.Node), "a source that may be used", "add that node to --limit")
+	}
+	return src, true, err
+}
+
+func (p *planning) fromClone() (origin, error) {
+	src, known, err := p.source()
+	if err != nil {
+		return origin{}, err
+	}
+	if !known {
+		return origin{
+			how: fmt.Sprintf(" as a clone of guest %d", p.Clone), after: guestconf.Config{Kind: p.kind}.Clone(p.ID, p.name, ""),
+			call: func(node string) (string, api.Call) { return node, api.Call{Params: url.Values{}} }, // it is planned again
+		}, nil
+	}
+	full := p.Full || !src.Template
+	o := origin{how: fmt.Sprintf(" as a %s clone of %s", map[bool]string{true: "full", false: "linked"}[full], src)}
+	if o.only, err = p.judgeClone(src.Guest, full); err != nil {
+		return o, err
+	}
+	clone := src.config.Clone(p.ID, p.name, p.Storage)
+	var refusals module.Refusals
+	if o.edit, refusals = guestconf.Compare(clone, p.want, p.freshEnv()); len(refusals) > 0 {
+		return o, refusals
+	}
+	o.after = clone.After(o.edit, p.ID)
+	o.needs = needsOf(p.kind, parameters(o.after.Next))
+	o.needs.files = append(o.needs.files, needsOf(p.kind, parameters(o.edit.Set)).files...)
+	params := url.Values{"newid": {strconv.Itoa(p.ID)}, "description": {withMark(clone.Next["description"], p.ID)}, "full": {"0"}}
+	if p.kind == guest.CT { // Proxmox VE locks the source
+		params.Set("hostname", p.name)
+		o.holds = []string{guestID(src.ID)}
+	} else {
+		params.Set("name", p.name)
+	}
+	if full {
+		params.Set("full", "1")
+	}
+	if p.Storage != "" {
+		params.Set("storage", p.Storage)
+	}
+	o.call = func(node string) (string, api.Call) {
+		if node != src.Node {
+			params.Set("target", node)
+		}
+		return src.Node, guestCall(http.MethodPost, src.Guest, params, "clone")
+	}
+	return o, nil
+}
+
+// unlinkable are the types of storages that have no linked clones.
+var unlinkable = map[guest.Kind][]string{
+	guest.VM: {"lvm", "iscsi", "iscsidirect"},
+	guest.CT: {"lvm", "dir", "nfs", "cifs"},
+}
+
+// judgeClone refuses a clone that Proxmox VE cannot make. only is the source's node if the clone must be made there.
+func (p *planning) judgeClone(src guest.Guest, full bool) (only string, err error) {
+	switch {
+	case src.Kind != p.kind:
+		return "", p.refuse("the source is "+src.String(), "a source of the same kind", "correct clone")
+	case !full && p.Storage != "":
+		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone, for storage", "set full = true, or remove storage")
+	}
+	var local string
+	for _, v := range src.Volumes {
+		s, _, _ := p.storage(v.Storage)
+		switch {
+		case v.Unused || v.Detached:
+		case v.Storage == "" && !v.CDROM:
+			return "", p.refuse(fmt.Sprintf("%s of %s is %s of its node", v.Key, src, v.File), "a source with volumes only", "remove it from the source")
+		case !full && !v.CDROM && slices.Contains(unlinkable[p.kind], s.Type):
+			return "", p.refuse(fmt.Sprintf("storage %s (%s) has no linked clones of %s", s.ID, s.Type, src), "a storage that has", "set full = true")
+		case !storage.Shared(s) && (p.kind == guest.VM || p.Storage == ""):
+			local = cmp.Or(local, v.Storage, v.File)
+		}
+	}
+	if s, there, _ := p.storage(p.Storage); there && !storage.Shared(s) {
+		local = p.Storage
+	}
+	switch {
+	case local == "":
+		return "", nil
+	case p.Node != "" && p.Node != src.Node:
+		return "", p.refuse(fmt.Sprintf("%s is on %s, and %s is not shared", src, src.Node, local), "shared storage, for a clone on another node",
+			fmt.Sprintf("set node = %q, and move the clone with a migrate task", src.Node))
+	}
+	return src.Node, nil
+}

@@ -1,0 +1,271 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// mark is the line in a guest's description that says that pxrun is creating it. The call that creates the guest writes it,
+// and the last call removes it. With the ID in it, a clone does not inherit its meaning.
+func mark(id int) string { return fmt.Sprintf("pxrun has not finished creating guest %d.", id) }
+
+func withMark(description string, id int) string {
+	return strings.TrimPrefix(description+"\n\n"+mark(id), "\n\n")
+}
+
+// cutMark returns a guest's description without the mark, and whether it has one.
+func cutMark(c guestconf.Config, id int) (description string, marked bool) {
+	before, after, marked := strings.Cut(c.Next["description"], mark(id))
+	return strings.TrimRight(before+after, " \n"), marked
+}
+
+func creationLock(g guest.Guest) bool { return g.Lock == "clone" || g.Lock == "create" }
+
+// beingMade reports whether a task that may be creating the guest runs on its node. A clone's task is listed under its source.
+func (l *lifecycle) beingMade(ctx context.Context, t module.Target, node string) (bool, error) {
+	active, err := activeTasks(ctx, t, node)
+	clones := slices.ContainsFunc(active[strconv.Itoa(l.Clone)], func(task string) bool { return strings.HasSuffix(task, "clone") })
+	return clones || len(active[strconv.Itoa(l.ID)]) > 0, err
+}
+
+// judgeLeftover refuses a guest under a creation's lock, unless it is pxrun's or may turn out to be. Proxmox VE takes the lock
+// before it writes the description.
+func (p *planning) judgeLeftover(g guest.Guest, marked bool) error {
+	if p.comparing {
+		return nil
+	}
+	if node, d := p.nodeOf(g); node.Err != nil {
+		return p.busy(node, d)
+	}
+	if marked {
+		return nil
+	}
+	if active, err := p.beingMade(p.ctx, p.t, g.Node); active || err != nil {
+		return err
+	}
+	if w, err := readGuests(p.ctx, p.t, g.ID); err != nil || w.texts[g.ID] != p.texts[g.ID] { // its task has just ended
+		return err
+	}
+	return p.foreign(g)
+}
+
+func (l *lifecycle) foreign(g guest.Guest) *module.Refusal {
+	return &module.Refusal{
+		Host: g.Node, Gate: l.String(), Saw: fmt.Sprintf("%s is locked (%s), and nothing shows that pxrun has made it", g, g.Lock),
+		Want: "a free ID", Look: fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID),
+		Fix: fmt.Sprintf("use another id; or, if it is left from a creation that failed: %[1]s unlock %[2]d && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID),
+	}
+}
+
+// sourceWait bounds the wait for other clones of a container.
+const sourceWait = 30 * time.Minute
+
+// create makes the guest, unless the call of an earlier run turns out to do so.
+func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c api.Call, leftover bool) error {
+	if leftover {
+		if made, err := l.settle(ctx, t); made || err != nil {
+			return err
+		}
+	}
+	err := callPatiently(ctx, t, node, c)
+	if api.Says(err, "is locked (disk)") {
+		if err = l.awaitSource(ctx, t); err == nil {
+			err = callPatiently(ctx, t, node, c)
+		}
+	}
+	if !leftover && api.Says(err, fmt.Sprint(l.ID, " already exists"), "config file already exists") {
+		return l.create(ctx, t, node, c, true)
+	}
+	return err
+}
+
+func (l *lifecycle) awaitSource(ctx context.Context, t module.Target) error {
+	return t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("guest %d is not locked", l.Clone), Timeout: sourceWait,
+		Check: func(ctx context.Context) error {
+			src, err := observe(ctx, t, l.Clone)
+			if err != nil {
+				return err
+			}
+			return src.Busy()
+		},
+	})
+}
+
+// settle waits for the end of an earlier creation. It removes what that has left, if it has the mark and no task works on it.
+func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err error) {
+	var now observed
+	err = t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("the creation of guest %d has ended", l.ID), Timeout: copyWait,
+		Check: func(ctx context.Context) error {
+			was, err := observe(ctx, t, l.ID)
+			if err == nil {
+				if active, err := l.beingMade(ctx, t, was.Node); active || err != nil {
+					return errors.Join(err, errors.New("its task is still running"))
+				}
+				now, err = observe(ctx, t, l.ID)
+			}
+			switch {
+			case errors.Is(err, errGone):
+				now = observed{}
+				return nil
+			case err == nil && (now.text != was.text || now.Node != was.Node):
+				return errors.New("it is still changing")
+			}
+			return err
+		},
+	})
+	_, marked := cutMark(now.config(), l.ID)
+	switch {
+	case err != nil || now.ID == 0:
+		return false, err
+	case !marked && now.Lock == "", now.Kind != l.kind:
+		return false, fmt.Errorf("somebody else has created %s meanwhile: use another id", now)
+	case !marked:
+		return false, l.foreign(now.Guest)
+	case !creationLock(now.Guest):
+		return true, nil
+	}
+	return false, discard(ctx, t, now.Guest)
+}
+
+// discard removes a half-made guest, in a job that outlives the run: unlocked, it would look complete.
+func discard(ctx context.Context, t module.Target, g guest.Guest) error {
+	id := strconv.Itoa(g.ID)
+	c := transport.Command{Script: `"$1" unlock "$2" && "$1" destroy "$2"`, Argv: []string{g.Kind.Tool(), id}, Mutates: true}
+	r, err := t.Detach(ctx, g.Node, module.Job{Name: "discard-" + id, Command: c, Timeout: copyWait})
+	if err == nil {
+		err = r.Err(c)
+	}
+	if err != nil {
+		return fmt.Errorf("remove the half-made %s: %w", g, err)
+	}
+	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; look: pvesm list STORAGE --vmid %s", g, id))
+	return nil
+}
+
+// finishing is the change that completes a marked guest. resumed says that an earlier run has created it; edit is then what is left.
+func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Edit, resumed bool) module.Change {
+	l := p.lifecycle
+	c := module.Change{
+		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: "configure and start " + g.String(),
+		Facts: []any{g.String(), l.template(), l.State == stateStopped}, Slots: nodeSlots(g.Node),
+		Apply: func(ctx context.Context, t module.Target) error { return l.finish(ctx, t, env, resumed) },
+	}
+	switch {
+	case l.template():
+		c.Summary = fmt.Sprintf("configure %s and make it a template", g)
+	case l.State == stateStopped:
+		c.Summary = fmt.Sprintf("configure %s, which stays stopped", g)
+	}
+	if resumed && !edit.Empty() {
+		c.After = p.shown(edit)
+	}
+	if len(edit.Destroy) > 0 {
+		c.Risk, c.Final = module.RiskDestructive, fmt.Sprintf("disks of %s are destroyed", g)
+	}
+	return c
+}
+
+// finish does what is left of a creation. It can be cut off anywhere: the mark goes last.
+func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
+	if resumed {
+		if err := l.awaitTasks(ctx, t); err != nil {
+			return err
+		}
+	}
+	now, err := observe(ctx, t, l.ID)
+	if err != nil {
+		return err
+	}
+	description, err := l.configure(ctx, t, now, env)
+	switch {
+	case err != nil:
+	case l.template():
+		err = makeTemplate(ctx, t, now)
+	case l.State == stateStopped:
+		err = l.switchTo(ctx, t, now.Detail, stateStopped)
+	case !now.Template:
+		err = l.switchTo(ctx, t, now.Detail, stateRunning)
+	}
+	if err != nil {
+		return err
+	}
+	params := url.Values{"delete": {"description"}}
+	if description != "" {
+		params = url.Values{"description": {description}}
+	}
+	if now.ByHA() { // the manager may have started it elsewhere
+		if now, err = observe(ctx, t, l.ID); err != nil {
+			return err
+		}
+	}
+	return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, params, "config"), nil)
+}
+
+// configure makes a marked guest as declared, except for its description, which it returns.
+func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed, env guestconf.Env) (string, error) {
+	have := now.config()
+	description, marked := cutMark(have, l.ID)
+	if !marked {
+		return "", fmt.Errorf("%s is not the guest that pxrun was creating: plan again", now)
+	}
+	env.Running, env.Fresh = now.Running(), !now.Running()
+	edit, refusals := guestconf.Compare(have, l.want, env)
+	if len(refusals) > 0 {
+		return "", refusals
+	}
+	if declared, set := edit.Set["description"]; set || slices.Contains(edit.Delete, "description") {
+		description = declared
+		delete(edit.Set, "description")
+		edit.Delete = slices.DeleteFunc(edit.Delete, func(key string) bool { return key == "description" })
+	}
+	err := l.write(ctx, t, now.Guest, have.Digest, env, edit)
+	for _, v := range edit.Destroy {
+		if err == nil {
+			err = destroyVolume(ctx, t, l.ID, v)
+		}
+	}
+	return description, err
+}
+
+// awaitTasks waits for what an earlier run has started on the guest, such as a resize.
+func (l *lifecycle) awaitTasks(ctx context.Context, t module.Target) error {
+	return t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("no task works on %s", l), Timeout: copyWait,
+		Check: func(ctx context.Context) error {
+			now, err := observe(ctx, t, l.ID)
+			if errors.Is(err, errGone) {
+				return module.Fatal(err)
+			} else if err != nil {
+				return err
+			}
+			active, err := activeTasks(ctx, t, now.Node)
+			if tasks := active[strconv.Itoa(l.ID)]; len(tasks) > 0 {
+				return fmt.Errorf("%s is still running", tasks[0])
+			}
+			return err
+		},
+	})
+}
+
+func makeTemplate(ctx context.Context, t module.Target, now observed) error {
+	if now.Template {
+		return nil
+	}
+	return callPatiently(ctx, t, now.Node, guestCall(http.MethodPost, now.Guest, nil, "template"))
+}

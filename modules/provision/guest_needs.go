@@ -1,0 +1,201 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// needs are what a node must have for a guest, or for a change of it.
+type needs struct {
+	storages []string // that take its disks
+	files    []string // images, templates and snippets, as volume IDs
+	bridges  []string
+	mappings []string // as KIND/NAME
+}
+
+// guestOf is the guest that parameters of the API describe.
+func guestOf(kind guest.Kind, id int, params url.Values) guest.Guest {
+	var text strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(params)) {
+		if value := params.Get(key); !strings.Contains(value, "\n") {
+			text.WriteString(key + ": " + value + "\n")
+		}
+	}
+	return guest.Parse(kind, id, "", text.String())
+}
+
+// needsOf finds the needs in parameters of the API.
+func needsOf(kind guest.Kind, params url.Values) needs {
+	g := guestOf(kind, 0, params)
+	n := needs{bridges: g.Bridges, files: []string{params.Get("ostemplate"), params.Get("hookscript")}}
+	for _, v := range g.Volumes {
+		if v.CDROM && strings.Contains(v.File, ":iso/") {
+			n.files = append(n.files, v.File)
+		} else if v.Storage != "" {
+			n.storages = append(n.storages, v.Storage)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(params)) {
+		if _, image, imports := strings.Cut(params.Get(key), ",import-from="); imports && key != "description" {
+			image, _, _ = strings.Cut(image, ",")
+			n.files = append(n.files, image)
+		}
+	}
+	n.files = append(n.files, slices.Sorted(maps.Values(config.ParseProperties(params.Get("cicustom"), "")))...)
+	n.files = slices.DeleteFunc(n.files, func(file string) bool { // a path, or another guest's disk, is not listed
+		_, name, _ := strings.Cut(file, ":")
+		content, _, _ := strings.Cut(name, "/")
+		return !slices.Contains([]string{"iso", "import", "vztmpl", "snippets"}, content)
+	})
+	for _, d := range g.Mapped {
+		n.mappings = append(n.mappings, d.Mapping)
+	}
+	return n
+}
+
+// lack is something that a node does not have. An earlier task may provide it: then coming says so.
+type lack struct{ saw, look, fix, coming string }
+
+// lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
+func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
+	ends := func(l lack) bool {
+		if l.saw != "" && l.coming == "" {
+			l.coming = p.anything()
+		}
+		if l.saw != "" && (found.saw == "" || l.coming == "") {
+			found = l
+		}
+		return l.saw != "" && l.coming == ""
+	}
+	content := map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[p.kind]
+	_ = slices.ContainsFunc(n.storages, func(name string) bool { return ends(p.lacksStorage(node.Name, name, content)) }) ||
+		slices.ContainsFunc(n.bridges, func(name string) bool { return ends(p.lacksBridge(node, name)) }) ||
+		slices.ContainsFunc(n.mappings, func(name string) bool { return ends(p.lacksMapping(node.Name, name)) }) ||
+		slices.ContainsFunc(n.files, func(name string) bool { return ends(p.lacksFile(node.Name, name)) })
+	return found
+}
+
+// anything is why the plan cannot tell what earlier tasks provide; "" if it can.
+func (p *planning) anything() string {
+	if p.earlier.opaque != "" {
+		return "an earlier " + p.earlier.opaque + " task may provide what it needs"
+	}
+	if deferred := module.SituationOf(p.t).Deferred; len(deferred) > 0 {
+		return "an earlier " + deferred[0] + " task is planned later, and may provide what it needs"
+	}
+	return ""
+}
+
+// storage is a storage as it is after the earlier tasks. planned says that one of them adds or changes it.
+func (p *planning) storage(name string) (s config.Section, there, planned bool) {
+	s, there = config.FindSection(p.Storages, name)
+	next, planned := p.earlier.storages[name]
+	if planned {
+		values := map[string]string{}
+		maps.Copy(values, s.Values)
+		maps.Copy(values, next.Values)
+		s = config.Section{ID: name, Type: cmp.Or(s.Type, next.Type), Values: values}
+	}
+	return s, planned || there && !p.earlier.removes("storage/"+name), planned
+}
+
+func (p *planning) lacksStorage(node, name, content string) lack {
+	l := lack{look: "cat /etc/pve/storage.cfg"}
+	switch s, there, planned := p.storage(name); {
+	case !there:
+		var names []string
+		for _, s := range p.Storages {
+			names = append(names, s.ID)
+		}
+		l.saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
+		l.fix = "correct the name, or put a storage task before this one"
+	case s.Is("disable"):
+		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable it"
+	case len(storage.NodesOf(s, []string{node})) == 0:
+		l.saw, l.fix = fmt.Sprintf("storage %s is only on %s", name, s.Values["nodes"]), "name another storage or node"
+	case storage.Rejects(s, content):
+		l.saw, l.fix = fmt.Sprintf("storage %s does not take the content %s", name, content), "add "+content+" to its content, or name another"
+	case planned:
+		l.saw = fmt.Sprintf("storage %s comes with an earlier task", name)
+		l.coming = l.saw
+	}
+	return l
+}
+
+func (p *planning) lacksBridge(node *guest.Node, name string) lack {
+	if slices.Contains(node.Interfaces, name) {
+		return lack{}
+	}
+	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
+	if p.earlier.networking != "" {
+		l.coming = "an earlier " + p.earlier.networking + " task may add the bridge " + name
+	}
+	return l
+}
+
+func (p *planning) lacksMapping(node, name string) lack {
+	if slices.Contains(p.Mappings[name], node) {
+		return lack{}
+	}
+	return lack{saw: "there is no device for the mapping " + name, look: "cat /etc/pve/mapping/*.cfg", fix: "correct the name, or map a device"}
+}
+
+func (p *planning) lacksFile(node, volume string) lack {
+	store, name, _ := strings.Cut(volume, ":")
+	content, _, _ := strings.Cut(name, "/")
+	l := p.lacksStorage(node, store, content)
+	id, look := "image/"+volume, "pvesm list "+store
+	switch {
+	case l.saw != "" && l.coming == "":
+		return l
+	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
+		return lack{saw: volume + " is missing", coming: volume + " comes with an earlier task"}
+	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
+		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep it, or name another"}
+	}
+	if s, _, _ := p.storage(store); storage.Shared(s) && len(storage.NodesOf(s, []string{p.From})) > 0 {
+		node = p.From // one listing serves all nodes
+	}
+	switch there, err := p.holds(p.ctx, p.t, node, volume); {
+	case there:
+		return lack{}
+	case l.coming != "":
+		return l
+	case err != nil:
+		return lack{saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), look: look, fix: "make the storage available"}
+	}
+	return lack{saw: "there is no " + volume, look: look, fix: "correct the name, or put an image task before this one"}
+}
+
+// require refuses a lack, or makes the plan a forecast.
+func (p *planning) require(node string, l lack) error {
+	if l.saw == "" || l.coming != "" {
+		p.forecast = cmp.Or(p.forecast, l.coming)
+		return nil
+	}
+	return &module.Refusal{Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix}
+}
+
+func (p *planning) lacksPool(name string) lack {
+	_, there := p.Pools[name]
+	switch id := "pool/" + name; {
+	case name == "" || there && !p.earlier.removes(id):
+		return lack{}
+	case p.earlier.makes(id):
+		return lack{saw: "there is no pool " + name, coming: "pool " + name + " comes with an earlier task"}
+	}
+	return lack{
+		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a pool task before this one",
+		coming: p.anything(),
+	}
+}

@@ -1,0 +1,158 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// approved is the creation of the guest in the approved or saved plan; nil if it has none.
+func (p *planning) approved() *module.Change {
+	list := module.SituationOf(p.t).Approved
+	for i := range list {
+		if id, _, _ := strings.Cut(list[i].ID, "["); id == guestID(p.ID) && list[i].Action == module.Create {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+// place chooses the node of a new guest. only is the one node that can have it, if there is such a one.
+func (p *planning) place(n needs, only string) (string, error) {
+	if p.Node != "" && !slices.Contains(p.nodes, p.Node) {
+		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct node")
+	}
+	if only = cmp.Or(p.Node, only); only != "" {
+		return p.best([]string{only}, n)
+	}
+	if was := p.approved(); was != nil && slices.Contains(p.nodes, was.Host) {
+		// A forecast has chosen without knowing all.
+		if node, err := p.best([]string{was.Host}, n); err == nil || was.Predicted == "" {
+			return node, err
+		}
+	}
+	return p.best(p.nodes, n)
+}
+
+// capacityOf asks some nodes. A plan has asked all.
+func (p *planning) capacityOf(nodes []string) *capacity {
+	if !module.Performing(p.t) {
+		nodes = p.nodes
+	}
+	return p.ask(p.ctx, p.t, nodes)
+}
+
+// best is the node that HA prefers, and then the one with most free memory, of those that meet the needs.
+func (p *planning) best(nodes []string, n needs) (string, error) {
+	c, ranks := p.capacityOf(nodes), p.haRanks()
+	judge := func(name *string) lack { return p.unfit(c.nodes[*name], n, ranks, len(nodes) > 1) }
+	atOnce := 1
+	if len(n.files) > 0 { // the first guest lists the storages
+		atOnce = len(nodes)
+	}
+	lacks := iter.Mapper[string, lack]{MaxGoroutines: atOnce}.Map(nodes, judge)
+	free := func(node string) int64 { return (c.free[node] - p.earlier.placed[node]) >> 28 } // not by every page
+	best := -1
+	for i, node := range nodes {
+		if lacks[i].saw != "" && lacks[i].coming == "" {
+			continue
+		}
+		if best < 0 || cmp.Or(
+			cmp.Compare(ranks[node], ranks[nodes[best]]),
+			cmp.Compare(min(len(lacks[best].coming), 1), min(len(lacks[i].coming), 1)),
+			cmp.Compare(free(node), free(nodes[best])),
+		) > 0 {
+			best = i
+		}
+	}
+	switch {
+	case best >= 0:
+		return nodes[best], p.require(nodes[best], lacks[best])
+	case len(nodes) == 1:
+		return "", p.require(nodes[0], lacks[0])
+	}
+	by := map[string][]string{}
+	for i, l := range lacks {
+		by[l.saw] = append(by[l.saw], nodes[i])
+	}
+	var lines []string
+	for _, saw := range slices.Sorted(maps.Keys(by)) {
+		lines = append(lines, strings.Join(by[saw], ", ")+": "+saw)
+	}
+	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", lacks[0].fix)
+	r.Look = lacks[0].look
+	return "", r
+}
+
+// unfit says why a node cannot get the guest. HA has a say only where pxrun chooses.
+func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
+	switch {
+	case node.Err != nil:
+		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back, or name another"}
+	case !p.t.Selected(node.Name):
+		return lack{saw: "it is left out by --limit", fix: "add it to --limit"}
+	case choosing && ranks[node.Name] < 0:
+		return lack{saw: "HA rules or maintenance keep the guest off it", look: "ha-manager status", fix: "name a node"}
+	}
+	return p.lacks(node, n)
+}
+
+// haRanks are the nodes' priorities for the guest, by its HA group or rules. Below 0 it must not run there.
+func (p *planning) haRanks() map[string]int {
+	sid, ranks := guest.Guest{Kind: p.kind, ID: p.ID}.SID(), map[string]int{}
+	prefer := func(nodes ha.Nodes, strict bool) {
+		for _, node := range p.nodes {
+			if priority, listed := nodes[node]; listed && ranks[node] >= 0 {
+				ranks[node] += 1 + priority
+			} else if strict {
+				ranks[node] = -1
+			}
+		}
+	}
+	if r, ok := p.HA.Resource(sid); ok {
+		if group, ok := p.HA.Group(r.Group); ok {
+			prefer(group.Nodes, group.Restricted)
+		}
+	}
+	for _, rule := range p.HA.Rules {
+		switch {
+		case rule.Disabled || !slices.Contains(rule.Resources, sid):
+		case rule.Type == ha.NodeAffinity:
+			prefer(rule.Preferred(p.nodes), rule.Strict)
+		case rule.Affinity == ha.Negative:
+			for node := range p.nodesOf(rule.Resources) {
+				ranks[node] = -1
+			}
+		case len(p.nodesOf(rule.Resources)) > 0:
+			prefer(p.nodesOf(rule.Resources), true)
+		}
+	}
+	if m := p.HA.Manager; m != nil {
+		for _, node := range m.Maintenance {
+			ranks[node] = -1
+		}
+	}
+	return ranks
+}
+
+// nodesOf are the nodes that HA resources are on, or that earlier tasks create them on.
+func (p *planning) nodesOf(sids []string) ha.Nodes {
+	nodes := ha.Nodes{}
+	for _, sid := range sids {
+		var id int
+		_, _ = fmt.Sscan(sid[strings.IndexByte(sid, ':')+1:], &id) // no guest has the ID 0
+		if g, ok := p.earlier.guests[id]; ok {
+			nodes[g.Node] = 0
+		} else if g, ok := p.Guest(id); ok {
+			nodes[g.Node] = 0
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,171 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+var macAddress = regexp.MustCompile(`(?i)(?:[0-9a-f]{2}:){5}[0-9a-f]{2}`)
+
+// planning is one plan of one task. It does not outlive it: changes keep only the lifecycle.
+type planning struct {
+	*lifecycle
+	*guests
+	ctx     context.Context //nolint:containedctx // see above
+	t       module.Target
+	earlier *earlier
+	gate    string
+	// comparing says that the plan only shows differences. forecast is why it rests on earlier tasks.
+	comparing bool
+	forecast  string
+}
+
+func (l *lifecycle) String() string {
+	return guest.Guest{ID: l.ID, Kind: l.kind, Name: l.name}.String()
+}
+
+// staysNameless reports whether the task is for a guest without a name, and gives it none.
+func (l *lifecycle) staysNameless() bool {
+	return !l.named && l.RenameFrom != nil && *l.RenameFrom == ""
+}
+
+// ids are the guests that the task reads.
+func (l *lifecycle) ids() []int {
+	if l.Clone != 0 {
+		return []int{l.ID, l.Clone}
+	}
+	return []int{l.ID}
+}
+
+func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
+	e, done := earlierOf(t)
+	defer done()
+	s := module.SituationOf(t)
+	p := &planning{lifecycle: l, ctx: ctx, t: t, earlier: e, gate: l.String(), comparing: s.Comparing}
+	if other, taken := e.claims[l.ID]; taken && other != s.Step {
+		return nil, p.refuse(fmt.Sprintf("the task %s has the ID %d too", other, l.ID), "one task for each guest", "give each guest its own id")
+	}
+	e.claims[l.ID] = s.Step
+	var err error
+	if p.guests, err = lookAtGuests(ctx, t, p.gate, e.joins, l.ids()...); err != nil {
+		return nil, err
+	}
+	changes, err := p.decide()
+	for i := range changes {
+		changes[i].Predicted = cmp.Or(p.coming, p.forecast)
+		if p.comparing { // a difference stays the same when its guest moves
+			changes[i].Host = ""
+		}
+	}
+	return changes, err
+}
+
+func (p *planning) refuse(saw, want, fix string) *module.Refusal {
+	return &module.Refusal{Gate: p.gate, Saw: saw, Want: want, Fix: fix}
+}
+
+func (p *planning) decide() ([]module.Change, error) {
+	g, there := p.Guest(p.ID)
+	switch {
+	case !there && p.Ensure == "absent":
+		return nil, nil
+	case !there:
+		return p.planCreation(false)
+	}
+	have := guestconf.Parse(g.Kind, p.texts[g.ID])
+	_, marked := cutMark(have, g.ID)
+	if g.Kind == p.kind && creationLock(g) && (marked || g.Name == "") && p.Ensure != "absent" {
+		if err := p.judgeLeftover(g, marked); err != nil {
+			return nil, err
+		}
+		return p.planCreation(true)
+	}
+	if err := p.identify(g, have); err != nil {
+		return nil, err
+	}
+	if !p.t.Selected(g.Node) && !p.comparing {
+		p.t.Log(g.Node, fmt.Sprintf("%s is left alone: --limit leaves its node out", g))
+		return nil, nil
+	}
+	if p.Ensure == "absent" {
+		return p.planRemoval(g, config.Bool(have.Current["protection"]))
+	}
+	return p.planUpdate(g, have, marked)
+}
+
+// identify refuses a guest that is not the task's.
+func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
+	name := have.Name()
+	if g.Kind == p.kind && (strings.EqualFold(name, p.name) || p.RenameFrom != nil && name == *p.RenameFrom) {
+		return nil
+	}
+	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct id or name")
+	r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
+	if g.Kind == p.kind {
+		r.Override = fmt.Sprintf("rename_from = %q", name)
+	}
+	return r
+}
+
+// nodeOf is what a guest's node says of itself, and whether the guest runs.
+func (p *planning) nodeOf(g guest.Guest) (*guest.Node, guest.Detail) {
+	c := p.capacityOf([]string{g.Node})
+	node := c.nodes[g.Node]
+	if node == nil {
+		node = &guest.Node{Name: g.Node, Err: fmt.Errorf("%s is not a member of the cluster", g.Node)}
+	}
+	return node, withPower(g, c.running[g.ID])
+}
+
+// busy is why a guest cannot be changed now; nil if it can.
+func (p *planning) busy(node *guest.Node, d guest.Detail) *module.Refusal {
+	if node.Err != nil {
+		r := p.refuse(fmt.Sprintf("%s is on %s: %v", d, d.Node, node.Err), "a node that answers", "bring the node back")
+		r.Look = "pvecm status"
+		return r
+	}
+	if err := d.Busy(); err != nil {
+		return p.refuse(err.Error(), "a guest that nothing else works on", "wait for that to end; pxrun never removes the lock of another task")
+	}
+	return nil
+}
+
+// env is what a comparison needs to know of a node.
+func (p *planning) env(node *guest.Node) guestconf.Env {
+	major, _, _ := strings.Cut(node.Manager, ".")
+	env := guestconf.Env{ID: p.ID, TagStyle: p.TagStyle}
+	env.Major, _ = strconv.Atoi(major) // 0 for a node that does not answer
+	return env
+}
+
+// storageSlots make work on the disks of a storage queue: for the cluster if it is shared, or else for the node.
+func (p *planning) storageSlots(node string, storages []string) map[string]int {
+	slots := map[string]int{}
+	for _, name := range storages {
+		if s, _, _ := p.storage(name); !storage.Shared(s) {
+			name += "@" + node
+		}
+		slots["storage/"+name] = 1
+	}
+	return slots
+}
+
+// storagesOf are the storages of the disks that a guest owns.
+func storagesOf(g guest.Guest) (names []string) {
+	for _, v := range g.Volumes {
+		if v.Storage != "" && (!v.CDROM || v.CloudInit) {
+			names = append(names, v.Storage)
+		}
+	}
+	return names
+}

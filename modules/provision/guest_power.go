@@ -1,0 +1,159 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+const (
+	stateRunning = "running"
+	stateStopped = "stopped"
+
+	// powerWait bounds a start. The HA manager may need two minutes to take its lock.
+	powerWait = 5 * time.Minute
+	// copyWait bounds work on a guest's disks.
+	copyWait = 6 * time.Hour
+)
+
+// guestCall is a call that writes below a guest's path.
+func guestCall(method string, g guest.Guest, params url.Values, below ...string) api.Call {
+	return api.Call{Method: method, Params: params, Path: api.Join(api.Join("/nodes", g.Node, g.Kind.API(), strconv.Itoa(g.ID)), below...)}
+}
+
+// callPatiently makes a call, and repeats it while its task fails for a lock that others hold for a moment.
+func callPatiently(ctx context.Context, t module.Target, node string, c api.Call) error {
+	return members.WhileLocked(ctx, t, node+": "+c.String(), func() error { return members.Call(ctx, t, node, c, nil) })
+}
+
+// observed is a guest as it is now.
+type observed struct {
+	guest.Detail
+	text string // its config
+}
+
+var errGone = errors.New("it does not exist")
+
+// observe reads one guest, and asks its node whether it runs: the cluster's own status is up to ten seconds old.
+func observe(ctx context.Context, t module.Target, id int) (observed, error) {
+	w, err := readGuests(ctx, t, id)
+	if err != nil {
+		return observed{}, err
+	}
+	g, there := w.Guest(id)
+	if !there {
+		return observed{}, fmt.Errorf("guest %d: %w", id, errGone)
+	}
+	conn, err := t.Conn(ctx, g.Node)
+	if err != nil {
+		return observed{}, err
+	}
+	running, err := guest.ReadRunning(ctx, g.Node, conn)
+	return observed{withPower(g, running[id] != ""), w.texts[id]}, err
+}
+
+func (o observed) config() guestconf.Config { return guestconf.Parse(o.Kind, o.text) }
+
+func withPower(g guest.Guest, running bool) guest.Detail {
+	if g.Status = stateStopped; running {
+		g.Status = stateRunning
+	}
+	return guest.Detail{Guest: g}
+}
+
+// toState is the operation that leads to a state.
+func (l *lifecycle) toState(state string) guest.Operation {
+	if state == stateRunning {
+		return guest.Start{}
+	}
+	return guest.Shutdown{Timeout: l.ShutdownTimeout}
+}
+
+// planPower is the change that brings a guest into the declared state, if it is not.
+func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
+	if p.State == "" {
+		return nil, nil
+	}
+	step, err := p.toState(p.State).Decide(d)
+	if err != nil {
+		return nil, p.refuse(err.Error(), "a guest whose state can be changed", "remove the cause, or leave state out")
+	}
+	if step == nil {
+		return nil, nil
+	}
+	l := p.lifecycle
+	c := module.Change{
+		ID: guestID(d.ID) + "/start", Host: d.Node, Action: module.Run, Summary: step.Summary, Facts: []any{d.String()},
+		Slots: nodeSlots(d.Node),
+		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			return l.switchTo(ctx, t, now.Detail, l.State)
+		}),
+	}
+	if p.State == stateStopped {
+		c.ID, c.Risk, c.Impact.Stops = guestID(d.ID)+"/stop", module.RiskDisruptive, []module.Stop{{Guest: d.String()}}
+	}
+	return []module.Change{c}, nil
+}
+
+// switchTo starts a guest or shuts it down, through the HA manager if that has it, and waits until its node confirms it.
+func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detail, state string) error {
+	op := l.toState(state)
+	step, err := op.Decide(d)
+	switch {
+	case err != nil || step == nil:
+		return err
+	case step.HAState != "":
+		_, err = members.Run(ctx, t, d.Node, strings.Join(step.Argv[:2], " "), transport.Command{Argv: step.Argv})
+	case state == stateRunning:
+		err = members.Call(ctx, t, d.Node, guestCall(http.MethodPost, d.Guest, nil, "status", "start"), nil)
+	default:
+		err = members.Call(ctx, t, d.Node, l.shutdownCall(d.Guest, "shutdown"), nil)
+	}
+	if err != nil {
+		return err
+	}
+	return l.await(ctx, t, fmt.Sprintf("%s is %s", d, state), func(now observed) error {
+		if err := now.RefuseHA("error"); err != nil {
+			return module.Fatal(err)
+		}
+		switch left, _ := op.Decide(now.Detail); {
+		case left == nil:
+			return nil
+		case step.HAState == "": // its task is over
+			return module.Fatal(fmt.Errorf("it is %s again; look: pvenode task list --vmid %d", now.Status, d.ID))
+		}
+		return errors.New("the HA manager has not done it yet; look: ha-manager status")
+	})
+}
+
+func (l *lifecycle) shutdownCall(g guest.Guest, verb string) api.Call {
+	c := guestCall(http.MethodPost, g, url.Values{"timeout": {strconv.Itoa(int(l.ShutdownTimeout.Seconds()))}}, "status", verb)
+	c.Timeout = l.ShutdownTimeout + powerWait
+	return c
+}
+
+// await polls the guest until check accepts it.
+func (l *lifecycle) await(ctx context.Context, t module.Target, name string, check func(observed) error) error {
+	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: l.ShutdownTimeout + powerWait, Check: func(ctx context.Context) error {
+		now, err := observe(ctx, t, l.ID)
+		if err != nil {
+			return err
+		}
+		return check(now)
+	}})
+}
+
+// nodeSlots limit how many guests of a node are configured or started at once.
+func nodeSlots(node string) map[string]int { return map[string]int{"guests@" + node: 4} }

@@ -1,0 +1,267 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// planUpdate plans what makes an existing guest as declared. marked says that its creation is not finished.
+func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool) ([]module.Change, error) {
+	node, d := p.nodeOf(g)
+	env := p.env(node)
+	env.Running, env.Fresh = d.Running(), marked && !d.Running()
+	edit, refusals := guestconf.Compare(have, p.want, env)
+	switch {
+	case g.Template && p.Template != nil && !*p.Template:
+		return nil, p.refuse(g.String()+" is a template", "a guest", "set template = true, or clone it under another id")
+	case len(refusals) > 0:
+		return nil, refusals
+	case len(edit.Destroy) > 0 && !p.named:
+		return nil, p.refuse("the task destroys a disk, and has no name", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+	}
+	busy := p.busy(node, d)
+	changes, err := p.planPool(g)
+	if err != nil {
+		return nil, err
+	}
+	var more []module.Change
+	if marked {
+		more = append(more, p.finishing(g, env, edit, true))
+	} else if more, err = p.planEdit(d, have, env, edit, busy == nil); err != nil {
+		return nil, err
+	}
+	if changes = append(changes, more...); len(changes) == 0 || p.comparing {
+		if node.Err != nil && !p.comparing && !module.Performing(p.t) {
+			p.t.Warn(g.Node, fmt.Sprintf("only the config of %s was compared: %v", g, node.Err))
+		}
+		return changes, nil
+	}
+	if busy != nil && (g.Lock != "suspended" || len(changes) > 1 || changes[0].ID != guestID(g.ID)+"/start") {
+		return nil, busy
+	}
+	if marked || !edit.Empty() || p.template() && !g.Template {
+		p.foresee(have.After(edit, g.ID), g.Node, g.Template || p.template())
+	}
+	return changes, p.require(g.Node, p.lacks(node, needsOf(g.Kind, parameters(edit.Set))))
+}
+
+// planEdit plans the changes of a finished guest. Unless it is settled, as in a migration or a backup, whether it runs says nothing.
+func (p *planning) planEdit(d guest.Detail, have guestconf.Config, env guestconf.Env, edit guestconf.Edit, settled bool) ([]module.Change, error) {
+	var power []module.Change
+	if settled || d.Lock == "suspended" {
+		var err error
+		if power, err = p.planPower(d); err != nil {
+			return nil, err
+		}
+	}
+	var changes []module.Change
+	if p.State == stateStopped && len(power) > 0 { // first, so that the edit need not plug anything
+		changes, power, env.Running = power, nil, false
+		edit, _ = guestconf.Compare(have, p.want, env) // a stopped guest takes all that a running one does
+	}
+	if edit.Writes() || len(edit.Resize) > 0 {
+		changes = append(changes, p.editing(d.Guest, env, edit))
+	}
+	for _, v := range edit.Destroy {
+		changes = append(changes, p.destroying(d.Guest, v))
+	}
+	switch {
+	case p.template() && !d.Template && (env.Running || len(d.Snapshots) > 0):
+		return nil, p.refuse(d.String()+" runs or has snapshots", "a stopped guest without snapshots, to make it a template",
+			`set state = "stopped", and delete its snapshots`)
+	case p.template() && !d.Template:
+		changes = append(changes, module.Change{
+			ID: guestID(d.ID) + "/template", Host: d.Node, Action: module.Run, Summary: fmt.Sprintf("make %s a template", d),
+			Final: d.String() + " becomes a template, and can never start again", Facts: []any{d.String()},
+			Apply: p.withGuest(makeTemplate),
+		})
+	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
+		changes = append(changes, p.restarting(d.Guest, env))
+	case env.Running && len(edit.Pending) > 0 && !module.Performing(p.t):
+		p.t.Warn(d.Node, fmt.Sprintf("%s takes %s only at its next start; restart = true restarts it", d, strings.Join(edit.Pending, ", ")))
+	}
+	return append(changes, power...), nil
+}
+
+// withGuest makes the Apply of a change that acts on the guest as it is then, wherever it is.
+func (l *lifecycle) withGuest(act func(context.Context, module.Target, observed) error) func(context.Context, module.Target) error {
+	return func(ctx context.Context, t module.Target) error {
+		now, err := observe(ctx, t, l.ID)
+		if err != nil {
+			return err
+		}
+		return act(ctx, t, now)
+	}
+}
+
+func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
+	before, after := map[string]string{}, map[string]string{}
+	var names []string
+	for _, f := range edit.Fields {
+		if names = append(names, f.Name); f.Before != "" {
+			before[f.Name] = f.Before
+		}
+		switch {
+		case f.When != guestconf.Now:
+			after[f.Name] = strings.TrimSpace(fmt.Sprintf("%s (%s)", f.After, f.When))
+		case f.After == f.Before: // a secret
+			after[f.Name] = f.After + " (changed)"
+		case f.After != "":
+			after[f.Name] = f.After
+		}
+	}
+	l, digest := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID]).Digest
+	c := module.Change{
+		ID: guestID(g.ID), Host: g.Node, Action: module.Update, Before: before, After: after, Slots: nodeSlots(g.Node),
+		Summary: fmt.Sprintf("change %s of %s", strings.Join(names, ", "), g), Facts: []any{g.String()},
+		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			return l.write(ctx, t, now.Guest, digest, env, edit)
+		}),
+	}
+	for _, v := range guestOf(g.Kind, g.ID, parameters(edit.Set)).Volumes {
+		if !slices.ContainsFunc(g.Volumes, func(old guest.Volume) bool { return old.File == v.File }) && !v.CDROM && v.Storage != "" {
+			maps.Copy(c.Slots, p.storageSlots(g.Node, []string{v.Storage}))
+		}
+	}
+	if len(edit.Resize) > 0 {
+		c.Impact.Permanent = "larger disks"
+	}
+	return c
+}
+
+func parameters(set map[string]string) url.Values {
+	params := url.Values{}
+	for key, value := range set {
+		params.Set(key, value)
+	}
+	return params
+}
+
+func secretsOf(edit guestconf.Edit) map[string][]secret.String {
+	all := map[string][]secret.String{}
+	for key, value := range edit.Secrets {
+		all[key] = []secret.String{value}
+	}
+	return all
+}
+
+// configCall changes a config. For a VM it starts a task, since it may copy an image.
+func configCall(g guest.Guest, params url.Values) api.Call {
+	c := guestCall(http.MethodPut, g, params, "config")
+	if g.Kind == guest.VM {
+		c.Method, c.Timeout = http.MethodPost, copyWait
+	}
+	return c
+}
+
+// write applies an edit without what it destroys. Proxmox VE refuses it if the config no longer has the digest.
+func (l *lifecycle) write(ctx context.Context, t module.Target, g guest.Guest, digest string, env guestconf.Env, edit guestconf.Edit) error {
+	if edit.Writes() {
+		c := configCall(g, parameters(edit.Set))
+		c.Params.Set("digest", digest)
+		if c.Secrets = secretsOf(edit); len(edit.Delete) > 0 {
+			c.Params.Set("delete", strings.Join(edit.Delete, ","))
+		}
+		if err := callPatiently(ctx, t, g.Node, c); err != nil {
+			return err
+		}
+	}
+	if len(edit.Then) > 0 {
+		if err := callPatiently(ctx, t, g.Node, configCall(g, parameters(edit.Then))); err != nil {
+			return err
+		}
+	}
+	if len(edit.Resize) == 0 {
+		return nil
+	}
+	now, err := observe(ctx, t, g.ID) // only now is the size of an image known
+	if err != nil {
+		return err
+	}
+	left, refusals := guestconf.Compare(now.config(), l.want, env)
+	if len(refusals) > 0 {
+		return refusals
+	}
+	for _, r := range left.Resize {
+		if err := callPatiently(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, url.Values{"disk": {r.Disk}, "size": {r.Size}}, "resize")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *planning) destroying(g guest.Guest, v guestconf.Volume) module.Change {
+	return module.Change{
+		ID: guestID(g.ID) + "/" + v.Slot, Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive,
+		Summary: fmt.Sprintf("destroy the volume %s of %s", v.ID, g), Final: fmt.Sprintf("the data on %s of %s is lost", v.ID, g),
+		Facts: []any{v.ID, g.String()},
+		Apply: func(ctx context.Context, t module.Target) error { return destroyVolume(ctx, t, g.ID, v) },
+	}
+}
+
+func destroyVolume(ctx context.Context, t module.Target, id int, v guestconf.Volume) error {
+	now, err := observe(ctx, t, id)
+	if err != nil {
+		return err
+	}
+	c := now.config()
+	key := c.Unused(v.ID)
+	if key == "" {
+		return fmt.Errorf("%s is not an unused disk of %s, and is not destroyed; look: %s pending %d", v.ID, now, now.Kind.Tool(), id)
+	}
+	return callPatiently(ctx, t, now.Node, configCall(now.Guest, url.Values{"delete": {key}, "digest": {c.Digest}}))
+}
+
+// restarting restarts a guest in one task of Proxmox VE, so that a run that is killed does not leave it stopped. The guests of
+// one task restart one after the other.
+func (p *planning) restarting(g guest.Guest, env guestconf.Env) module.Change {
+	l := p.lifecycle
+	return module.Change{
+		ID: guestID(g.ID) + "/restart", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
+		Summary: fmt.Sprintf("restart %s, so that its changes take effect", g), Facts: []any{g.String()},
+		Impact: module.Impact{Stops: []module.Stop{{Guest: g.String()}}}, Slots: map[string]int{"restart/" + p.t.Task(): 1},
+		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			if err := members.Call(ctx, t, now.Node, l.shutdownCall(now.Guest, "reboot"), nil); err != nil {
+				return err
+			}
+			return l.await(ctx, t, g.String()+" runs again", func(now observed) error {
+				if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
+					return fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", g.ID)
+				}
+				return nil
+			})
+		}),
+	}
+}
+
+func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {
+	pool := p.Pool
+	if pool == "" || pool == g.Pool {
+		return nil, nil
+	}
+	c := module.Change{
+		ID: guestID(g.ID) + "/pool", Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("put %s into pool %s", g, pool),
+		Facts: []any{g.String()}, After: map[string]string{"pool": pool},
+		Apply: func(ctx context.Context, t module.Target) error {
+			params := url.Values{"poolid": {pool}, "vms": {strconv.Itoa(g.ID)}, "allow-move": {"1"}}
+			return members.Call(ctx, t, g.Node, api.Call{Method: http.MethodPut, Path: "/pools", Params: params}, nil)
+		},
+	}
+	if g.Pool != "" {
+		c.Before = map[string]string{"pool": g.Pool}
+	}
+	return []module.Change{c}, p.require("", p.lacksPool(pool))
+}
