@@ -30,20 +30,16 @@ var (
 	common  lab.Common
 )
 
+const corosyncNode = `  node {
+    name: pve%[1]d
+    nodeid: %[1]d
+    quorum_votes: 1
+    ring0_addr: %[2]s
+  }
+`
+
 const corosync = `nodelist {
-  node {
-    name: pve1
-    nodeid: 1
-    quorum_votes: 1
-    ring0_addr: 192.0.2.11
-  }
-  node {
-    name: pve2
-    nodeid: 2
-    quorum_votes: 1
-    ring0_addr: 192.0.2.12
-  }
-}
+%s}
 
 quorum {
   provider: corosync_votequorum
@@ -67,22 +63,30 @@ type site struct {
 	dir, home string
 	inventory string
 	env       []string // NAME=SECRET
+	cutAfter  int      // see cutOff
 	pipes     conc.WaitGroup
 }
 
 // newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
 func newSite(t testing.TB, speed float64) *site {
 	t.Helper()
+	return newSiteOf(t, speed, 2)
+}
+
+func newSiteOf(t testing.TB, speed float64, nodes int) *site {
+	t.Helper()
 	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
 	spec := lab.Spec{Seed: 1, Common: &common, Speed: speed}
-	for i := 1; i <= 2; i++ {
-		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: fmt.Sprint("pve", i), Address: fmt.Sprint("192.0.2.1", i), PVE: "9.1.8"})
+	var nodelist string
+	for i := 1; i <= nodes; i++ {
+		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: fmt.Sprint("pve", i), Address: fmt.Sprint("192.0.2.", 10+i), PVE: "9.1.8"})
+		nodelist += fmt.Sprintf(corosyncNode, i, spec.Hosts[i-1].Address)
 	}
 	var err error
 	s.lab, err = lab.New(spec)
 	require.NoError(t, err)
 	guests := map[string][]guest.Spec{"pve1": {{ID: 100, MemoryMiB: 512}, {ID: 101, MemoryMiB: 512}}}
-	require.NoError(t, s.lab.Form(t.Context(), lab.Formed{Corosync: corosync, Guests: guests}))
+	require.NoError(t, s.lab.Form(t.Context(), lab.Formed{Corosync: fmt.Sprintf(corosync, nodelist), Guests: guests}))
 	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
 	s.inventory = fmt.Sprintf("cluster \"lab\" {\n  ssh {\n    user = \"root\"\n    identity_file = %q\n  }\n", s.key())
 	var known []byte
@@ -123,7 +127,7 @@ func (s *site) run(args ...string) (int, string) {
 	var out output
 	code := cli.Main(args, cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: &out, Err: &out, Home: s.home, Now: time.Now, Dial: s.dial,
-		Signals: func(chan<- os.Signal) func() { return func() {} },
+		Signals: s.cutOff,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
 	})
 	s.noSecretIn("the output of "+args[0], out.text.String())
