@@ -60,7 +60,9 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		return nil, err
 	}
 	g := p.foresee(o.after, c.Host, p.template())
-	g.Pool = p.Pool
+	if g.Pool = p.Pool; !p.template() {
+		g.Status = cmp.Or(p.State, stateRunning)
+	}
 	c.Summary += " on " + c.Host + o.how
 	if leftover {
 		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, " + c.Summary

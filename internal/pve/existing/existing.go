@@ -33,9 +33,12 @@ func List(ctx context.Context, modules []module.Module, nodes []Node) []Listing 
 	return ask(ctx, modules, nodes, sourceOf)
 }
 
-// All is List with the modules that are an object.Lister too.
+// All is List with the modules that are an object.Lister too, and without those that are an object.Optional.
 func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
 	return ask(ctx, modules, nodes, func(m module.Module) source {
+		if _, optional := m.(object.Optional); optional {
+			return nil
+		}
 		lister, ok := m.(object.Lister)
 		if !ok {
 			return sourceOf(m)
@@ -50,9 +53,6 @@ func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
 type source func(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error)
 
 func sourceOf(m module.Module) source {
-	if _, optional := m.(object.Optional); optional {
-		return nil
-	}
 	if s, ok := m.(object.Source); ok {
 		return s.Existing
 	}

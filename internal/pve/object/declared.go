@@ -21,7 +21,7 @@ type Source interface {
 	Existing(ctx context.Context, node string, conn transport.Conn) ([]Declared, error)
 }
 
-// Optional is a Source whose objects are listed only on request, as guests are.
+// Optional is a Source whose objects need no task, as guests do: drift does not report them as undeclared.
 type Optional interface {
 	Source
 	OnRequest()
