@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 
@@ -78,7 +80,12 @@ func (h *Host) interfaces(k *kind, id int, conf *Config) []pvetool.Object {
 		if config["ip"] == "dhcp" && (k == vm || h.booted(id)) {
 			addresses = append(h.lease(id, nic["bridge"]), addresses...)
 		}
-		rows = append(rows, k.interfaceRow(cmp.Or(nic["name"], fmt.Sprintf("eth%d", n)), macAddress.FindString(conf.Values[key]), addresses))
+		mac := macAddress.FindString(conf.Values[key])
+		if m, err := net.ParseMAC(mac); err == nil {
+			linkLocal := [16]byte{0xfe, 0x80, 8: m[0] ^ 2, m[1], m[2], 0xff, 0xfe, m[3], m[4], m[5]}
+			addresses = append(addresses, netip.PrefixFrom(netip.AddrFrom16(linkLocal), 64))
+		}
+		rows = append(rows, k.interfaceRow(cmp.Or(nic["name"], fmt.Sprintf("eth%d", n)), mac, addresses))
 	}
 	return rows
 }
@@ -107,11 +114,13 @@ func (k *kind) interfaceRow(name, mac string, addresses []netip.Prefix) pvetool.
 	row, list := pvetool.Object{"name": name, "hardware-address": strings.ToLower(mac)}, []pvetool.Object{}
 	for _, p := range addresses {
 		version := map[bool]string{true: "ipv4", false: "ipv6"}[p.Addr().Is4()]
+		var bits any = p.Bits()
 		if k == ct {
+			bits = strconv.Itoa(p.Bits())
 			version = map[string]string{"ipv4": "inet", "ipv6": "inet6"}[version]
 			row[version] = p.String()
 		}
-		list = append(list, pvetool.Object{"ip-address": p.Addr().String(), "ip-address-type": version, "prefix": p.Bits()})
+		list = append(list, pvetool.Object{"ip-address": p.Addr().String(), "ip-address-type": version, "prefix": bits})
 	}
 	if row["ip-addresses"] = list; k == ct {
 		row["hwaddr"] = row["hardware-address"]

@@ -139,11 +139,11 @@ func (h *Host) addReads(k *kind) {
 	add("get", "config", options{"current": flag}, func(_ int, conf *Config, o pvetool.Options) (any, error) { return conf.object(k, o.Is("current")), nil })
 	add("get", "pending", nil, func(_ int, conf *Config, _ pvetool.Options) (any, error) { return conf.pendingRows(k), nil })
 	if k == ct {
-		add("get", "interfaces", nil, func(id int, conf *Config, _ pvetool.Options) (rows any, _ error) {
-			if h.runs(id) {
-				rows = h.interfaces(ct, id, conf)
+		add("get", "interfaces", nil, func(id int, conf *Config, _ pvetool.Options) (any, error) {
+			if !h.runs(id) {
+				return json.RawMessage("null"), nil
 			}
-			return rows, nil
+			return h.interfaces(ct, id, conf), nil
 		})
 		return
 	}

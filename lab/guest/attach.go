@@ -102,8 +102,13 @@ func (e *editor) newDisk(ctx context.Context, c *call, s *storage, d drive, size
 		if size, err = e.sizeOf(ctx, drive{file: source}); err != nil {
 			return "", err
 		}
+	case e.k == ct:
+		size = size >> 20 << 20
 	case d.key == "efidisk0":
 		size = map[bool]int64{true: 528 << 10, false: 128 << 10}[d.opts["efitype"] == "4m"]
+		if on, _ := flag.Normalise(d.opts["pre-enrolled-keys"]); on == "1" && e.node.Release().Major() >= 9 {
+			d.opts["ms-cert"] = "2023k"
+		}
 	case d.key == "tpmstate0":
 		size = 4 << 20
 	}

@@ -38,6 +38,10 @@ func makeTemplate(ctx context.Context, c *call) int {
 	if err != nil {
 		return c.fail(err)
 	}
+	if c.k == ct { // its call does not tell the task's ID
+		ctx = pvetool.OnTask(ctx, c.p, func(string) {})
+		defer func() { c.upid = "" }()
+	}
 	return c.taskWithoutStatus(ctx, c.k.task+"template", func(conf *Config) error {
 		all := c.storages()
 		for _, d := range c.k.disksOf(conf.Values) {
@@ -174,6 +178,9 @@ func (c *cloning) checkDrive(d drive) error {
 	case c.target != c.name && (!all[to].shared || c.k == vm && !all[sid].shared):
 		return fmt.Errorf("can't clone %s to node '%s' (%[1]s uses local storage)", c.k.noun, c.target)
 	case !c.copies(d) && (!strings.HasPrefix(baseName(name), "base") || c.k == ct && !all[sid].copyOnWrite()):
+		if c.k == ct {
+			return &statusError{fmt.Sprintf("Linked clone feature for '%s' is not available", d.file), pvetool.ExitDie}
+		}
 		return &statusError{fmt.Sprintf("Linked clone feature is not supported for '%s' (%s)", d.file, d.key), pvetool.ExitDie}
 	}
 	return nil

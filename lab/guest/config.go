@@ -71,8 +71,8 @@ func ParseConfig(text string) *Config {
 		if !ok || key == "" {
 			continue
 		}
-		if into[strings.TrimSpace(key)] = strings.TrimSpace(value); line == "boot:  " {
-			into[key] = " " // an empty boot order
+		if into[strings.TrimSpace(key)] = strings.TrimSpace(value); value == "  " {
+			into[key] = " " // an empty list of tags or boot devices
 		}
 	}
 	if gone, ok := c.Pending["delete"]; ok {

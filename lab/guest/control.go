@@ -102,6 +102,13 @@ func shutdown(ctx context.Context, c *call) int {
 		return c.fail(fmt.Errorf("CT %d not running", c.id))
 	}
 	return c.task(ctx, c.k.task+"shutdown", func(ctx context.Context, say func(string)) error {
+		if c.k == vm {
+			unlock, err := c.lockFile(ctx, vm, c.id)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+		}
 		if err := locked(c.k, conf); err != nil && !c.o.Is("skiplock") {
 			return err
 		}
@@ -137,10 +144,10 @@ func reboot(ctx context.Context, c *call) int {
 	})
 }
 
-// powerDown is halt with the second wait that a container gets. A VM that is down takes its pending changes.
+// powerDown is halt with the second wait that a container gets. A guest that is down takes its pending changes.
 func (a *actor) powerDown(ctx context.Context, k *kind, id int, timeout time.Duration, force bool, say func(string)) error {
 	err := a.halt(ctx, k, id, timeout, force)
-	if err == nil && k == vm {
+	if err == nil {
 		if conf, gone := a.load(k, id); gone == nil && a.node.Writable() {
 			return a.applyPending(ctx, k, id, conf, say)
 		}

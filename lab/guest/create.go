@@ -92,7 +92,11 @@ func (c *call) build(ctx context.Context, e *editor, values map[string]string) (
 	delete(values, "description")
 	maps.Copy(conf.Values, values)
 	c.w.setBlank(c.id, true)
-	for _, d := range c.k.drivesOf(values) {
+	drives := c.k.drivesOf(values)
+	if root := slices.IndexFunc(drives, func(d drive) bool { return d.key == "rootfs" }); root > 0 {
+		drives = slices.Concat(drives[root:], drives[:root])
+	}
+	for _, d := range drives {
 		if conf.Values[d.key], err = e.attach(ctx, c, d); err != nil {
 			return err
 		}
@@ -116,6 +120,9 @@ func (c *call) build(ctx context.Context, e *editor, values map[string]string) (
 }
 
 func (c *call) vmDefaults(conf *Config) map[string]string {
+	if pinned := c.pinnedMachine(conf.Values["ostype"], conf.Values["machine"]); pinned != "" {
+		conf.Values["machine"] = pinned
+	}
 	var order []string
 	for _, cdrom := range []bool{false, true} {
 		drives := slices.DeleteFunc(vm.drivesOf(conf.Values), func(d drive) bool { return d.cdrom != cdrom || busRank(d) < 0 })

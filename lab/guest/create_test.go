@@ -33,7 +33,7 @@ func TestAVMIsStoredInItsNormalForm(t *testing.T) {
 			step{"pvesh create /nodes/pve1/qemu --vmid 201 --scsi0 shared:0,import-from=/none && ls /etc/pve/qemu-server/", ":qmcreate:201:root@pam:\"\nunable to create VM 201 - can't find file '/none'\n$"},
 			step{
 				"qm create 201 --cores 02 --memory 128 --onboot yes --net0 model=virtio,bridge=vmbr0,firewall=true --cdrom none --tags 'Web,b;web' " +
-					"--scsi0 shared:0.5,ssd=on,format=qcow2 --description 'a: b' --cipassword x >/dev/null; cat /etc/pve/qemu-server/201.conf",
+					"--scsi0 shared:0.5,ssd=on,format=qcow2 --description 'a: b' >/dev/null; qm set 201 --cipassword x >/dev/null; cat /etc/pve/qemu-server/201.conf",
 				`^#a%3A b\nboot: order=scsi0;ide2;net0\ncipassword: \$5\$.*\ncores: 2\nide2: none,media=cdrom\n.*\nnet0: virtio=BC:24:11:[0-9A-F:]{8},bridge=vmbr0,firewall=1\n` +
 					`onboot: 1\nscsi0: shared:201/vm-201-disk-0.qcow2,size=512M,ssd=1\nsmbios1: uuid=.*\ntags: b;web\nvmgenid: `,
 			},
@@ -44,6 +44,7 @@ func TestAVMIsStoredInItsNormalForm(t *testing.T) {
 			step{"qm set 201 --scsi0 shared:1; qm config 201", "disk-1.raw,size=1G\n.*unused0: shared:201/vm-201-disk-0.qcow2\n"},
 			step{"qm set 201 --protection 1; qm set 201 --delete unused0; qm destroy 201", "protection mode enabled.*protection mode enabled"},
 		)
+		s.play(step{"qm start 201; qm set 201 --delete net0; qm set 201 --revert net0; qm stop 201", "still busy in guest"})
 		before := s.must(1, "qm config 201 | grep net0")
 		require.NotContains(t, s.must(1, "qm set 201 --net0 virtio,bridge=vmbr0; qm config 201"), before[:len("net0: virtio=BC:24:11:00:00:00")])
 	})

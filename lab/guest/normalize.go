@@ -29,7 +29,7 @@ func storedTags(given string, style map[string]string) string {
 	if style["ordering"] != "config" {
 		slices.Sort(tags)
 	}
-	return strings.Join(tags, ";")
+	return cmp.Or(strings.Join(tags, ";"), " ")
 }
 
 // commentLines is a description as a config holds it, without the leading #.
@@ -81,10 +81,8 @@ func (c *call) stored(key, value string) string {
 		return strconv.Itoa(integer(value))
 	case key == "tags":
 		return storedTags(value, c.datacenter("tag-style"))
-	case key == "cipassword" && !passwordHash.MatchString(value):
-		salt := c.newUUID()[:8]
-		sum := sha256.Sum256([]byte(salt + value))
-		return "$5$" + salt + "$" + base64.RawStdEncoding.EncodeToString(sum[:])
+	case key == "description" && c.k == vm:
+		return strings.TrimRight(value, " \t\n")
 	case key == "vmgenid" && value == "1":
 		return c.newUUID()
 	case family(key) == "net":
@@ -93,6 +91,25 @@ func (c *call) stored(key, value string) string {
 		return strings.Join(splitList(value), " ")
 	}
 	return value
+}
+
+// hashed is a password as a change stores it. A creation stores it as it is given.
+func (h *Host) hashed(password string) string {
+	if passwordHash.MatchString(password) {
+		return password
+	}
+	salt := h.newUUID()[:8]
+	sum := sha256.Sum256([]byte(salt + password))
+	return "$5$" + salt + "$" + base64.RawStdEncoding.EncodeToString(sum[:])
+}
+
+// pinnedMachine is the machine type with the version that Windows gets, or "" if it stays as it is.
+func (h *Host) pinnedMachine(ostype, machine string) string {
+	chipset := map[string]string{"": "i440fx", "pc": "i440fx", "q35": "q35"}[machine]
+	if chipset == "" || !strings.HasPrefix(ostype, "w") {
+		return ""
+	}
+	return "pc-" + chipset + "-" + h.qemuVersion()
 }
 
 // storedNIC is a network card in its normal form. One without a MAC address gets a new one.

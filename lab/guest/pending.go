@@ -38,6 +38,11 @@ func differ(a, b map[string]string, keys ...string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return a[key] != b[key] })
 }
 
+// sameCard reports whether a VM's network card can change from one value to the other without being unplugged.
+func sameCard(old, value string) bool {
+	return strings.Split(old, ",")[0] == strings.Split(value, ",")[0] && !differ(properties(old), properties(value), "queues", "mtu")
+}
+
 // hot reports whether a running guest takes a value at once; "" is a removal.
 func (e *editor) hot(key, value string) bool {
 	old, of := e.conf.Values[key], family(key)
@@ -56,7 +61,7 @@ func (e *editor) hot(key, value string) bool {
 		return old != "" && value != "" && agentEnabled(old) == agentEnabled(value) && !differ(was, will, "type", "freeze-fs-on-backup")
 	case of == "usb" && !slices.Contains([]string{"l26", "win8", "win10", "win11"}, e.conf.Values["ostype"]):
 		return false
-	case of == "net" && old != "" && strings.Split(old, ",")[0] == strings.Split(value, ",")[0] && !differ(was, will, "queues", "mtu"):
+	case of == "net" && old != "" && sameCard(old, value):
 		return true
 	case isDrive && old != "" && of != "efidisk" && of != "tpmstate" && (d.cdrom || was[""] == d.file):
 		return d.cdrom || !differ(was, will, coldDriveProperties...)
@@ -93,12 +98,25 @@ func (e *editor) settle(ctx context.Context, c *call, selected func(key string) 
 	return nil
 }
 
+// plugCard says why a running guest does not take a network card. Only a system in a VM lets go of the old one.
+func (e *editor) plugCard(key, old, value string) error {
+	if e.k == vm && old != "" && !sameCard(old, value) && e.w.isBlank(e.id) {
+		return fmt.Errorf("error on hot-unplugging device '%s' - still busy in guest?", key) //nolint:revive,staticcheck // Proxmox's words
+	}
+	if bridge := properties(value)["bridge"]; bridge != "" && !e.hasBridge(bridge) {
+		return fmt.Errorf("bridge '%s' does not exist", bridge)
+	}
+	return nil
+}
+
 // apply makes one pending change current.
 func (e *editor) apply(ctx context.Context, c *call, key, value string, destroy bool) (err error) {
 	conf, old, running := e.conf, e.conf.Values[key], e.runs(e.id)
 	d, isDrive := e.k.driveOf(key, value)
-	if bridge := properties(value)["bridge"]; running && family(key) == "net" && bridge != "" && !e.hasBridge(bridge) {
-		return fmt.Errorf("bridge '%s' does not exist", bridge)
+	if running && family(key) == "net" {
+		if err := e.plugCard(key, old, value); err != nil {
+			return err
+		}
 	}
 	if isDrive && family(key) == "mp" {
 		if value, err = e.attach(ctx, c, d); err != nil {

@@ -196,6 +196,7 @@ func (u *update) stageRemoval(ctx context.Context, e *editor, key string) error 
 	}
 	if current {
 		conf.Deleted = append(conf.Deleted, key)
+		slices.Sort(conf.Deleted)
 	}
 	return err
 }
@@ -210,8 +211,12 @@ func (u *update) stageValue(ctx context.Context, e *editor, key, value string) (
 	case key == "unprivileged":
 		return fmt.Errorf("unable to modify read-only option: '%s'", key)
 	case key == "cipassword":
-		conf.Values[key] = value
+		conf.Values[key] = u.hashed(value)
 		return nil
+	case key == "ostype" && u.k == vm && !u.touches("machine"):
+		if pinned := u.pinnedMachine(value, conf.merged()["machine"]); pinned != "" {
+			conf.Pending["machine"] = pinned
+		}
 	case key == "boot":
 		for _, device := range splitList(properties(value)["order"]) {
 			if conf.merged()[device]+u.values[device] == "" {
