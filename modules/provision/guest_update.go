@@ -179,14 +179,19 @@ func (l *lifecycle) write(ctx context.Context, t module.Target, g guest.Guest, d
 			return err
 		}
 	}
-	if len(edit.Then) > 0 {
-		if err := callPatiently(ctx, t, g.Node, configCall(g, parameters(edit.Then))); err != nil {
+	if len(edit.Resize) > 0 {
+		if err := l.grow(ctx, t, g, env); err != nil {
 			return err
 		}
 	}
-	if len(edit.Resize) == 0 {
+	if len(edit.Then) == 0 {
 		return nil
 	}
+	return callPatiently(ctx, t, g.Node, configCall(g, parameters(edit.Then)))
+}
+
+// grow resizes the volumes that are smaller than declared.
+func (l *lifecycle) grow(ctx context.Context, t module.Target, g guest.Guest, env guestconf.Env) error {
 	now, err := observe(ctx, t, g.ID) // only now is the size of an image known
 	if err != nil {
 		return err
