@@ -119,7 +119,7 @@ func inventoryJSON(w io.Writer, site *inventory.Site) error {
 func inventoryTable(w io.Writer, site *inventory.Site, l report.Look) error {
 	var rows [][]string
 	for _, h := range site.Hosts {
-		login := h.Address
+		login := h.Place()
 		if h.SSH.User != "" {
 			login = h.SSH.User + "@" + login
 		}
@@ -148,7 +148,7 @@ func siteTree(site *inventory.Site, l report.Look) string {
 	}
 	for _, h := range site.Hosts {
 		if h.Cluster == "" {
-			top = append(top, branch{text: "host " + h.Name + "  " + h.Address})
+			top = append(top, branch{text: "host " + h.Name + "  " + h.Place()})
 		}
 	}
 	for _, g := range site.Groups {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guesthost"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/sshx"
@@ -20,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/pflag"
+	"golang.org/x/sync/singleflight"
 )
 
 // networkOptions say which machines stand behind the addresses of the inventory.
@@ -46,6 +48,8 @@ type network struct {
 	close   func()             // of a lab made for this command; may be nil
 	trace   *output.Tracer
 	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
+
+	opening singleflight.Group // many guests ask the same node at once
 
 	mu    sync.Mutex
 	conns map[string]transport.Conn
@@ -108,6 +112,13 @@ func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	if reached, ok := n.site.Host(h.Name); ok {
 		h = reached
 	}
+	if h.Guest != nil {
+		return guesthost.Network{Site: n.site, Node: n.Conn, Login: n.login}.Dial(ctx, h)
+	}
+	return n.login(ctx, h)
+}
+
+func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	dial := func() (transport.Conn, error) {
 		conn, err := n.dialer.Dial(ctx, h)
 		if err != nil {
@@ -143,14 +154,17 @@ func (n *network) Conn(ctx context.Context, name string) (transport.Conn, error)
 	if !ok {
 		return nil, invalid("%q is not a host of this site", name)
 	}
-	conn, err := n.Open(ctx, h)
-	if err != nil {
-		return nil, err
-	}
-	n.mu.Lock()
-	n.conns[name] = conn
-	n.mu.Unlock()
-	return conn, nil
+	shared, err, _ := n.opening.Do(name, func() (any, error) {
+		conn, err := n.Open(ctx, h)
+		if err == nil {
+			n.mu.Lock()
+			n.conns[name] = conn
+			n.mu.Unlock()
+		}
+		return conn, err
+	})
+	conn, _ = shared.(transport.Conn)
+	return conn, err
 }
 
 // Close closes all connections and a lab that was made for this command.

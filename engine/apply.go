@@ -91,6 +91,8 @@ type state struct {
 	worked  map[string]int      // hosts on which the work of a rolling block was begun
 	owed    map[event.Owed]bool // what a task has still to do after its changes
 	settled map[string]int      // by host: when a change without an undo was last begun, or one failed
+
+	slots slotQueue
 }
 
 // newState is what an earlier process of the run has left.

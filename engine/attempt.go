@@ -29,7 +29,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block}
 	act := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true, block: block}
 	if n.needsHost() {
-		if _, err := look.link(ctx, on[0].Name); err != nil {
+		if err := look.await(ctx, on[0]); err != nil {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		return err
 	}
 	look.key = approvedKey{n.task.Path, subject, c.item}
-	r.warm(ctx, n, on)
+	r.warm(ctx, n, c, on)
 	changes, err := n.plan(ctx, look, c)
 	if err == nil && len(changes) > 0 && len(n.task.Checks) > 0 {
 		if err := n.pass(ctx, look, c, changes); err != nil {
@@ -96,6 +96,11 @@ func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item)
 // change makes one change: first it is written down, with the way back if it is temporary.
 func (r *run) change(ctx context.Context, n *node, act *target, c module.Change) error {
 	shown := n.shownOne(c)
+	leave, err := r.occupy(ctx, n, c)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	if err := r.confirm(ctx, c.Host); err != nil {
 		return err
 	}
@@ -117,7 +122,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	start := r.e.cfg.Clock.Now()
 	over := r.e.links.calm.change()
-	err := cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, act)) }))
+	err = cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, act)) }))
 	if err != nil || !c.Setting || c.Action == module.Delete {
 		r.e.links.memory.clear()
 	}
@@ -134,6 +139,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		err = changeError(c, err)
 	} else {
 		r.owe(n, c, true)
+		r.hangUp(c)
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
 	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
@@ -174,7 +180,7 @@ func (r *run) crossOffSome(ctx context.Context, n *node, look *target, asked *ca
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
 	defer cancel()
-	r.warm(ctx, n, look.hosts)
+	r.warm(ctx, n, asked, look.hosts)
 	left, err := n.plan(ctx, look, asked)
 	if err != nil {
 		return // the list stays longer than it must be
@@ -224,9 +230,14 @@ func (n *node) strict() bool {
 
 // warm fetches what the task is about to read, together with what later tasks will, up to the next change. Failed
 // reads are not reported here: whoever makes them finds out.
-func (r *run) warm(ctx context.Context, n *node, on []inventory.Host) {
+func (r *run) warm(ctx context.Context, n *node, c *call, on []inventory.Host) {
 	if n.whole() {
-		probes := r.e.clusterProbes(r.b, n, r.results.view())
+		probes := map[string][]command{}
+		if !n.itemsAtOnce() { // the changes of other items would void what is fetched ahead
+			for _, p := range r.e.probesOf(r.b, n, c, on) {
+				probes[p.Host] = append(probes[p.Host], p.Command)
+			}
+		}
 		work := pool.New().WithMaxGoroutines(max(len(on), 1))
 		for _, h := range on {
 			k, err := r.e.links.of(r.b.rb.Site, h.Name)

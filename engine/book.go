@@ -112,15 +112,17 @@ func (b *book) host(name string) *inventory.Host { return b.byName[name] }
 
 // leased are the hosts that the lease is taken on. A rolling block moves what runs on its hosts to others of the cluster, and its hosts
 // restart: the lease is on all nodes then, so that one of them keeps it.
+// A guest comes and goes, so the nodes of its cluster hold the lease for it.
 func (b *book) leased() []string {
-	hosts := slices.Clone(b.hosts)
-	if b.rb.Cluster == nil || !slices.ContainsFunc(b.nodes, func(n *node) bool {
+	hosts := slices.DeleteFunc(slices.Clone(b.hosts), func(name string) bool { return b.host(name).Guest != nil })
+	more := b.underGuests()
+	if b.rb.Cluster != nil && slices.ContainsFunc(b.nodes, func(n *node) bool {
 		_, rolls := n.task.Module.(module.Roller)
 		return rolls && n.left == ""
 	}) {
-		return hosts
+		more = append(more, b.rb.Cluster.Nodes...)
 	}
-	for _, name := range b.rb.Cluster.Nodes {
+	for _, name := range more {
 		if !slices.Contains(hosts, name) && b.host(name) != nil {
 			hosts = append(hosts, name)
 		}
@@ -250,6 +252,9 @@ func (n *node) itemsOf(s Scope) ([]*Item, *Unknown, diag.List) {
 		items = make([]*Item, len(all))
 		for i := range all {
 			items[i] = &all[i]
+		}
+		if slices.ContainsFunc(all, func(item Item) bool { return !item.Value.IsWhollyKnown() }) {
+			return items, nil, nil // their values are evaluated again when more is known
 		}
 	}
 	n.items = items

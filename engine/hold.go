@@ -209,6 +209,9 @@ func groups(site *inventory.Site, hosts []string) []leaseGroup {
 		if !ok {
 			continue
 		}
+		if host.Guest != nil {
+			host.Cluster = host.Guest.Cluster
+		}
 		cluster, in := site.Cluster(host.Cluster)
 		if !in {
 			byName["host/"+name] = leaseGroup{hosts: []inventory.Host{host}}

@@ -162,7 +162,7 @@ func (k *link) dial(ctx context.Context) error {
 	if ctx.Err() != nil && err != nil {
 		return context.Cause(ctx) // nothing was learned about the host
 	}
-	told := event.HostConnected{Address: k.host.Address, Duration: e.cfg.Clock.Now().Sub(start)}
+	told := event.HostConnected{Address: k.host.Place(), Duration: e.cfg.Clock.Now().Sub(start)}
 	k.mu.Lock()
 	k.tries++
 	if !k.excluded {

@@ -190,9 +190,9 @@ func (r *run) perHost(ctx context.Context, n *node, subject string, items []*Ite
 
 // host performs all items of a task for one subject.
 func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
-	o := &outcome{status: event.Skipped}
 	release, err := r.e.fork(ctx)
 	if err != nil {
+		o := &outcome{}
 		o.end(err)
 		return o
 	}
@@ -203,15 +203,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 			k.at(n.task.Path)
 		}
 	}
-	for i, item := range items {
-		if err := r.item(ctx, n, subject, on, item, o); err != nil {
-			for _, never := range items[i+1:] {
-				o.notDone = append(o.notDone, r.promised(n, subject, never)...)
-			}
-			o.end(err)
-			break
-		}
-	}
+	o := r.items(ctx, n, subject, on, items)
 	o.took = r.e.cfg.Clock.Now().Sub(start)
 	return o
 }

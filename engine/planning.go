@@ -60,6 +60,8 @@ type planner struct {
 	// beside and deferred are those of module.Situation for the task at hand.
 	beside   []module.Planned
 	deferred []string
+	// unsure says that an earlier task for a whole cluster is deferred.
+	unsure bool
 
 	mu       sync.Mutex
 	problems diag.List
@@ -116,11 +118,11 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	case tp.Deferred == "" && len(hosts) > 0:
 		tp.Hosts = p.hosts(ctx, n, hosts, planned, outcomes)
 		if len(outcomes) > 0 && (len(outcomes) == len(hosts) || n.block != nil) {
-			p.results.put(n.task.Name, outcomes) // nothing will change here, so later tasks can rely on it; in a block each host for itself
+			p.results.put(n.task.Name, outcomes) // later tasks can rely on it; in a block each host for itself
 		}
 	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
-		p.deferred = append(p.deferred, n.spec.Name)
+		p.deferred, p.unsure = append(p.deferred, n.spec.Name), p.unsure || n.whole()
 	}
 	p.told.follow(path, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
@@ -211,38 +213,25 @@ func (p *planner) unreachable(host string) bool {
 	return raw == nil
 }
 
-// host plans one task for one subject and all items. The outcome is set when nothing has to be done.
+// host plans one task for one subject and all items. The outcome is set when nothing has to be done, or is a forecast.
 func (p *planner) host(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item, planned []module.Planned) ([]HostPlan, *HostResult) {
 	plans := make([]HostPlan, 0, len(items))
-	settled := true
-	var outcome *HostResult
+	results := make([]HostResult, 0, len(items))
 	planned = slices.Clip(planned) // other hosts share it
 	for _, item := range items {
 		hp, res := p.unlessIdle(ctx, n, subject, on, item, planned)
 		plans = append(plans, hp)
 		if item != nil {
-			planned = withSettings(planned, n, hp)
+			planned = laterItemsSee(planned, n, hp)
 		}
-		if res == nil {
-			settled = false
-		} else if outcome == nil || res.Status != event.Skipped {
-			outcome = res
+		if res != nil {
+			results = append(results, *res)
 		}
 	}
-	if !settled {
+	if len(results) < len(items) || len(items) == 0 {
 		return plans, nil
 	}
-	return plans, outcome
-}
-
-// withSettings lets the next items of a for_each build on the configuration that one item writes.
-func withSettings(planned []module.Planned, n *node, h HostPlan) []module.Planned {
-	for _, c := range h.Changes {
-		if c.Setting {
-			planned = append(planned, plannedBy(n, h, c))
-		}
-	}
-	return planned
+	return plans, new(joinResults(items, results))
 }
 
 // plannedBy is a change as later tasks see it: with the ID that its module gave it, whatever the item.
@@ -317,7 +306,9 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	}
 	if n.needsHost() {
 		if _, err := t.link(ctx, on[0].Name); err != nil {
-			setFailure(&hp, err)
+			if hp.Deferred = p.awaited(on[0], planned, err); hp.Deferred == "" {
+				setFailure(&hp, err)
+			}
 			return hp, nil
 		}
 	}
@@ -353,7 +344,10 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	}
 	if len(changes) > 0 {
 		hp.Changes = changes
-		return hp, p.asFound(ctx, n, t, c.args, changes)
+		if found := p.asFound(ctx, n, t, c.args, changes); found != nil {
+			return hp, found
+		}
+		return hp, n.forecast(t, c.args)
 	}
 	outputs, err := n.read(ctx, t, c.args)
 	if err != nil {

@@ -123,6 +123,9 @@ func (e *Engine) reach(ctx context.Context, b *book) {
 			cluster[i] = e.clusterProbes(b, n, nil)
 		}
 	}
+	for _, node := range b.underGuests() {
+		wanted[node] = true
+	}
 	dialling := pool.New().WithMaxGoroutines(max(len(wanted), 1))
 	for _, h := range b.rb.Site.Hosts {
 		if wanted[h.Name] {

@@ -37,7 +37,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if !invalidated && !slices.ContainsFunc(changes, provable) {
 			return r.prove(ctx, n, look, applied, nil, o)
 		}
-		r.warm(ctx, n, look.hosts)
+		r.warm(ctx, n, c, look.hosts)
 		changes, err = n.plan(ctx, look, c)
 		switch {
 		case err != nil && invalidated:

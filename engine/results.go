@@ -45,6 +45,7 @@ func taskResult(hosts map[string]HostResult) TaskResult {
 	t := TaskResult{Status: event.Skipped, Hosts: hosts}
 	for _, h := range hosts {
 		t.Changed = t.Changed || h.Changed
+		t.Forecast = t.Forecast || h.Forecast
 		t.Failed = t.Failed || h.Failed
 		t.Status = worse(t.Status, h.Status)
 	}

@@ -1,6 +1,12 @@
 package engine
 
-import "github.com/pxrun/pxrun/engine/module"
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
 
 // slotPlan decides which changes of a group may be made beside each other.
 type slotPlan struct {
@@ -40,7 +46,7 @@ func (w *slotPlan) single() bool {
 // enter takes the slots of the first change that waits and fits, and returns its index; -1 if there is none.
 func (w *slotPlan) enter() int {
 	for i := range w.slots {
-		if w.entered[i] || !w.fits(i) {
+		if w.entered[i] || !fits(w.slots[i], w.held) {
 			continue
 		}
 		w.entered[i] = true
@@ -52,9 +58,9 @@ func (w *slotPlan) enter() int {
 	return -1
 }
 
-func (w *slotPlan) fits(i int) bool {
-	for name, most := range w.slots[i] {
-		if w.held[name] >= max(most, 1) {
+func fits(slots, held map[string]int) bool {
+	for name, most := range slots {
+		if held[name] >= max(most, 1) {
 			return false
 		}
 	}
@@ -66,4 +72,73 @@ func (w *slotPlan) leave(i int) {
 	for name := range w.slots[i] {
 		w.held[name]--
 	}
+}
+
+// slotQueue hands out the slots of a whole run, in the order of asking as far as they are free.
+type slotQueue struct {
+	mu     sync.Mutex
+	claims []*claim
+}
+
+type claim struct {
+	slots   map[string]int
+	holds   bool
+	granted chan struct{}
+}
+
+// ask queues for slots. leave gives them back, or gives up waiting.
+func (q *slotQueue) ask(slots map[string]int) (granted <-chan struct{}, leave func()) {
+	mine := &claim{slots: slots, granted: make(chan struct{})}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.claims = append(q.claims, mine)
+	q.grant()
+	return mine.granted, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.claims = slices.DeleteFunc(q.claims, func(c *claim) bool { return c == mine })
+		q.grant()
+	}
+}
+
+// grant lets in the claims that fit beside those that hold. Call it with mu held.
+func (q *slotQueue) grant() {
+	held := map[string]int{}
+	count := func(c *claim) {
+		for name := range c.slots {
+			held[name]++
+		}
+	}
+	for _, c := range q.claims {
+		if c.holds {
+			count(c)
+		}
+	}
+	for _, c := range q.claims {
+		if !c.holds && fits(c.slots, held) {
+			c.holds = true
+			count(c)
+			close(c.granted)
+		}
+	}
+}
+
+// occupy waits for the slots of a change. The groups of a rolling block have slots of their own: its course has
+// decided how many hosts are worked on at once.
+func (r *run) occupy(ctx context.Context, n *node, c module.Change) (leave func(), err error) {
+	if len(c.Slots) == 0 || n.block != nil && c.Group != "" {
+		return func() {}, nil
+	}
+	granted, leave := r.slots.ask(c.Slots)
+	waiting, stop := r.stopper.untilStopped(ctx)
+	defer stop()
+	select {
+	case <-granted:
+	case <-waiting.Done():
+	}
+	if err := r.goOn(ctx); err != nil {
+		leave()
+		return nil, err
+	}
+	return leave, nil
 }

@@ -165,6 +165,8 @@ type TaskResult struct {
 	Changed bool
 	Failed  bool
 	Hosts   map[string]HostResult
+	// Forecast says that the result of a host is one.
+	Forecast bool
 }
 
 // HostResult is task.<name>.results[host].
@@ -174,6 +176,10 @@ type HostResult struct {
 	Failed  bool
 	Error   string
 	Outputs cty.Value // the module's outputs as an object; cty.NilVal if there are none
+	// Items has the outputs and "changed" of each item of for_each that ran, by its key; cty.NilVal if there are none.
+	Items cty.Value
+	// Forecast says that the task has not run yet: only some outputs are known, and nothing else.
+	Forecast bool
 }
 
 // RollingBlocks are those among steps, in their order.

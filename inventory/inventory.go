@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/diag"
@@ -49,6 +50,14 @@ type Host struct {
 	SSH     SSH   // effective settings: host over cluster over site defaults
 	Vars    map[string]cty.Value
 	Range   diag.Range
+	// Guest is set for a VM or container. Its Address is empty: its node is asked for it.
+	Guest *Guest
+}
+
+// Guest says which VM or container a host is.
+type Guest struct {
+	Cluster string
+	ID      int
 }
 
 // Node is what is particular to a cluster node.
@@ -145,4 +154,12 @@ func (s *Site) Cluster(name string) (*Cluster, bool) {
 		return nil, false
 	}
 	return s.Clusters[i], true
+}
+
+// Place is the host's address, or which guest it is.
+func (h Host) Place() string {
+	if h.Guest != nil && h.Address == "" {
+		return "guest " + strconv.Itoa(h.Guest.ID)
+	}
+	return h.Address
 }

@@ -74,6 +74,9 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	options.Scripts, options.Keys = &l.common.scripts, &l.common.keys
 	h.machine = machine.New(options)
 	l.hosts = append(l.hosts, h)
+	if spec.Guest != 0 {
+		l.guests.SetSystem(spec.Guest, spec.Name)
+	}
 	l.net.change(func(n *network) {
 		n.hosts[spec.Name] = h
 		for _, addr := range spec.addresses() {

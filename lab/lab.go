@@ -172,11 +172,11 @@ func (l *Lab) reach(networkName, addr string) (*host, error) {
 	fail := func(err error) error {
 		return &net.OpError{Op: "dial", Net: networkName, Addr: textAddr(addr), Err: err}
 	}
-	h := l.net.host(name)
+	h := l.at(name)
 	switch {
 	case h == nil:
 		return nil, fail(fmt.Errorf("lookup %s: no such host in the lab", name))
-	case !h.machine.Up() || h.isolated():
+	case !h.machine.Up() || h.isolated() || h.absent():
 		return nil, fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
 	case !h.machine.Accepting() || h.refusing():
 		return nil, fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))

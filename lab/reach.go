@@ -67,3 +67,19 @@ func (a Access) reach(ctx context.Context, networkName, addr string) error {
 	}
 	return nil
 }
+
+// at is the machine with a name or address, also one that only the configuration of its guest gives it; nil if there is none.
+func (l *Lab) at(name string) *host {
+	if h := l.net.host(name); h != nil {
+		return h
+	}
+	for _, h := range l.hosts {
+		if h.spec.Guest != 0 && l.guests.Answers(h.spec.Guest, name) {
+			return h
+		}
+	}
+	return nil
+}
+
+// absent reports whether the machine is the system of a guest that does not run.
+func (h *host) absent() bool { return h.spec.Guest != 0 && len(h.lab.guests.Where(h.spec.Guest)) == 0 }

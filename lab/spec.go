@@ -51,6 +51,8 @@ type HostSpec struct {
 	Links []string `json:"links,omitempty"`
 	// PVE is the version of pve-manager: "9.1.8", "8.4.1", or a minor release: "9.3". Without one it is a plain Debian host.
 	PVE string `json:"pve,omitempty"`
+	// Guest is the ID of the guest whose system this machine is. It answers while that runs, also at its configured addresses.
+	Guest int `json:"guest,omitempty"`
 	// Packages are installed besides: "corosync-qnetd" makes an arbiter, "corosync-qdevice" lets a node use one.
 	Packages []string `json:"packages,omitempty"`
 	// Users may log in with the lab's key besides root.

@@ -78,7 +78,7 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	if addr, err := netip.ParseAddr(name); name == "localhost" || err == nil && addr.IsLoopback() {
 		return h.dialProxy(netip.MustParseAddr("127.0.0.1"), port)
 	}
-	target := h.lab.net.host(name)
+	target := h.lab.at(name)
 	from, err := netip.ParseAddr(h.spec.Address)
 	if err != nil {
 		return nil, err
@@ -87,10 +87,10 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 		return nil, fmt.Errorf("%s: Name or service not known", name)
 	}
 	to, err := netip.ParseAddr(name)
-	if err != nil {
+	if err != nil || target.spec.Guest != 0 {
 		to = netip.MustParseAddr(target.spec.Address) // checked by Validate
 	}
-	if !h.lab.net.Path(from, to).Reachable {
+	if !h.lab.net.Path(from, to).Reachable || target.absent() {
 		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
 	}
 	if port != sshPort && (target == h || !target.machine.Drops(from, port)) {

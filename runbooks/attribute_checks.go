@@ -157,7 +157,7 @@ func (c *attributeCheck) root(t hcl.Traversal, locals map[string]*shape) (*shape
 		return selfShape(c.l.opts.Facts), 1
 	case root == "task" && named && c.sc.tasks != nil:
 		if info, ok := c.sc.tasks.visible.get(name); ok && !info.any {
-			return resultShape(info.outputs), 2
+			return resultShape(info.outputs, info.items), 2
 		}
 	case root == "cluster" && named && name == "nodes":
 		return listOf(hostShape()), 2

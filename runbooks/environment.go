@@ -34,6 +34,8 @@ type taskShape struct {
 	outputs []string
 	// block is the rolling block that the task is in; nil for none.
 	block *engine.Rolling
+	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
+	once, items bool
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {
@@ -172,6 +174,10 @@ func (e *environment) known(m moment, t taskUse) bool {
 	if shape.perHost(m) {
 		_, ran = result.Hosts[m.Host.Name]
 	}
+	if ran && result.Forecast {
+		v := shape.value(m, t.results)
+		return v.Type().HasAttribute(t.attr) && v.GetAttr(t.attr).IsWhollyKnown()
+	}
 	return ran
 }
 
@@ -181,38 +187,45 @@ func (s *taskShape) perHost(m moment) bool {
 	return s.block != nil && s.block == m.block && m.Host != nil
 }
 
-// value is task.<name>: changed, failed, status, results by host, and the outputs on the current host.
-func (s *taskShape) value(m moment, results bool) cty.Value {
-	result, ran := m.Results[s.name]
-	changed, failed, status := result.Changed, result.Failed, result.Status
-	var here *engine.HostResult
+// here is the result that stands for the current host; nil if none does.
+func (s *taskShape) here(m moment) *engine.HostResult {
+	hosts := m.Results[s.name].Hosts
 	if m.Host != nil {
-		if r, ok := result.Hosts[m.Host.Name]; ok {
-			here = &r
-		}
-	}
-	if here == nil && len(result.Hosts) == 1 && !s.perHost(m) {
-		for _, r := range result.Hosts { // a task that ran on one host, or once for all
-			here = &r
+		if r, ok := hosts[m.Host.Name]; ok {
+			return &r
 		}
 	}
 	if s.perHost(m) {
-		if ran = here != nil; ran {
-			changed, failed, status = here.Changed, here.Failed, here.Status
+		return nil
+	}
+	for _, r := range hosts {
+		if len(hosts) == 1 || s.once && r.Outputs != cty.NilVal { // it ran on one host, or once for all
+			return &r
 		}
 	}
-	parts := make(map[string]cty.Value, 4+len(s.outputs))
+	return nil
+}
+
+// value is task.<name>: changed, failed, status, results by host, and the outputs and items on the current host.
+func (s *taskShape) value(m moment, results bool) cty.Value {
+	result, ran := m.Results[s.name]
+	here := s.here(m)
+	sum := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
+	if s.perHost(m) {
+		if ran = here != nil; ran {
+			sum = *here
+		}
+	}
+	parts := make(map[string]cty.Value, 5+len(s.outputs))
+	s.addOutputs(parts, here)
 	if !ran {
-		for _, name := range s.outputs {
+		for name := range parts {
 			parts[name] = cty.DynamicVal
 		}
-		parts["changed"], parts["failed"], parts["status"] = cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.String)
-		parts["results"] = cty.DynamicVal
-		return cty.ObjectVal(parts)
+		sum.Forecast, parts["results"] = true, cty.DynamicVal
 	}
-	s.addOutputs(parts, here)
-	parts["changed"], parts["failed"], parts["status"] = cty.BoolVal(changed), cty.BoolVal(failed), cty.StringVal(string(status))
-	if results {
+	addStatus(parts, sum)
+	if ran && results {
 		byHost := make(map[string]cty.Value, len(result.Hosts))
 		for host, r := range result.Hosts {
 			byHost[host] = s.hostResult(&r)
@@ -224,17 +237,34 @@ func (s *taskShape) value(m moment, results bool) cty.Value {
 
 // hostResult is task.<name>.results[host].
 func (s *taskShape) hostResult(r *engine.HostResult) cty.Value {
-	parts := make(map[string]cty.Value, 4+len(s.outputs))
+	parts := make(map[string]cty.Value, 5+len(s.outputs))
 	s.addOutputs(parts, r)
-	parts["changed"], parts["failed"], parts["status"] = cty.BoolVal(r.Changed), cty.BoolVal(r.Failed), cty.StringVal(string(r.Status))
-	parts["error"] = textOrNull(r.Error)
+	addStatus(parts, *r)
+	if parts["error"] = textOrNull(r.Error); r.Forecast {
+		parts["error"] = cty.UnknownVal(cty.String)
+	}
 	return cty.ObjectVal(parts)
+}
+
+func addStatus(parts map[string]cty.Value, r engine.HostResult) {
+	if r.Forecast {
+		parts["changed"], parts["failed"], parts["status"] = cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.String)
+		return
+	}
+	parts["changed"], parts["failed"], parts["status"] = cty.BoolVal(r.Changed), cty.BoolVal(r.Failed), cty.StringVal(string(r.Status))
 }
 
 // addOutputs adds the outputs of a module on a host; null where the task did not run.
 func (s *taskShape) addOutputs(parts map[string]cty.Value, r *engine.HostResult) {
 	for _, name := range s.outputs {
 		parts[name] = cty.NullVal(cty.DynamicPseudoType)
+	}
+	if s.items {
+		if parts["items"] = cty.EmptyObjectVal; r != nil && r.Items != cty.NilVal {
+			parts["items"] = r.Items
+		} else if r == nil && !s.once {
+			parts["items"] = cty.NullVal(cty.DynamicPseudoType) // they differ from host to host
+		}
 	}
 	if r == nil || r.Outputs == cty.NilVal {
 		return

@@ -34,6 +34,10 @@ func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
 		w.reach("host." + name)
 		if h, ok := d.Site.Host(name); ok && h.Cluster != "" {
 			w.reach("cluster." + h.Cluster)
+		} else if h.Guest != nil { // and a guest in a group
+			for _, group := range h.Groups {
+				w.reach("group." + group)
+			}
 		}
 	}
 	for _, g := range d.Site.Groups { // they give their hosts variables

@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -17,8 +18,9 @@ func (l *loader) evalGroup(g *groupDecl) cty.Value {
 		// Groups of groups are written with references, so that circles among them are found.
 		hosts, diags := selectHosts(l.namesOnly(), v, placesIn(g.content.Attributes["hosts"].Expr))
 		l.report(diags)
-		g.group.Hosts = hosts
+		g.group.Hosts = slices.DeleteFunc(hosts, func(name string) bool { return slices.Contains(g.guests, name) })
 	}
+	g.group.Hosts = append(g.group.Hosts, g.guests...)
 	return groupObject(g.group, func(name string) cty.Value { return l.get(ref{"host", name}, g.block.DefRange) })
 }
 

@@ -21,7 +21,7 @@ const maxLinks = 8
 // evalHost evaluates everything of a host or node but its ssh block, and gives the object that expressions see.
 func (l *loader) evalHost(h *hostDecl) cty.Value {
 	a := l.attributes(h.content, scope{})
-	host := inventory.Host{Name: h.name, Range: h.block.DefRange}
+	host := inventory.Host{Name: h.name, Range: h.block.DefRange, Guest: h.guest}
 	if at, ok := a.text("address", &host.Address); ok {
 		var err error
 		if host.Address, err = input.Address(host.Address); err != nil {
@@ -196,7 +196,9 @@ func hostParts(h inventory.Host) map[string]cty.Value {
 		"vars": cty.ObjectVal(h.Vars), "links": cty.ListValEmpty(cty.String), "osds": cty.ListValEmpty(osdType),
 		"votes": cty.Zero, "id": cty.NullVal(cty.Number),
 	}
-	if h.Address == "" {
+	if h.Guest != nil {
+		parts["address"] = cty.NullVal(cty.String)
+	} else if h.Address == "" {
 		parts["address"] = cty.UnknownVal(cty.String) // wrong, and reported; what uses it is not wrong too
 	}
 	n := h.Node

@@ -18,9 +18,11 @@ var languageDocs = map[string]string{
 	"node.votes":    "How many votes the node has. A node cannot join with 0: Proxmox VE would give it one.",
 	"node.osds":     "Disks for Ceph OSDs: objects with device, and optionally db_device, wal_device and more.",
 
-	"group":       "Hosts and nodes under one name.",
-	"group.hosts": "The hosts and nodes: [host.web1, host.web2].",
-	"group.vars":  "Variables for the hosts that do not set them themselves.",
+	"group":         "Hosts and nodes under one name.",
+	"group.hosts":   "The hosts and nodes: [host.web1, host.web2].",
+	"group.guests":  "VMs and containers that are hosts, as names with their IDs: { web1 = 101 }.",
+	"group.cluster": "The cluster of the guests, if the site has several.",
+	"group.vars":    "Variables for the hosts that do not set them themselves.",
 
 	"ssh":                 "How to log in. The nearest block wins: that of the host, the cluster, the file.",
 	"ssh.user":            "The login user. Default: from ~/.ssh/config, or root.",

@@ -157,6 +157,7 @@ func (l *loader) load() {
 	l.setVariables()
 	l.readSettings()
 	l.declareSecrets()
+	l.declareGuests()
 	l.checkSecrets()
 	for _, name := range l.decls.localNames {
 		l.get(ref{"local", name}, l.decls.locals[name].NameRange)

@@ -286,6 +286,7 @@ type taskNames struct {
 // taskInfo is what is known of a task before it runs.
 type taskInfo struct {
 	outputs cty.Type
+	items   bool // it has a for_each
 	any     bool // the task is wrong itself, so what it has is not known
 }
 

@@ -323,7 +323,7 @@ func (bu *builder) step(b *hcl.Block, p position) (engine.Step, map[string]taskI
 			// A task that is wrong still has a name that later ones may use.
 			return nil, map[string]taskInfo{b.Labels[1]: {any: true}}
 		}
-		return t, map[string]taskInfo{b.Labels[1]: {outputs: t.Module.Outputs().Type()}}
+		return t, map[string]taskInfo{b.Labels[1]: {outputs: t.Module.Outputs().Type(), items: t.Items != nil}}
 	}
 }
 

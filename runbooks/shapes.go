@@ -93,10 +93,14 @@ func selfShape(facts cty.Type) *shape {
 }
 
 // resultShape is task.<name> of a module with the given outputs.
-func resultShape(outputs cty.Type) *shape {
+func resultShape(outputs cty.Type, items bool) *shape {
 	task, here := shapeOf(outputs), shapeOf(outputs)
 	for _, s := range []*shape{task, here} {
 		s.attrs["changed"], s.attrs["failed"], s.attrs["status"] = boolShape, boolShape, textShape
+		if _, own := s.attrs["items"]; items && !own {
+			item := shapeOf(outputs)
+			item.attrs["changed"], s.attrs["items"] = boolShape, mapOf(item)
+		}
 	}
 	here.attrs["error"] = textShape
 	task.attrs["results"] = &shape{kind: shapeByHost, elem: here}

@@ -21,7 +21,10 @@ var (
 		Attributes: append([]hcl.AttributeSchema{{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}}, hostSchema.Attributes...),
 		Blocks:     hostSchema.Blocks,
 	}
-	groupSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "hosts", Required: true}, {Name: "vars"}}}
+	groupSchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "hosts"}, {Name: "vars"}, {Name: "guests"}, {Name: "cluster"}},
+		Blocks:     hostSchema.Blocks,
+	}
 )
 
 // clusterDecl is a cluster block, taken apart but not evaluated.
@@ -44,7 +47,8 @@ func (c *clusterDecl) node(name string) (*hostDecl, bool) {
 // hostDecl is a host or node block and, later, what it was evaluated to.
 type hostDecl struct {
 	name    string
-	cluster *clusterDecl // nil for a host
+	cluster *clusterDecl     // nil for a host
+	guest   *inventory.Guest // of the guests of a group, whose block it has
 	block   *hcl.Block
 	content *hcl.BodyContent
 	// Filled by the evaluation.
@@ -66,6 +70,7 @@ type groupDecl struct {
 	block   *hcl.Block
 	content *hcl.BodyContent
 	group   inventory.Group
+	guests  []string
 }
 
 // skeleton is what exists, by name, before anything is evaluated: references are checked against it.

@@ -256,7 +256,7 @@ func (l *loader) connections() {
 		if h.cluster != nil {
 			outer = byCluster[h.cluster.name]
 		}
-		own := l.sshOf(h.content.Blocks, true)
+		own := l.sshOf(h.content.Blocks, h.guest == nil)
 		layer := own.over(outer)
 		if key := l.hostKey(l.attributes(h.content, scope{})); key != "" {
 			layer.set.HostKey = key

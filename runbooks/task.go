@@ -55,14 +55,14 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	bu.constants(t, content)
 	t.Advise = bu.adviceFor(b, m, p)
 	sc := bu.scope(p, b.Labels[1])
-	shape := &taskShape{name: t.Name, block: p.rolling}
+	shape := &taskShape{name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
 	t.Hosts = bu.taskHosts(t, content, p)
 	if each, ok := content.Attributes["for_each"]; ok {
 		t.Items = bu.itemsFunc(each, sc, p)
-		sc.each = true
+		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
 	}
 	sc.self = true
 	when := bu.when(t, content, sc, p)

@@ -16,6 +16,7 @@ type uses struct {
 // taskUse is one reference to the result of a task.
 type taskUse struct {
 	name    string // "" for a reference to all tasks: task[…]
+	attr    string // "" for the whole result
 	results bool   // its results on all hosts are needed
 	written string // "task.members.changed"
 }
@@ -34,7 +35,7 @@ func usesOf(traversals []hcl.Traversal) uses {
 		case "task":
 			name, _ := step(t, 1)
 			attr, ok := step(t, 2)
-			u.tasks = append(u.tasks, taskUse{name: name, results: !ok || attr == "results", written: written(t[:min(len(t), 3)])})
+			u.tasks = append(u.tasks, taskUse{name: name, attr: attr, results: !ok || attr == "results", written: written(t[:min(len(t), 3)])})
 		}
 	}
 	return u

@@ -81,6 +81,12 @@ type (
 		Error    string        `json:"error,omitempty"`
 		Duration time.Duration `json:"duration_ns"`
 	}
+	// Progress counts the items of a task that run at once on a host. It comes before the first, and after each.
+	Progress struct {
+		Done   int `json:"done"`
+		Failed int `json:"failed,omitempty"`
+		Of     int `json:"of"`
+	}
 	// StepDone is a task that ended everywhere.
 	StepDone struct {
 		Status   Status        `json:"status"`
@@ -245,6 +251,7 @@ func (StepPlanned) Kind() string    { return "step_planned" }
 func (ChangeStarted) Kind() string  { return "change_started" }
 func (ChangeDone) Kind() string     { return "change_done" }
 func (HostDone) Kind() string       { return "host_done" }
+func (Progress) Kind() string       { return "progress" }
 func (StepDone) Kind() string       { return "step_done" }
 func (Output) Kind() string         { return "output" }
 func (Dropped) Kind() string        { return "dropped" }

@@ -62,8 +62,10 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 		}
 		h.SSH.IdentityFiles, h.SSH.Certificate, h.SSH.KnownHosts, h.SSH.HostKey = nil, "", nil, ""
 		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
-		h.Address = labAddress(site, i)
-		l.names[h.Address] = h.Name
+		if h.Guest == nil {
+			h.Address = labAddress(site, i)
+			l.names[h.Address] = h.Name
+		}
 	}
 	l.Site = &inLab
 	return l

@@ -19,6 +19,9 @@ func labSpec(site *inventory.Site, release string, speed float64, seed uint64) l
 	spec := lab.Spec{Speed: speed, Seed: seed}
 	for i, h := range site.Hosts {
 		one := lab.HostSpec{Name: h.Name, Address: labAddress(site, i)}
+		if h.Guest != nil {
+			one.Guest = h.Guest.ID
+		}
 		if h.Node != nil {
 			one.PVE = release
 			for _, l := range h.Node.Links {

@@ -28,7 +28,7 @@ func (t *Tracer) Connected(h inventory.Host, conn transport.Conn, took time.Dura
 	if t == nil {
 		return conn
 	}
-	t.line(t.Look().Connected(h.Name, event.HostConnected{Address: h.Address, Duration: took}))
+	t.line(t.Look().Connected(h.Name, event.HostConnected{Address: h.Place(), Duration: took}))
 	return transport.Trace(h.Name, t.ran)(conn)
 }
 

@@ -35,7 +35,7 @@ func conclusive(answered, silent int) bool { return silent < copies && answered 
 func Hosts(site *inventory.Site, cluster string) []string {
 	var names []string
 	for _, h := range site.Hosts {
-		if cluster == "" || h.Cluster == cluster {
+		if cluster == "" && h.Guest == nil || h.Cluster == cluster {
 			names = append(names, h.Name)
 		}
 	}

@@ -101,7 +101,7 @@ func (t transcript) clipped(lines []string) []string {
 }
 
 func (t transcript) rows(now time.Time) []string {
-	return slices.Concat(t.hostRows(now), t.waitRows(now), t.pauseRows())
+	return slices.Concat(t.itemRows(now), t.hostRows(now), t.waitRows(now), t.pauseRows())
 }
 
 func (t transcript) hostRows(now time.Time) []string {
@@ -117,6 +117,9 @@ func (t transcript) hostRows(now time.Time) []string {
 	var rows []string
 	waiting := 0
 	for _, s := range t.active {
+		if len(s.items) > 0 {
+			continue // it has rows of its own
+		}
 		for _, host := range s.hosts {
 			h, known := s.at[host]
 			if known && h.done {

@@ -40,6 +40,9 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 	if b, ok := e.Body.(event.Waiting); ok {
 		return p.t.waitLines(e, b)
 	}
+	if _, counts := e.Body.(event.Progress); counts && s == nil {
+		return nil
+	}
 	if s != nil && s.planning {
 		return p.planning(e)
 	}
@@ -64,10 +67,15 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 	case event.ChangeStarted:
 		return []string{at + ": " + headline(Clean(b.Change.Text()))}
 	case event.ChangeDone:
-		if b.Error == "" && (p.t.Level >= Verbose || b.Duration >= longChange) {
+		if b.Error == "" && (s == nil || len(s.items) == 0) && (p.t.Level >= Verbose || b.Duration >= longChange) {
 			return []string{fmt.Sprintf("%s: done in %s", at, Duration(b.Duration))}
 		}
 		return nil // the host's end tells the error
+	case event.Progress:
+		if b.Done+b.Failed == 0 {
+			return nil
+		}
+		return []string{stepName(e.Step, p.t.start.Runbook) + ": " + progressText(s.progress())}
 	case event.HostDone:
 		b.Error = strings.TrimPrefix(strings.TrimPrefix(b.Error, e.Host+": "), statusWord(b.Status)+": ") // both are told before it
 		return p.host(at, b)

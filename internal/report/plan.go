@@ -140,7 +140,7 @@ func (v *planView) task(t engine.TaskPlan) {
 		heading(v.paint(r, mark), v.paint(dim, Count(len(changes), "change")))
 	}
 	asked := v.gates(t)
-	v.changes(changes)
+	v.taskBody(t)
 	v.deferred(t)
 	if asked || len(changes) > 0 || len(deferredHosts(t)) > 0 {
 		v.line("")

@@ -69,6 +69,8 @@ type stepState struct {
 	outcome      map[event.Status]int
 	reason       string // of a skipped or deferred step
 	running      map[string]*module.Change
+	since        map[string]time.Time      // of the running changes
+	items        map[string]event.Progress // by host, of items that run at once
 }
 
 // hostState is one task on one host.
@@ -122,8 +124,12 @@ func (t *tracker) see(e event.Event) *stepState {
 		}
 	case event.ChangeStarted:
 		if s != nil {
-			s.running[b.Change.ID] = new(b.Change)
+			s.running[b.Change.ID], s.since[b.Change.ID] = new(b.Change), e.Time
 			s.host(e.Host).doing, s.host(e.Host).since = headline(b.Change.Text()), e.Time
+		}
+	case event.Progress:
+		if s != nil {
+			s.items[e.Host] = b
 		}
 	case event.ChangeDone:
 		if b.Error != "" && !b.Untouched {
@@ -148,6 +154,7 @@ func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 	s := &stepState{
 		path: e.Step, module: b.Module, planning: b.Planning, hosts: b.Hosts, began: e.Time,
 		at: map[string]*hostState{}, outcome: map[event.Status]int{}, running: map[string]*module.Change{},
+		since: map[string]time.Time{}, items: map[string]event.Progress{},
 	}
 	t.planning = b.Planning
 	t.steps[e.Step] = s
@@ -170,6 +177,7 @@ func (s *stepState) changeDone(e event.Event, b event.ChangeDone) {
 		return
 	}
 	delete(s.running, b.ID)
+	delete(s.since, b.ID)
 	if c.Host == "" {
 		c.Host = e.Host
 	}

@@ -171,6 +171,11 @@ func (t transcript) ended(s *stepState, b event.StepDone) []string {
 			made = append(made, *c)
 		}
 	}
+	if len(s.items) > 0 { // they ended in any order
+		slices.SortStableFunc(made, func(a, b module.Change) int {
+			return cmp.Or(len(itemOf(a))-len(itemOf(b)), strings.Compare(itemOf(a), itemOf(b)))
+		})
+	}
 	for _, g := range groupChanges(made) {
 		t.sortHosts(g.hosts)
 		mark, r := symbol(g.Change)

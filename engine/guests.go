@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// guestWithin is how long a task waits for a host that is a guest to accept a login.
+const guestWithin = 5 * time.Minute
+
+// guestChange is the ID of the changes that create or update a guest. Those of its other changes begin with it.
+func guestChange(g *inventory.Guest) string { return "guest/" + strconv.Itoa(g.ID) }
+
+// awaited says why the plan leaves a guest that cannot be reached to the run; "" if nothing is going to bring it up.
+func (p *planner) awaited(h inventory.Host, planned []module.Planned, unreachable error) string {
+	if h.Guest == nil {
+		return ""
+	}
+	id := guestChange(h.Guest)
+	coming := slices.ContainsFunc(planned, func(c module.Planned) bool {
+		return c.Action != module.Delete && (c.ID == id || strings.HasPrefix(c.ID, id+"/"))
+	})
+	// A deferred task may create it, and it may still be booting when its run is resumed.
+	_, lasting := errors.AsType[*module.FatalError](unreachable)
+	if coming || !lasting && (p.e.cfg.Past != nil || p.unsure) {
+		return awaitedGuest
+	}
+	return ""
+}
+
+const awaitedGuest = "known after the guest is up"
+
+// await connects to the host of a task. It gives a guest the time to boot.
+func (t *target) await(ctx context.Context, h inventory.Host) error {
+	connect := func(ctx context.Context) error {
+		_, err := t.link(ctx, h.Name)
+		return err
+	}
+	if h.Guest == nil {
+		return connect(ctx)
+	}
+	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s accepts a login", h.Name), Check: connect, Timeout: guestWithin})
+}
+
+// hangUp ends the connection to a guest that a change has started anew: its address and host key may be others.
+func (r *run) hangUp(c module.Change) {
+	id, what, _ := strings.Cut(strings.TrimPrefix(c.ID, "guest/"), "/")
+	if what, _, _ = strings.Cut(what, "["); what != "start" && what != "restart" {
+		return
+	}
+	for _, h := range r.b.rb.Site.Hosts {
+		if h.Guest == nil || strconv.Itoa(h.Guest.ID) != id || h.Guest.Cluster != r.b.clusterOf(c.Host) {
+			continue
+		}
+		r.e.links.drop(h.Name)
+	}
+}
+
+func (b *book) clusterOf(host string) string {
+	if h := b.host(host); h != nil {
+		return h.Cluster
+	}
+	return ""
+}
+
+// underGuests are the nodes of the clusters in which the book's guests run.
+func (b *book) underGuests() (nodes []string) {
+	seen := map[string]bool{}
+	for _, name := range b.hosts {
+		g := b.host(name).Guest
+		if g == nil || seen[g.Cluster] {
+			continue
+		}
+		if cluster, ok := b.rb.Site.Cluster(g.Cluster); ok {
+			nodes, seen[g.Cluster] = append(nodes, cluster.Nodes...), true
+		}
+	}
+	return nodes
+}
+
+// drop forgets the connection to a host, so that the next task makes a new one.
+func (l *links) drop(host string) {
+	l.mu.Lock()
+	k := l.byHost[host]
+	delete(l.byHost, host)
+	l.mu.Unlock()
+	if k == nil {
+		return
+	}
+	if raw, _ := k.conns(); raw != nil {
+		_ = raw.Close() // the other end is gone
+	}
+}

@@ -1,0 +1,143 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc"
+)
+
+const (
+	// mostItems bounds the items of one task that are under way, besides Config.Parallelism.
+	mostItems = 16
+	// queuedItems is how many more items are begun than a slot holds, so that it is never idle while they read or start.
+	queuedItems = 3
+)
+
+// itemsAtOnce reports whether the task's items run beside each other. Hooks and checks stand around one item at a time.
+func (n *node) itemsAtOnce() bool {
+	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
+}
+
+// items performs the items of a task for one subject. After a failure none is begun, and those under way go on to their end.
+// The outcome has the order of the items, whichever ended first.
+func (r *run) items(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
+	parts := make([]*outcome, len(items))
+	do := func(i int) bool {
+		o := &outcome{status: event.Skipped}
+		o.err = r.item(ctx, n, subject, on, items[i], o)
+		parts[i] = o
+		return o.err == nil
+	}
+	if n.itemsAtOnce() {
+		r.besideEachOther(ctx, n, subject, items, do)
+	} else {
+		for i := 0; i < len(items) && do(i); {
+			i++
+		}
+	}
+	return r.joinItems(n, subject, items, parts)
+}
+
+// besideEachOther calls do for items until one fails. An item that would only queue for a slot lets others overtake it.
+func (r *run) besideEachOther(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
+	w := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
+	for _, item := range items {
+		w.slots = append(w.slots, n.admission(r.approved.of(n.task.Path, subject, item.Key)))
+	}
+	type result struct {
+		i  int
+		ok bool
+	}
+	ended := make(chan result, len(items))
+	var work conc.WaitGroup
+	defer work.Wait()
+	progress := event.Progress{Of: len(items)}
+	for under, failed := 0, false; ; under-- {
+		r.e.tell(ctx, n.task.Path, subject, progress)
+		for ; !failed && under < min(mostItems, r.e.cfg.Parallelism); under++ {
+			i := w.enter()
+			if i < 0 {
+				break
+			}
+			work.Go(func() {
+				one := result{i: i}
+				defer func() { ended <- one }() // also after a panic
+				one.ok = do(i)
+			})
+		}
+		if under == 0 {
+			return
+		}
+		one := <-ended
+		w.leave(one.i)
+		if one.ok {
+			progress.Done++
+		} else {
+			progress.Failed, failed = progress.Failed+1, true
+		}
+	}
+}
+
+// admission says how many items may be under way for each slot that the approved changes of one need. With a timeout
+// none queues, since the wait would count against it.
+func (n *node) admission(approved *HostPlan) map[string]int {
+	if approved == nil {
+		return nil
+	}
+	slots := map[string]int{}
+	for _, c := range approved.Changes {
+		for name, most := range c.Slots {
+			if slots[name] = most; n.task.Timeout == 0 {
+				slots[name] += queuedItems
+			}
+		}
+	}
+	return slots
+}
+
+// joinItems sums up the outcomes of items; nil stands for one that was not begun.
+func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome) *outcome {
+	o := &outcome{status: event.Skipped}
+	var never []made
+	var failures []error
+	results := make([]HostResult, len(parts))
+	for i, part := range parts {
+		if part == nil {
+			never = append(never, r.promised(n, subject, items[i])...)
+			continue
+		}
+		o.status, results[i] = worse(o.status, part.status), part.result
+		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
+		switch {
+		case part.err == nil:
+		case n.itemsAtOnce() && isFailure(statusOf(part.err)):
+			failures = append(failures, fmt.Errorf("%s: %w", items[i].Key, part.err))
+		default:
+			o.err = part.err
+		}
+	}
+	o.notDone, o.result = append(o.notDone, never...), joinResults(items, results)
+	if len(failures) > 0 {
+		o.err = errors.Join(failures...)
+	}
+	if o.err != nil {
+		o.end(o.err)
+	}
+	return o
+}
+
+// laterItemsSee adds what one item plans to what the next ones build on: configuration, and all that items at once
+// compete for, such as the memory of a node.
+func laterItemsSee(planned []module.Planned, n *node, h HostPlan) []module.Planned {
+	for _, c := range h.Changes {
+		if c.Setting || n.spec.ItemsAtOnce && c.Hook == "" {
+			planned = append(planned, plannedBy(n, h, c))
+		}
+	}
+	return planned
+}

@@ -1,0 +1,130 @@
+// Package guesthost connects to hosts that are guests: it asks the guest's node for its address and its SSH host key.
+package guesthost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"golang.org/x/crypto/ssh"
+)
+
+// askWithin bounds a command inside of a guest.
+const askWithin = 10 * time.Second
+
+// Network is what Dial connects with.
+type Network struct {
+	Site *inventory.Site
+	// Node returns the shared connection to a node. Login makes a new one to a host that has an address.
+	Node  func(ctx context.Context, name string) (transport.Conn, error)
+	Login func(ctx context.Context, h inventory.Host) (transport.Conn, error)
+}
+
+// Dial connects to a host that is a guest. One that does not run is not dialled. An error that waiting will not mend
+// wraps a module.FatalError.
+func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+	d, node, err := n.locate(ctx, h)
+	var address netip.Addr
+	if err == nil {
+		address, err = addressOf(ctx, node, d)
+	}
+	if err == nil {
+		err = n.foreign(address)
+	}
+	if err != nil {
+		return nil, &transport.UnreachableError{
+			Host: h.Name, Phase: fmt.Sprintf("find guest %d", h.Guest.ID), Cause: err,
+			Hint: "check the ID in the group's guests, and that the guest runs, or that an earlier task creates or starts it",
+		}
+	}
+	h.Address = address.String()
+	key, unread := hostKey(ctx, node, d)
+	h.SSH.HostKey = key
+	conn, err := n.Login(ctx, h)
+	if failed, ok := errors.AsType[*transport.UnreachableError](err); ok && failed.Phase == "host key" && unread != nil {
+		explained := *failed
+		explained.Cause = fmt.Errorf("%w, and it cannot be read through %s: %w", failed.Cause, d.Node, unread)
+		if errors.Is(unread, errNoAgent) {
+			explained.Cause = module.Fatal(explained.Cause)
+		}
+		return nil, &explained
+	}
+	return conn, err
+}
+
+// locate reads a running guest from its own node, after the first node that answers has said which that is.
+func (n Network) locate(ctx context.Context, h inventory.Host) (d guest.Detail, conn transport.Conn, err error) {
+	read := func(node string) {
+		if conn, err = n.Node(ctx, node); err == nil {
+			d, err = guest.ReadDetail(ctx, node, conn, h.Guest.ID)
+		}
+	}
+	cluster, ok := n.Site.Cluster(h.Guest.Cluster)
+	if !ok {
+		return d, nil, module.Fatal(fmt.Errorf("the site has no cluster %q", h.Guest.Cluster))
+	}
+	for _, node := range cluster.Nodes {
+		if read(node); err == nil && d.Node != node {
+			read(d.Node)
+			break
+		}
+		if err == nil || errors.Is(err, guest.ErrNoGuest) {
+			break
+		}
+	}
+	if err != nil {
+		return d, nil, err
+	}
+	label, _, _ := strings.Cut(d.Name, ".")
+	switch {
+	case !strings.EqualFold(d.Name, h.Name) && !strings.EqualFold(label, h.Name):
+		err = module.Fatal(fmt.Errorf("it is named %q, not %q", d.Name, h.Name))
+	case !d.Running():
+		err = errors.New("it does not run")
+	}
+	return d, conn, err
+}
+
+// foreign refuses the address of another host. A guest can report any address, and must not lead its tasks to a node.
+func (n Network) foreign(address netip.Addr) error {
+	for _, h := range n.Site.Hosts {
+		own, _ := netip.ParseAddr(h.Address) // a name matches nothing
+		if own == address || h.Node != nil && slices.ContainsFunc(h.Node.Links, func(l inventory.Link) bool { return l.Address == address }) {
+			return module.Fatal(fmt.Errorf("its address %s is that of %s", address, h.Name))
+		}
+	}
+	return nil
+}
+
+// inside returns the output of a command in the guest.
+func inside(ctx context.Context, node transport.Conn, d guest.Detail, argv ...string) (string, error) {
+	if d.Kind == guest.VM && !hasAgent(d) {
+		return "", errNoAgent
+	}
+	c := transport.Command{Argv: argv, Timeout: askWithin}
+	r, err := guest.Exec(ctx, node, d, c)
+	if err != nil {
+		return "", err
+	}
+	return r.Out(), r.Err(c)
+}
+
+func hostKey(ctx context.Context, node transport.Conn, d guest.Detail) (string, error) {
+	line, err := inside(ctx, node, d, "cat", "/etc/ssh/ssh_host_ed25519_key.pub")
+	if err != nil {
+		return "", err
+	}
+	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))), nil
+}

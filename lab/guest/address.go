@@ -1,0 +1,26 @@
+package guest
+
+import (
+	"fmt"
+	"strings"
+)
+
+// SetSystem makes a machine the system inside the guest with an ID, which need not exist yet.
+func (w *World) SetSystem(id int, name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.systems[id] = name
+}
+
+// Answers reports whether a guest runs and its configuration gives it an address.
+func (w *World) Answers(id int, address string) bool {
+	for _, node := range w.Where(id) {
+		for _, dir := range []string{"qemu-server", "lxc"} {
+			text, _ := w.Host(node).m.FS.ReadFile(fmt.Sprintf("/etc/pve/%s/%d.conf", dir, id)) // it has only one of them
+			if strings.Contains(string(text), "ip="+address+"/") || strings.Contains(string(text), "ip6="+address+"/") {
+				return true
+			}
+		}
+	}
+	return false
+}

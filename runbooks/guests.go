@@ -1,0 +1,95 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The IDs that Proxmox VE allows for guests.
+const (
+	firstGuestID = 100
+	lastGuestID  = 999_999_999
+)
+
+// declareGuests adds the guests of groups to the hosts. It comes before anything is evaluated that may list hosts.
+func (l *loader) declareGuests() {
+	taken := map[inventory.Guest]string{}
+	for _, g := range l.skeleton.groups {
+		attr, given := g.content.Attributes["guests"]
+		if !given {
+			l.checkPlainGroup(g)
+			continue
+		}
+		ids, cluster := l.guestIDs(attr), l.guestCluster(g)
+		for _, name := range slices.Sorted(maps.Keys(ids)) {
+			id, diags := wholeNumber("The ID of "+name, ids[name], firstGuestID, lastGuestID, attr.Expr.Range())
+			guest := inventory.Guest{Cluster: cluster, ID: id}
+			if other, twice := taken[guest]; twice && !diags.HasErrors() {
+				diags = diag.Error("Duplicate guest", fmt.Sprintf("%s and %s are both guest %d. Two names for one machine would be changed twice.", other, name, id), attr.Expr.Range())
+			}
+			taken[guest] = name
+			l.report(append(diags, l.skeleton.addGuest(g, name, guest, attr.Expr.Range())...))
+		}
+	}
+}
+
+func (l *loader) checkPlainGroup(g *groupDecl) {
+	if g.content.Attributes["hosts"] == nil {
+		l.report(diag.Error("Missing required argument", fmt.Sprintf("The group %q needs hosts or guests.", g.name), g.block.DefRange))
+	}
+	if len(g.content.Blocks) > 0 || g.content.Attributes["cluster"] != nil {
+		l.report(diag.Error("Group without guests", "In a group, ssh and cluster apply only to its guests. Write the settings into the hosts.", g.block.DefRange))
+	}
+}
+
+func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
+	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
+	for r := range l.evaluation.done {
+		if r.kind == "group" {
+			l.report(diag.Error("Guests from a group", fmt.Sprintf("guests cannot depend on %s, since they are declared first. Use a variable or a local value.", r), at))
+			return nil
+		}
+	}
+	if !v.IsWhollyKnown() {
+		return nil // reported where it comes from
+	}
+	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
+		l.report(wrongType("guests", "a map of names to IDs that is no secret, such as { web1 = 101 }", v, at))
+		return nil
+	}
+	return v.AsValueMap()
+}
+
+// guestCluster is the cluster that a group names, or the only one.
+func (l *loader) guestCluster(g *groupDecl) string {
+	names, at := l.skeleton.clusterNames(), g.block.DefRange
+	attr, given := g.content.Attributes["cluster"]
+	if !given && len(names) == 1 {
+		return names[0]
+	}
+	if given {
+		at = attr.Expr.Range()
+		if t, diags := hcl.AbsTraversalForExpr(attr.Expr); !diags.HasErrors() && len(t) == 2 && t.RootName() == "cluster" {
+			if name, _ := step(t, 1); slices.Contains(names, name) {
+				return name
+			}
+		}
+	}
+	l.report(diag.Error("Guests without a cluster", fmt.Sprintf("Say in which cluster of the files the guests of %q run: cluster = cluster.<name>.", g.name), at))
+	return ""
+}
+
+func (s *skeleton) addGuest(g *groupDecl, name string, guest inventory.Guest, at hcl.Range) diag.List {
+	if s.hostBy[name] != nil || s.clusterBy[name] != nil || s.groupBy[name] != nil {
+		return diag.Error("Duplicate name", fmt.Sprintf("The guest %q has the name of a host, group or cluster. --limit %s could mean either.", name, name), at)
+	}
+	h := &hostDecl{name: name, guest: &guest, block: g.block, content: &hcl.BodyContent{Blocks: g.content.Blocks}}
+	s.hosts, s.hostBy[name], g.guests = append(s.hosts, h), h, append(g.guests, name)
+	return checkName("host", name, at)
+}
