@@ -17,6 +17,9 @@ const extractTime = 2 * time.Second
 
 // create is qm create and pct create.
 func create(ctx context.Context, c *call) int {
+	if c.archive() != "" {
+		return restore(ctx, c)
+	}
 	values, err := c.givenOptions()
 	if c.k == ct {
 		values["rootfs"] = cmp.Or(values["rootfs"], c.storageFor("")+":4")

@@ -79,7 +79,7 @@ func (k *kind) commands() map[string]command {
 	}
 	if k == vm {
 		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest force:b skiplock:b background_delay:i1-30 import-working-storage"), do: set}
-		table["create"] = command{positional: []string{"vmid"}, options: k.schemaWith(createParameters + "import-working-storage"), do: create}
+		table["create"] = command{positional: []string{"vmid"}, options: k.schemaWith(createParameters + "archive import-working-storage"), do: create}
 		table["unlink"] = command{positional: []string{"vmid"}, options: declare("idlist! force:b"), do: unlink}
 		table["cloudinit update"] = command{positional: []string{"vmid"}, do: updateCloudInit}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: vmMigrateOptions, do: migrate}
@@ -87,7 +87,7 @@ func (k *kind) commands() map[string]command {
 		table["move-disk"] = command{positional: []string{"vmid", "disk"}, options: map[string]pvetool.Option{"storage": text, "format": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}
 	} else {
 		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest"), do: set}
-		table["create"] = command{positional: []string{"vmid", "ostemplate"}, options: k.schemaWith(createParameters + "password ssh-public-keys ignore-unpack-errors:b"), do: create}
+		table["create"] = command{positional: []string{"vmid", "ostemplate"}, options: k.schemaWith(createParameters + "restore:b password ssh-public-keys ignore-unpack-errors:b"), do: create}
 		table["exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"keep-env": flag}, do: execute}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: ctMigrateOptions, do: migrate}
 		table["move-volume"] = command{positional: []string{"vmid", "volume"}, options: map[string]pvetool.Option{"storage": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}

@@ -175,6 +175,7 @@ func (s status) object() pvetool.Object {
 
 // addBackupPaths puts the paths about backup jobs into pvesh.
 func (n *Node) addBackupPaths() {
+	n.addArchivePaths()
 	n.get("/cluster/backup", nil, func(_ context.Context, r pvetool.Request) (any, error) {
 		out := []pvetool.Object{}
 		for _, s := range readBackupJobs(r.Proc.View()) {

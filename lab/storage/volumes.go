@@ -22,7 +22,7 @@ type item struct {
 	size                   int64
 	vmid                   int
 	ctime                  int64
-	notes                  string
+	notes, config          string
 	protected              bool
 }
 

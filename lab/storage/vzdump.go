@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +23,8 @@ type snapshot struct {
 	time  int64
 	size  int64
 	notes string
+	// config is the guest's, if vzdump has made the backup.
+	config string
 }
 
 // snapshots lists the backups on a backup server.
@@ -38,7 +39,7 @@ func (n *Node) snapshots(v *vfs.View, s pvetool.Section) ([]item, error) {
 	for _, b := range e.backups {
 		out = append(out, item{
 			volid:  fmt.Sprintf("%s:backup/%s/%d/%s", s.ID, b.kind, b.vmid, time.Unix(b.time, 0).UTC().Format("2006-01-02T15:04:05Z")),
-			format: "pbs-" + b.kind, content: "backup", size: b.size, vmid: b.vmid, ctime: b.time, notes: b.notes,
+			format: "pbs-" + b.kind, content: "backup", size: b.size, vmid: b.vmid, ctime: b.time, notes: b.notes, config: b.config,
 		})
 	}
 	return out, nil
@@ -187,6 +188,7 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 		return err
 	}
 	notes := strings.NewReplacer("{{guestname}}", g.name, "{{node}}", g.node, "{{vmid}}", strconv.Itoa(g.id)).Replace(values["notes-template"])
+	config := archivedConfig(v, g)
 	if s.Type == "pbs" {
 		if _, err := n.backupServerStatus(v, s); err != nil {
 			return err
@@ -197,13 +199,13 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 		if e.full {
 			return errors.New("backup write data failed: command error: write_data upload error: pipelined request failed: No space left on device (os error 28)")
 		}
-		e.backups = append(e.backups, snapshot{kind: map[string]string{"qemu": "vm", "lxc": "ct"}[g.kind], vmid: g.id, time: begin.Unix(), size: 1 << 30, notes: notes})
+		e.backups = append(e.backups, snapshot{kind: map[string]string{"qemu": "vm", "lxc": "ct"}[g.kind], vmid: g.id, time: begin.Unix(), size: 1 << 30, notes: notes, config: config})
 		return nil
 	}
 	name := fmt.Sprintf("vzdump-%s-%d-%s.%s", g.kind, g.id, begin.Format(backupTime), map[string]string{"qemu": "vma", "lxc": "tar"}[g.kind])
 	name += map[string]string{"zstd": ".zst", "gzip": ".gz", "1": ".lzo", "lzo": ".lzo"}[values["compress"]]
 	file := subdir(s, "backup") + "/" + name
-	if err := v.WriteFile(file, bytes.Repeat([]byte("backup\n"), 100), 0o640); err != nil {
+	if err := v.WriteFile(file, []byte(archiveHead+config), 0o640); err != nil {
 		return fmt.Errorf("unable to open '%s' - %s", file, machine.Reason(err))
 	}
 	if notes != "" {
