@@ -62,8 +62,9 @@ type site struct {
 	lab       *lab.Lab
 	dir, home string
 	inventory string
-	env       []string // NAME=SECRET
-	cutAfter  int      // see cutOff
+	env       []string         // NAME=SECRET
+	cutAfter  int              // see cutOff
+	signals   chan<- os.Signal // of the command that runs
 	pipes     conc.WaitGroup
 }
 
@@ -127,7 +128,7 @@ func (s *site) run(args ...string) (int, string) {
 	var out output
 	code := cli.Main(args, cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: &out, Err: &out, Home: s.home, Now: time.Now, Dial: s.dial,
-		Signals: s.cutOff,
+		Signals: func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) },
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
 	})
 	s.noSecretIn("the output of "+args[0], out.text.String())

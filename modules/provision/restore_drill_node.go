@@ -1,0 +1,190 @@
+package provision
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// drillCopy is a restored guest, as its record on the node describes it. The record is a folder named after the original:
+//
+//	copy   "ID STORAGE MARK", written before anything is made
+//	job    the script that restores, with its log and, while the restore runs, its pid
+//	ended  exists once the job has run to its end
+type drillCopy struct {
+	node, storage string
+	of, id        int
+	// mark is the copy's description, with a random part. A guest without it is never touched.
+	mark string
+}
+
+const drillRecords = "/var/lib/pxrun/restore-drill"
+
+func (c drillCopy) changeID() string {
+	return fmt.Sprintf("%s/restore_drill/%d/%s", c.node, c.of, c.storage)
+}
+
+// script is a command about the copy: $d is its record, and $unit the unit of its job.
+func (c drillCopy) script(body string, args ...string) transport.Command {
+	head := fmt.Sprintf("d=%s/%d unit=pxrun-restore-drill-%[2]d\n", drillRecords, c.of)
+	return transport.Command{Script: head + drillFuncs + body, Argv: args}
+}
+
+const drillFuncs = `busy() { systemctl is-active --quiet "$unit"; }
+die() { echo "$*" >&2; exit 1; }
+`
+
+// drillClaims prints the files that know the ID $1. HA would start a copy under it, permissions would open it to others, and
+// its removal would delete them.
+const drillClaims = `claims() (
+	cd /etc/pve && [ -r .vmlist ] || exit 1
+	grep -l "^\"$1\":" .vmlist
+	grep -lsE "^(vm|ct): *$1 *\$" ha/resources.cfg
+	grep -lsE "^local: *$1-" replication.cfg
+	grep -lsE "/vms/$1[:,]|^pool:.*[:,]$1[:,]" user.cfg
+	[ ! -e "firewall/$1.fw" ] || echo "firewall/$1.fw"
+)
+`
+
+// drillProbe prints a node's free memory, its records, and what claims an ID.
+func drillProbe(id int) transport.Command {
+	return transport.Command{Argv: []string{strconv.Itoa(id)}, Script: drillClaims + `grep ^MemAvailable: /proc/meminfo || exit 1
+for f in ` + drillRecords + `/*/copy; do
+	if [ -s "$f" ]; then read -r id storage mark <"$f" && f=${f%/copy} && echo "copy ${f##*/} $id $storage" || exit 1; fi
+done
+files=$(claims "$1") || { echo "/etc/pve cannot be read" >&2; exit 1; }
+for f in $files; do echo "claim /etc/pve/$f"; done`}
+}
+
+// drillNode is the answer to drillProbe.
+type drillNode struct {
+	memory int64
+	copies []drillCopy
+	claims []string
+}
+
+func parseDrillNode(node, text string) (n drillNode, err error) {
+	for line := range strings.Lines(text) {
+		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); word {
+		case "MemAvailable:":
+			_, err = fmt.Sscan(rest, &n.memory)
+			n.memory <<= 10
+		case "copy":
+			c := drillCopy{node: node}
+			_, err = fmt.Sscan(rest, &c.of, &c.id, &c.storage)
+			n.copies = append(n.copies, c)
+		case "claim":
+			n.claims = append(n.claims, rest)
+		}
+		if err != nil {
+			return n, fmt.Errorf("unexpected line %q (look: ls -R %s): %w", line, drillRecords, err)
+		}
+	}
+	return n, nil
+}
+
+// drillJob restores and strips the copy in one go, whatever becomes of pxrun. pvesh's exit status says nothing about its
+// task: the mark does. A failed restore of a VM leaves a stub without the mark. It is the job's own if the job's task says so,
+// since a task starts only after it has taken the ID (qemu-server 9.2.6, API2/Qemu.pm, create_vm).
+const drillJob = `read -r id storage mark <copy || exit 1
+"$@" >log 2>&1 &
+echo $! >pid
+wait
+rm -f pid
+if grep -qsxF "#$mark" "$conf"; then
+	grep -vE "$unwanted" "$conf" >"$conf.tmp.$$" && mv "$conf.tmp.$$" "$conf" || exit 1
+elif grep -q "VM $id state is NOT cleaned up" log && [ -e "$conf" ] && ! grep -qvE '^(memory: 128|lock: create|)$' "$conf"; then
+	echo "#$mark" >"$conf" || exit 1
+fi
+: >ended
+`
+
+// restoring writes the record and starts the job.
+func (c drillCopy) restoring(b drillBackup, p url.Values) transport.Command {
+	argv := []string{"pvesh", "create", "/nodes/" + c.node + "/" + drillAPI(b.kind)}
+	for _, key := range slices.Sorted(maps.Keys(p)) {
+		argv = append(argv, "--"+key, p.Get(key))
+	}
+	job := fmt.Sprintf("cd %s/%d || exit 1\nexport LC_ALL=C.UTF-8\nconf=%s unwanted=%s\nset -- %s\n%s", drillRecords, c.of,
+		transport.Words([]string{c.file(b.kind)}), transport.Words([]string{b.unwanted()}), transport.Words(argv), drillJob)
+	command := c.script(drillClaims+`files=$(claims "$1") || die "/etc/pve cannot be read"
+[ -z "$files" ] || die "the ID $1 is now in use: see" $files "in /etc/pve"
+mkdir -p "${d%/*}" && mkdir -m 700 "$d" && printf %s "$4" >"$d/job" || exit 1
+echo "$1 $2 $3" >"$d/new" && mv "$d/new" "$d/copy" && sync "$d/copy" "$d" || exit 1
+systemd-run --quiet --collect --unit="$unit" /bin/sh "$d/job"`, strconv.Itoa(c.id), c.storage, c.mark, job)
+	command.Mutates = true
+	return command
+}
+
+func drillAPI(kind guest.Kind) string {
+	if kind == guest.CT {
+		return "lxc"
+	}
+	return "qemu"
+}
+
+func (c drillCopy) file(kind guest.Kind) string {
+	folder := strings.Replace(drillAPI(kind), "qemu", "qemu-server", 1)
+	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", c.node, folder, c.id)
+}
+
+// drillBusy is the exit status of outcome while the job runs.
+const drillBusy = 75
+
+// outcome prints the configuration of the finished copy, or else the end of the job's log.
+func (c drillCopy) outcome(kind guest.Kind) transport.Command {
+	return c.script(`if busy; then tail -n 1 "$d/log" 2>/dev/null; exit `+strconv.Itoa(drillBusy)+`; fi
+[ -e "$d/ended" ] && grep -qsxF "#$2" "$1" && grep -q '^[a-z]' "$1" && exec cat "$1"
+grep -v 'UPID:' "$d/log" | tail -n 6
+exit 1`, c.file(kind), c.mark)
+}
+
+// drillRemove aborts the job, and removes the guest if it has the mark. It waits for ten minutes in all. A restore frees its
+// volumes when it is aborted; it is not signalled before its task has begun, which would leave a stub of nobody's.
+const drillRemove = `n=0 told=
+pause() { n=$((n+1)); [ "$n" -le 600 ] || die "$1"; sleep 1; }
+while busy; do
+	if [ -z "$told" ] && [ -s "$d/pid" ] && [ -s "$d/log" ]; then told=1; kill "$(cat "$d/pid")"; fi
+	pause "the restore does not end (look: systemctl status $unit)"
+done
+[ -s "$d/copy" ] || { rm -rf "$d"; exit; }
+read -r id storage mark <"$d/copy" && [ -n "$mark" ] || die "$d/copy cannot be read"
+[ -r /etc/pve/.vmlist ] || die "/etc/pve cannot be read"
+left=
+for conf in /etc/pve/nodes/*/qemu-server/"$id".conf /etc/pve/nodes/*/lxc/"$id".conf; do
+	[ -e "$conf" ] || continue
+	text=$(cat "$conf") || exit 1
+	if ! echo "$text" | grep -qxF "#$mark"; then
+		left="guest $id is not marked as the drill's copy and stays. If it is the copy, destroy it (look: cat $conf)"
+		continue
+	fi
+	while grep -qs '^lock:' "$conf"; do pause "guest $id stays locked (look: cat $conf)"; done
+	! grep -q '^unused' "$conf" || die "guest $id has unused disks that the drill did not make: delete their lines from $conf"
+	path=${conf#/etc/pve} path=${path%.conf}
+	case $path in */qemu-server/*) path=${path%/qemu-server/*}/qemu/$id ;; esac
+	grep -qsxF "#$mark" "$conf" || die "guest $id has changed meanwhile"
+	said=$(pvesh create "$path/status/stop" 2>&1; pvesh delete "$path" 2>&1)
+	[ ! -e "$conf" ] || die "guest $id could not be removed:" $(echo "$said" | grep -v UPID:)
+done
+if [ -z "$left" ]; then
+	volumes=$(timeout 60 pvesm list "$storage" --vmid "$id") || left="the volumes with the ID $id on $storage could not be listed"
+	volumes=$(echo "$volumes" | sed -n 's/^\([^ ]*:[^ ]*\) .*/\1/p' | tr '\n' ' ')
+	[ -z "$volumes" ] || left="volumes with the ID $id stay: ${volumes}(to remove one: pvesm free VOLUME)"
+fi
+[ -z "$left" ] || echo "$1$left"
+rm -rf "$d"`
+
+// removal is safe to run at any moment, and twice.
+func (c drillCopy) removal() transport.Command {
+	command := c.script(drillRemove, module.UndoCaveat)
+	command.Mutates, command.Timeout = true, 30*time.Minute
+	return command
+}

@@ -1,0 +1,287 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// drill is one planned drill.
+type drill struct {
+	drillArgs
+	site      *storage.Site
+	nodes     map[string]drillNode
+	backup    drillBackup
+	copy      drillCopy
+	leftovers []drillCopy
+}
+
+// drillReaders is how many nodes or storages are asked at once.
+const drillReaders = 16
+
+func (d *drill) gate() string { return fmt.Sprint("restore drill of guest ", d.Guest) }
+
+func (d *drill) refuse(saw, want, look, fix string) error {
+	return module.Refusals{{Gate: d.gate(), Saw: saw, Want: want, Look: look, Fix: fix}}
+}
+
+func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error) {
+	d := &drill{drillArgs: a}
+	view, err := members.Recent(ctx, t, d.gate())
+	if err != nil {
+		return nil, err
+	}
+	usable := view.Actors
+	if len(a.Node) > 0 {
+		if usable = a.Node; !slices.Contains(view.Actors, a.Node[0]) {
+			return nil, d.refuse(a.Node[0]+" is no quorate member, or --limit leaves it out", "a node that the run may use",
+				"pvecm status", "set another node, or none")
+		}
+	}
+	if err := d.look(ctx, t, view.Actors); err != nil {
+		return nil, err
+	}
+	if err := d.findBackup(ctx, t, view.Nodes, usable); err != nil {
+		return nil, err
+	}
+	if err := d.readBackup(ctx, t); err != nil {
+		return nil, err
+	}
+	if len(d.backup.unsized) > 0 {
+		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: the copy needs more room than shown",
+			d.gate(), strings.Join(d.backup.unsized, ", ")))
+	}
+	if err := d.judge(); err != nil {
+		return nil, err
+	}
+	return d, d.place()
+}
+
+// look reads the storages, and what the nodes have.
+func (d *drill) look(ctx context.Context, t module.Target, nodes []string) error {
+	conn, err := t.Conn(ctx, nodes[0])
+	if err != nil {
+		return err
+	}
+	if d.site, err = storage.Read(ctx, nodes[0], conn); err != nil {
+		return err
+	}
+	if why := d.site.Missing("time", "storages", "guests", "rrd"); why != "" {
+		return d.refuse(why, "a readable /etc/pve", "pvecm status", "repair the cluster file system on "+nodes[0])
+	}
+	if slices.ContainsFunc(d.site.Storages, storage.Incomplete) {
+		if err := storage.AskDefaults(ctx, conn, d.site.Storages); err != nil {
+			return err
+		}
+	}
+	found, err := iter.Mapper[string, drillNode]{MaxGoroutines: drillReaders}.MapErr(nodes, func(node *string) (drillNode, error) {
+		r, err := drillRun(ctx, t, *node, drillProbe(d.spare()))
+		if err != nil {
+			return drillNode{}, err
+		}
+		return parseDrillNode(*node, r.Out())
+	})
+	d.nodes, d.leftovers = map[string]drillNode{}, nil
+	for i, n := range found {
+		d.nodes[nodes[i]], d.leftovers = n, append(d.leftovers, n.copies...)
+	}
+	return err
+}
+
+// drillSource is a list of backups: that of a shared storage, or of one node's local storage.
+type drillSource struct {
+	storage string
+	nodes   []string
+}
+
+// sources lists where usable nodes can find backups. unseen are the lists that only other nodes can read.
+func (d *drill) sources(all, usable []string) (sources []drillSource, unseen []string) {
+	for _, s := range d.site.Storages {
+		if d.From != "" && s.ID != d.From || s.Is("disable") || storage.Rejects(s, "backup") {
+			continue
+		}
+		nodes := storage.NodesOf(s, usable)
+		switch {
+		case len(nodes) == 0:
+			unseen = append(unseen, s.ID)
+		case storage.Shared(s):
+			sources = append(sources, drillSource{s.ID, nodes})
+		default:
+			for _, node := range storage.NodesOf(s, all) {
+				if slices.Contains(nodes, node) {
+					sources = append(sources, drillSource{s.ID, []string{node}})
+				} else {
+					unseen = append(unseen, s.ID+" on "+node)
+				}
+			}
+		}
+	}
+	return sources, unseen
+}
+
+func (s drillSource) list(ctx context.Context, t module.Target) ([]storage.Backup, error) {
+	node := s.nodes[0]
+	return module.Remember(t, "backups "+node+" "+s.storage, module.UntilWrite, func() ([]storage.Backup, error) {
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		list, err := storage.ReadBackups(ctx, conn, node, s.storage)
+		if err != nil {
+			return nil, fmt.Errorf("the backups on %s cannot be listed on %s: %w", s.storage, node, err)
+		}
+		return list, nil
+	})
+}
+
+func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []string) error {
+	sources, unseen := d.sources(all, usable)
+	if len(sources) == 0 {
+		return d.refuse(fmt.Sprintf("no enabled storage for backups %son %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
+			"a storage with backups", "pvesm status --content backup", "set from to such a storage")
+	}
+	if len(unseen) > 0 && len(d.Node) == 0 {
+		t.Warn(usable[0], d.gate()+": not searched, since the run cannot use their nodes: "+strings.Join(unseen, ", "))
+	}
+	lists, err := iter.Mapper[drillSource, []storage.Backup]{MaxGoroutines: drillReaders}.MapErr(sources,
+		func(s *drillSource) ([]storage.Backup, error) { return s.list(ctx, t) })
+	if err != nil {
+		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup", "repair the storage, or set from to another")
+	}
+	var searched []string
+	for i, list := range lists {
+		searched = append(searched, sources[i].storage)
+		if b, there := storage.Newest(list)[d.Guest]; there && b.Time.After(d.backup.Time) {
+			d.backup = drillBackup{Backup: b, nodes: sources[i].nodes}
+		}
+	}
+	if d.backup.Volume == "" {
+		return d.refuse("it has no backup on "+strings.Join(slices.Compact(searched), ", "), "a backup",
+			fmt.Sprintf("pvesm list %s --vmid %d", searched[0], d.Guest), fmt.Sprintf("create one: vzdump %d --storage %s", d.Guest, searched[0]))
+	}
+	return nil
+}
+
+func (d *drill) readBackup(ctx context.Context, t module.Target) error {
+	node := d.backup.nodes[0]
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return err
+	}
+	call := api.Get(api.Join("/nodes", node, "vzdump", "extractconfig"), url.Values{"volume": {d.backup.Volume}})
+	call.Timeout, call.SecretAnswer = api.ProxyPatience+2*time.Minute, true
+	var text string
+	err = api.Do(ctx, conn, call, &text)
+	if _, refused := errors.AsType[*api.Error](err); refused {
+		return d.refuse(fmt.Sprintf("the configuration in %s cannot be read: %v", d.backup.Volume, err), "a readable backup",
+			"pvesm extractconfig "+d.backup.Volume, fmt.Sprint("create a new backup: vzdump ", d.Guest))
+	}
+	d.backup.read(text)
+	return err
+}
+
+func (d *drill) age() time.Duration { return d.site.Now.Sub(d.backup.Time) }
+
+// judge refuses a backup or an ID that is of no use.
+func (d *drill) judge() error {
+	b, claims := d.backup, d.nodes[d.backup.nodes[0]].claims
+	show := "pvesm extractconfig " + b.Volume
+	switch {
+	case d.MaxAge > 0 && d.age() > d.MaxAge:
+		return d.refuse(fmt.Sprintf("its newest backup, %s, is %s old", b.Volume, d.age()), "one no older than "+d.MaxAge.String(),
+			"pvenode task list --typefilter vzdump", fmt.Sprint("create one: vzdump ", d.Guest))
+	case b.template:
+		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of it instead")
+	case b.size == 0 && len(b.unsized) == 0 && b.kind == guest.VM:
+		return d.refuse(b.Volume+" contains no disk", "a backup with data", show, "remove backup=0 from its disks, and create a new backup")
+	case len(d.Command) > 0 && b.kind == guest.VM && !b.agent:
+		return d.refuse("the VM in "+b.Volume+" has no guest agent", "an agent that runs the command", show,
+			"enable the agent and create a new backup, or remove command")
+	case len(claims) > 0 && !slices.ContainsFunc(d.leftovers, func(c drillCopy) bool { return c.id == d.spare() }):
+		return d.refuse(fmt.Sprintf("the ID %d is in use: see %s", d.spare(), strings.Join(claims, ", ")), "an ID that nothing refers to",
+			"qm list; pct list", "set id to an unused one")
+	}
+	return nil
+}
+
+// place chooses node and storage in a fixed order, so that a second plan agrees with the first. The place of an
+// interrupted drill is taken again: its room is checked once it is cleared.
+func (d *drill) place() error {
+	for _, old := range d.leftovers {
+		if old.of == d.Guest && slices.Contains(d.backup.nodes, old.node) && (d.Storage == "" || d.Storage == old.storage) {
+			d.copy = drillCopy{node: old.node, storage: old.storage, of: d.Guest, id: d.spare()}
+			return nil
+		}
+	}
+	home := ""
+	for _, g := range d.site.Guests {
+		if g.ID == strconv.Itoa(d.Guest) {
+			home = g.Node
+		}
+	}
+	var lacks []string
+	for _, node := range drillFirst(d.backup.nodes, func(node string) bool { return node == home }) {
+		for _, s := range drillFirst(d.site.Storages, func(s config.Section) bool { return s.ID == d.backup.home }) {
+			if !d.takesDisks(s, node) {
+				continue
+			}
+			row := d.site.Rows[node][s.ID]
+			why := d.lacks(node, s.ID, row.Total, row.Total-row.Used)
+			if why == "" {
+				d.copy = drillCopy{node: node, storage: s.ID, of: d.Guest, id: d.spare()}
+				return nil
+			}
+			lacks = append(lacks, why)
+		}
+	}
+	if len(lacks) == 0 {
+		lacks = []string{fmt.Sprintf("no enabled storage %sfor its disks on %s", strings.TrimLeft(d.Storage+" ", " "), strings.Join(d.backup.nodes, ", "))}
+	}
+	return d.noRoom(strings.Join(slices.Compact(lacks), "; "))
+}
+
+func (d *drill) noRoom(saw string) error {
+	want := fmt.Sprintf("%s for disks with 5%% of the storage to spare, and %s of memory",
+		guest.FormatBytes(d.backup.size), guest.FormatBytes(d.backup.memory))
+	return d.refuse(saw, want, "pvesm status; free -h", "make room, or set another storage or node")
+}
+
+func (d *drill) takesDisks(s config.Section, node string) bool {
+	content := map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[d.backup.kind]
+	return (d.Storage == "" || s.ID == d.Storage) && !s.Is("disable") && !storage.Rejects(s, content) &&
+		len(storage.NodesOf(s, []string{node})) > 0
+}
+
+// lacks says why the copy would crowd other guests on a node and storage; "" if it fits.
+func (d *drill) lacks(node, id string, total, free int64) string {
+	switch memory := d.nodes[node].memory; {
+	case memory < d.backup.memory:
+		return fmt.Sprintf("%s has %s of memory available", node, guest.FormatBytes(memory))
+	case total == 0:
+		return fmt.Sprintf("%s on %s is not active", id, node)
+	case free-total/20 < d.backup.size:
+		return fmt.Sprintf("%s on %s has %s of %s free", id, node, guest.FormatBytes(free), guest.FormatBytes(total))
+	}
+	return ""
+}
+
+// drillFirst returns a list with the preferred element in front.
+func drillFirst[T any](list []T, preferred func(T) bool) []T {
+	if i := slices.IndexFunc(list, preferred); i > 0 {
+		return slices.Concat(list[i:i+1], list[:i], list[i+1:])
+	}
+	return list
+}
