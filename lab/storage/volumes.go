@@ -71,7 +71,7 @@ func (n *Node) contents(ctx context.Context, p *machine.Proc, id, content string
 		}
 		out = append(out, found...)
 	}
-	out = slices.DeleteFunc(out, func(i item) bool { return vmid != 0 && i.vmid != vmid })
+	out = slices.DeleteFunc(out, func(i item) bool { return vmid != 0 && i.vmid != vmid && i.content != "import" })
 	slices.SortFunc(out, func(a, b item) int { return strings.Compare(strings.ToLower(a.volid), strings.ToLower(b.volid)) })
 	return slices.CompactFunc(out, func(a, b item) bool { return a.volid == b.volid }), nil
 }

@@ -60,8 +60,8 @@ func (s *site) noCopyIsLeft() {
 	s.t.Helper()
 	s.shell(`if { cat /etc/pve/.vmlist; pvesm list local-lvm; } | grep 9000002; then exit 1; fi
 [ -z "$(ls /var/lib/pxrun/restore-drill)" ]`)
-	_, out := s.run("status", s.dir)
-	require.NotContains(s.t, out, "a copy of guest")
+	_, out := s.run("release")
+	require.NotContains(s.t, out, "restore drill")
 }
 
 func TestRestoreDrillIsolatesChecksAndRemoves(t *testing.T) {
@@ -84,7 +84,7 @@ task "command" "after" { argv = ["test", tostring(task.d.restore_seconds), "-ge"
 		s.shell("cmp /etc/pve/qemu-server/200.conf /tmp/original; pvesm free local-lvm:vm-900000200-disk-0")
 		s.noCopyIsLeft()
 		s.drill("guest = 200")
-		s.expect(engine.ExitDone, "drift", s.dir)
+		require.Contains(t, s.expect(engine.ExitInvalid, "drift", s.dir), "it is a procedure")
 	})
 }
 
@@ -92,13 +92,15 @@ func TestRestoreDrillOfADestroyedContainerOnABackupServer(t *testing.T) {
 	drillSite(t, func(s *site) {
 		require.NoError(t, s.lab.Storage().Serve(t.Context(), s.lab.Machine("pve2"), []storage.Export{{Kind: "pbs", Name: "store"}}))
 		s.shell("pvesm add pbs pbs --server 192.0.2.12 --datastore store --username root@pam --password secret\n" +
-			"vzdump 201 --storage pbs; pct destroy 201")
-		s.drill("guest = 201")
+			"vzdump 201 --storage pbs; pct destroy 201\n" +
+			"pvesm set local --content rootdir,import,backup; mkdir -p /var/lib/vz/import; echo 1 >/var/lib/vz/import/other.qcow2")
+		s.drill("guest = 201\nstorage = \"local\"")
 		code, out := s.drillWhile("pct status 900000201 | grep running", func() {
 			s.shell(`[ "$(sed -n 's/:.*//p' /etc/pve/lxc/900000201.conf | sort | xargs)" = "hostname lxc.idmap memory rootfs" ]`)
 		})
 		require.Zero(t, code, out)
 		require.Contains(t, out, "pbs:backup/ct/201/")
+		require.NotContains(t, out, "other.qcow2")
 		s.noCopyIsLeft()
 	})
 }

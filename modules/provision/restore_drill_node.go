@@ -176,7 +176,7 @@ for conf in /etc/pve/nodes/*/qemu-server/"$id".conf /etc/pve/nodes/*/lxc/"$id".c
 done
 if [ -z "$left" ]; then
 	volumes=$(timeout 60 pvesm list "$storage" --vmid "$id") || left="the volumes with the ID $id on $storage could not be listed"
-	volumes=$(echo "$volumes" | sed -n 's/^\([^ ]*:[^ ]*\) .*/\1/p' | tr '\n' ' ')
+	volumes=$(echo "$volumes" | awk -v id="$id" '$NF == id && NF > 4 { printf "%s ", $1 }') # --vmid also lists files to import
 	[ -z "$volumes" ] || left="volumes with the ID $id stay: ${volumes}(to remove one: pvesm free VOLUME)"
 fi
 [ -z "$left" ] || echo "$1$left"
