@@ -15,7 +15,7 @@ import (
 
 const templateAndClone = `
 task "vm" "template" {
-  id       = %d
+  id       = %[1]d
   node     = "pve1"
   template = true
   memory   = 64
@@ -25,8 +25,8 @@ task "vm" "template" {
   }
 }
 task "vm" "web" {
-  id    = %d
-  clone = task.template.id
+  id    = %[2]d
+  clone = %[1]d
   full  = true
   cores = 2
   disk "scsi0" { size = "2G" }

@@ -53,11 +53,7 @@ func (p *planning) capacityOf(nodes []string) *capacity {
 func (p *planning) best(nodes []string, n needs) (string, error) {
 	c, ranks := p.capacityOf(nodes), p.haRanks()
 	judge := func(name *string) lack { return p.unfit(c.nodes[*name], n, ranks, len(nodes) > 1) }
-	atOnce := 1
-	if len(n.files) > 0 { // the first guest lists the storages
-		atOnce = len(nodes)
-	}
-	lacks := iter.Mapper[string, lack]{MaxGoroutines: atOnce}.Map(nodes, judge)
+	lacks := iter.Mapper[string, lack]{MaxGoroutines: 8}.Map(nodes, judge)                   // the first guest lists the storages
 	free := func(node string) int64 { return (c.free[node] - p.earlier.placed[node]) >> 28 } // not by every page
 	best := -1
 	for i, node := range nodes {
@@ -68,6 +64,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 			cmp.Compare(ranks[node], ranks[nodes[best]]),
 			cmp.Compare(min(len(lacks[best].coming), 1), min(len(lacks[i].coming), 1)),
 			cmp.Compare(free(node), free(nodes[best])),
+			cmp.Compare(c.promised[nodes[best]], c.promised[node]),
 		) > 0 {
 			best = i
 		}

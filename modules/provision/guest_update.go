@@ -89,7 +89,7 @@ func (p *planning) planEdit(d guest.Detail, have guestconf.Config, env guestconf
 			Apply: p.withGuest(makeTemplate),
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
-		changes = append(changes, p.restarting(d.Guest, env))
+		changes = append(changes, p.restarting(d.Guest, env, edit.Empty()))
 	case env.Running && len(edit.Pending) > 0 && !module.Performing(p.t):
 		p.t.Warn(d.Node, fmt.Sprintf("%s takes %s only at its next start; restart = true restarts it", d, strings.Join(edit.Pending, ", ")))
 	}
@@ -231,25 +231,37 @@ func destroyVolume(ctx context.Context, t module.Target, id int, v guestconf.Vol
 }
 
 // restarting restarts a guest in one task of Proxmox VE, so that a run that is killed does not leave it stopped. The guests of
-// one task restart one after the other.
-func (p *planning) restarting(g guest.Guest, env guestconf.Env) module.Change {
+// one task restart one after the other. resumed says that an earlier run has made the changes, and may be restarting it.
+func (p *planning) restarting(g guest.Guest, env guestconf.Env, resumed bool) module.Change {
 	l := p.lifecycle
 	return module.Change{
 		ID: guestID(g.ID) + "/restart", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
 		Summary: fmt.Sprintf("restart %s, so that its changes take effect", g), Facts: []any{g.String()},
 		Impact: module.Impact{Stops: []module.Stop{{Guest: g.String()}}}, Slots: map[string]int{"restart/" + p.t.Task(): 1},
-		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
-			if err := members.Call(ctx, t, now.Node, l.shutdownCall(now.Guest, "reboot"), nil); err != nil {
-				return err
-			}
-			return l.await(ctx, t, g.String()+" runs again", func(now observed) error {
-				if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
-					return fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", g.ID)
-				}
-				return nil
-			})
-		}),
+		Apply: func(ctx context.Context, t module.Target) error { return l.restart(ctx, t, env, resumed) },
 	}
+}
+
+func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
+	restarted := func(now observed) error {
+		if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
+			return fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", l.ID)
+		}
+		return nil
+	}
+	if resumed {
+		if err := l.awaitTasks(ctx, t); err != nil {
+			return err
+		}
+	}
+	now, err := observe(ctx, t, l.ID)
+	if err == nil && now.Running() && (!resumed || restarted(now) != nil) {
+		err = members.Call(ctx, t, now.Node, l.shutdownCall(now.Guest, "reboot"), nil)
+	}
+	if err != nil {
+		return err
+	}
+	return l.await(ctx, t, l.String()+" runs again", restarted)
 }
 
 func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {

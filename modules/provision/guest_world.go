@@ -105,12 +105,14 @@ type capacity struct {
 	// running are the guests that run on any of them, free is the memory that is neither used nor promised to those.
 	running map[int]bool
 	free    map[string]int64
+	// promised is the configured memory of the guests that run on a node.
+	promised map[string]int64
 }
 
 // ask lets nodes say what they have, all at once.
 func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capacity {
 	c, _ := module.Remember(t, "capacity "+strings.Join(nodes, " "), module.UntilWrite, func() (*capacity, error) {
-		c := &capacity{nodes: map[string]*guest.Node{}, running: map[int]bool{}, free: map[string]int64{}}
+		c := &capacity{nodes: map[string]*guest.Node{}, running: map[int]bool{}, free: map[string]int64{}, promised: map[string]int64{}}
 		for _, n := range (iter.Mapper[string, *guest.Node]{MaxGoroutines: 64}).Map(nodes, func(name *string) *guest.Node {
 			if w.offline(*name) {
 				return &guest.Node{Name: *name, Err: fmt.Errorf("%s is offline", *name)}
@@ -121,12 +123,12 @@ func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capa
 			}
 			return guest.ReadNode(ctx, *name, conn)
 		}) {
-			unpromised := n.Memory
 			for id := range n.Running {
 				g, _ := w.Guest(id)
-				c.running[id], unpromised = true, unpromised-g.Memory
+				c.running[id] = true
+				c.promised[n.Name] += g.Memory
 			}
-			c.nodes[n.Name], c.free[n.Name] = n, min(n.Available, unpromised)
+			c.nodes[n.Name], c.free[n.Name] = n, min(n.Available, n.Memory-c.promised[n.Name])
 		}
 		return c, nil
 	})
