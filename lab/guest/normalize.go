@@ -3,7 +3,6 @@ package guest
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -99,8 +99,7 @@ func (h *Host) hashed(password string) string {
 		return password
 	}
 	salt := h.newUUID()[:8]
-	sum := sha256.Sum256([]byte(salt + password))
-	return "$5$" + salt + "$" + base64.RawStdEncoding.EncodeToString(sum[:])
+	return machine.SHA256Crypt(password, salt)
 }
 
 // pinnedMachine is the machine type with the version that Windows gets, or "" if it stays as it is.
