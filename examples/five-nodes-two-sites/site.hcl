@@ -152,17 +152,27 @@ runbook "site" {
     }
   }
 
-  # A guest for each site. It may have migrated since it was created, so the check covers the whole cluster.
-  task "command" "guest_a" {
-    hosts  = cluster.stretched.a1
-    run    = "qm create 100 --name app-a --memory 2048 --scsihw virtio-scsi-single --scsi0 vm:32 --ostype l26"
-    unless = "grep -q '\"100\":' /etc/pve/.vmlist"
+  # A guest for each site. Once created, it may run on any node.
+  task "vm" "guest_a" {
+    id     = 100
+    name   = "app-a"
+    node   = cluster.stretched.a1
+    memory = "2G"
+    disk "scsi0" {
+      storage = "vm"
+      size    = "32G"
+    }
   }
 
-  task "command" "guest_b" {
-    hosts  = cluster.stretched.b1
-    run    = "qm create 200 --name app-b --memory 2048 --scsihw virtio-scsi-single --scsi0 vm:32 --ostype l26"
-    unless = "grep -q '\"200\":' /etc/pve/.vmlist"
+  task "vm" "guest_b" {
+    id     = 200
+    name   = "app-b"
+    node   = cluster.stretched.b1
+    memory = "2G"
+    disk "scsi0" {
+      storage = "vm"
+      size    = "32G"
+    }
   }
 
   task "ha_resource" "apps_run" {

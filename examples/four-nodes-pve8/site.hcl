@@ -77,11 +77,15 @@ runbook "site" {
     content = ["images", "rootdir"]
   }
 
-  # It may have migrated since it was created, so the check covers the whole cluster.
-  task "command" "guest" {
-    hosts  = cluster.quad.pve1
-    run    = "qm create 100 --name app --memory 1024 --scsihw virtio-scsi-single --scsi0 shared:16 --ostype l26"
-    unless = "grep -q '\"100\":' /etc/pve/.vmlist"
+  task "vm" "guest" {
+    id     = 100
+    name   = "app"
+    node   = cluster.quad.pve1
+    memory = "1G"
+    disk "scsi0" {
+      storage = "shared"
+      size    = "16G"
+    }
   }
 
   task "ha_resource" "app_runs" {

@@ -87,10 +87,14 @@ runbook "form" {
     content = ["images", "rootdir"]
   }
 
-  task "command" "database" {
-    hosts  = cluster.prod.pve1
-    run    = "qm create 100 --name database --memory 2048 --scsihw virtio-scsi-single --scsi0 shared:32 --ostype l26"
-    unless = "grep -q '\"100\":' /etc/pve/.vmlist"
+  task "vm" "database" {
+    id     = 100
+    node   = cluster.prod.pve1
+    memory = "2G"
+    disk "scsi0" {
+      storage = "shared"
+      size    = "32G"
+    }
   }
 
   task "ha_resource" "database_runs" {

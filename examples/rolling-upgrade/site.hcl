@@ -94,11 +94,16 @@ runbook "form" {
     content = ["images", "rootdir"]
   }
 
-  # A VM under HA. It may have migrated since it was created, so the check covers the whole cluster.
-  task "command" "database" {
-    hosts  = cluster.prod.pve1
-    run    = "qm create 100 --name database --tags database --memory 2048 --scsihw virtio-scsi-single --scsi0 shared:32 --ostype l26"
-    unless = "grep -q '\"100\":' /etc/pve/.vmlist"
+  # A VM under HA. Once created, it may run on any node.
+  task "vm" "database" {
+    id     = 100
+    node   = cluster.prod.pve1
+    tags   = ["database"]
+    memory = "2G"
+    disk "scsi0" {
+      storage = "shared"
+      size    = "32G"
+    }
   }
 
   task "ha_resource" "database_runs" {

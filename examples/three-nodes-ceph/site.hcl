@@ -80,11 +80,15 @@ runbook "site" {
     }
   }
 
-  # A guest on the pool. It may have migrated since it was created, so the check covers the whole cluster.
-  task "command" "database" {
-    hosts  = cluster.lab.pve1
-    run    = "qm create 100 --name database --memory 2048 --scsihw virtio-scsi-single --scsi0 vm:32 --ostype l26"
-    unless = "grep -q '\"100\":' /etc/pve/.vmlist"
+  # A guest on the pool. Once created, it may run on any node.
+  task "vm" "database" {
+    id     = 100
+    node   = cluster.lab.pve1
+    memory = "2G"
+    disk "scsi0" {
+      storage = "vm"
+      size    = "32G"
+    }
   }
 
   task "ha_resource" "database_runs" {
