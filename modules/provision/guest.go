@@ -142,9 +142,6 @@ func (m *guestModule[A]) Declares(t module.Target, args any) []string {
 	return []string{guestID(l.ID)}
 }
 
-// OnRequest implements object.Optional.
-func (*guestModule[A]) OnRequest() {}
-
 // Existing implements object.Source.
 func (m *guestModule[A]) Existing(ctx context.Context, node string, conn transport.Conn) (tasks []object.Declared, err error) {
 	site, texts, err := guest.ReadWhole(ctx, node, conn)

@@ -33,12 +33,9 @@ func List(ctx context.Context, modules []module.Module, nodes []Node) []Listing 
 	return ask(ctx, modules, nodes, sourceOf)
 }
 
-// All is List with the modules that are an object.Lister too, and without those that are an object.Optional.
+// All is List with the modules that are an object.Lister too.
 func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
 	return ask(ctx, modules, nodes, func(m module.Module) source {
-		if _, optional := m.(object.Optional); optional {
-			return nil
-		}
 		lister, ok := m.(object.Lister)
 		if !ok {
 			return sourceOf(m)

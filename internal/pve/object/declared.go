@@ -21,12 +21,6 @@ type Source interface {
 	Existing(ctx context.Context, node string, conn transport.Conn) ([]Declared, error)
 }
 
-// Optional is a Source whose objects need no task, as guests do: drift does not report them as undeclared.
-type Optional interface {
-	Source
-	OnRequest()
-}
-
 // Lister is a module that can name its objects for drift, but does not write their tasks.
 type Lister interface {
 	IDs(ctx context.Context, node string, conn transport.Conn) ([]string, error)
