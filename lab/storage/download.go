@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,8 @@ const (
 const (
 	downloadTime = 5 * time.Second
 	qcow2Magic   = "QFI\xfb"
+	// cloudImageSize is the size of the disk in every qcow2 image.
+	cloudImageSize = 2 << 30
 )
 
 // packer is a compression program, with the ending and the first bytes of its files.
@@ -58,7 +61,8 @@ func served(name string) string {
 		}
 	}
 	if ending := path.Ext(name); ending == ".qcow2" || ending == ".img" {
-		return qcow2Magic + name + "\n"
+		header := binary.BigEndian.AppendUint64(append([]byte(qcow2Magic), make([]byte, 20)...), cloudImageSize)
+		return string(header) + name + "\n"
 	}
 	return name + "\n"
 }
