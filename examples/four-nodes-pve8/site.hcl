@@ -80,7 +80,7 @@ runbook "site" {
   task "vm" "guest" {
     id     = 100
     name   = "app"
-    node   = cluster.quad.pve1
+    node   = "pve1"
     memory = "1G"
     disk "scsi0" {
       storage = "shared"

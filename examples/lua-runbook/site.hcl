@@ -38,7 +38,7 @@ runbook "form" {
   }
   task "vm" "database" {
     id     = 100
-    node   = cluster.prod.pve1
+    node   = "pve1"
     memory = "2G"
     disk "scsi0" {
       storage = "shared"

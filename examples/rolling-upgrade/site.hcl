@@ -97,7 +97,7 @@ runbook "form" {
   # A VM under HA. Once created, it may run on any node.
   task "vm" "database" {
     id     = 100
-    node   = cluster.prod.pve1
+    node   = "pve1"
     tags   = ["database"]
     memory = "2G"
     disk "scsi0" {

@@ -83,7 +83,7 @@ runbook "site" {
   # A guest on the pool. Once created, it may run on any node.
   task "vm" "database" {
     id     = 100
-    node   = cluster.lab.pve1
+    node   = "pve1"
     memory = "2G"
     disk "scsi0" {
       storage = "vm"
