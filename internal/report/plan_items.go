@@ -46,18 +46,29 @@ func likeness(h engine.HostPlan) string {
 		return ""
 	}
 	key, shown := h.Host, 0
-	for _, c := range h.Changes {
+	for i, c := range h.Changes {
 		fields, ok := plainFields(c)
 		if !ok || c.Risk != module.RiskNone || c.Final != "" || c.Undo != nil || c.Imperative || c.Action == module.Delete {
 			return ""
 		}
 		key += fmt.Sprint("\x00", c.Action, c.Predicted, compact(c.Before), slices.Sorted(maps.Keys(fields)))
-		shown += len(fields)
+		if shown += len(fields); i > 0 { // a row has only the text of the first change
+			key += stepText(c, h.Item)
+		}
 	}
 	if shown == 0 {
 		return "" // it takes one row anyway
 	}
 	return key
+}
+
+// stepText is the text of a change without its item, and without the name of the thing that it is about, its first fact.
+func stepText(c module.Change, item string) string {
+	text := eachFor(c.Text(), c.Host)
+	if len(c.Facts) > 0 {
+		text = strings.Replace(text, fmt.Sprint(c.Facts[0]), "", 1)
+	}
+	return eachFor(text, item)
 }
 
 // plainFields are the values after a change. ok is false unless they are an object whose values fit into a line.

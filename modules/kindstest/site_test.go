@@ -69,12 +69,12 @@ type site struct {
 }
 
 // newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
-func newSite(t testing.TB, speed float64) *site {
+func newSite(t testing.TB, speed float64, more ...lab.HostSpec) *site {
 	t.Helper()
-	return newSiteOf(t, speed, 2)
+	return newSiteOf(t, speed, 2, more...)
 }
 
-func newSiteOf(t testing.TB, speed float64, nodes int) *site {
+func newSiteOf(t testing.TB, speed float64, nodes int, more ...lab.HostSpec) *site {
 	t.Helper()
 	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
 	spec := lab.Spec{Seed: 1, Common: &common, Speed: speed}
@@ -83,6 +83,7 @@ func newSiteOf(t testing.TB, speed float64, nodes int) *site {
 		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: fmt.Sprint("pve", i), Address: fmt.Sprint("192.0.2.", 10+i), PVE: "9.1.8"})
 		nodelist += fmt.Sprintf(corosyncNode, i, spec.Hosts[i-1].Address)
 	}
+	spec.Hosts = append(spec.Hosts, more...)
 	var err error
 	s.lab, err = lab.New(spec)
 	require.NoError(t, err)
@@ -91,7 +92,7 @@ func newSiteOf(t testing.TB, speed float64, nodes int) *site {
 	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
 	s.inventory = fmt.Sprintf("cluster \"lab\" {\n  ssh {\n    user = \"root\"\n    identity_file = %q\n  }\n", s.key())
 	var known []byte
-	for _, h := range spec.Hosts {
+	for _, h := range spec.Hosts[:nodes] {
 		s.inventory += fmt.Sprintf("  node %q { address = %q }\n", h.Name, h.Address)
 		key, err := s.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
 		require.NoError(t, err)

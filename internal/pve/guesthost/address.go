@@ -50,7 +50,7 @@ func addressOf(ctx context.Context, node transport.Conn, d guest.Detail) (netip.
 // fromAgent goes by the MAC address, since a guest also reports its own bridges and tunnels.
 func fromAgent(ctx context.Context, node transport.Conn, d guest.Detail, nic string) (netip.Addr, error) {
 	if !hasAgent(d) {
-		return netip.Addr{}, module.Fatal(fmt.Errorf("no address is configured, and %w", errNoAgent))
+		return netip.Addr{}, module.Fatal(fmt.Errorf("no address is configured, and %w: give it a static address, or enable the agent", errNoAgent))
 	}
 	var answer struct {
 		Result []struct {

@@ -53,7 +53,7 @@ func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, er
 		explained := *failed
 		explained.Cause = fmt.Errorf("%w, and it cannot be read through %s: %w", failed.Cause, d.Node, unread)
 		if errors.Is(unread, errNoAgent) {
-			explained.Cause = module.Fatal(explained.Cause)
+			explained.Cause = module.Fatal(fmt.Errorf(`%w: enable the agent, or set host_keys = "accept_new"`, explained.Cause))
 		}
 		return nil, &explained
 	}
