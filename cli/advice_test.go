@@ -42,6 +42,8 @@ var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts i
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
+	"vm":        "unprivileged",
+	"container": "cloud_init boot_order",
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks",
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
@@ -177,7 +179,13 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
 			c.lacks(m.Spec().Name, name, a)
 		case i >= 0 && value != "" && value != unknownPart && len(own[i].OneOf) > 0:
-			assert.Contains(c.t, own[i].OneOf, value, "%s: %s", a.place, a.text)
+			var words []string // nested blocks may have an attribute of the same name
+			for _, f := range own {
+				if f.Name == name {
+					words = append(words, f.OneOf...)
+				}
+			}
+			assert.Contains(c.t, words, value, "%s: %s", a.place, a.text)
 		}
 	}
 }
