@@ -162,3 +162,26 @@ func BenchmarkGuests(b *testing.B) {
 		})
 	}
 }
+
+func TestAnEditThatTakesEffectAtOnceRestartsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		const web = `task "vm" "web" {
+			id      = 201
+			node    = "pve1"
+			restart = true
+			cloud_init { storage = "local-lvm" }
+			nic "net0" {
+				address  = "dhcp"
+				firewall = %t
+			}
+		}`
+		for _, firewall := range []bool{false, true} {
+			s.declare(fmt.Sprintf(web, firewall))
+			require.NotContains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "restart")
+		}
+		s.shell("grep -q special:cloudinit /etc/pve/qemu-server/201.conf")
+		require.Contains(t, s.expect(0, "plan", "site", "-i", s.dir), "No changes")
+	})
+}

@@ -234,33 +234,33 @@ func (c *comparison) privilege(w wish) {
 	}
 }
 
-// bootOrder checks a declared order, and restores it after Proxmox VE has appended a CD-ROM drive.
+// bootOrder checks a declared order. It restores the order after Proxmox VE has appended a CD-ROM drive, except in a new
+// guest that declares none.
 func (c *comparison) bootOrder() {
-	order := split(c.want.wishes["boot"].props["order"])
-	if len(order) == 0 {
-		return
-	}
-	for _, device := range order {
+	f, declared := formatOf(guest.VM, "boot"), split(c.want.wishes["boot"].props["order"])
+	for _, device := range declared {
 		if c.after(device) == "" && (c.Set["boot"] != "" || slices.Contains(c.Delete, device)) && len(c.refusals) == 0 {
 			c.refuse("the boot order names "+device+", which the VM will not have", "every boot device exists",
 				"remove "+device+" from boot_order, or declare it")
 		}
 	}
-	before := split(formatOf(guest.VM, "boot").parse(c.have.Current["boot"])["order"])
+	before := split(f.parse(c.have.Current["boot"])["order"])
+	order := slices.DeleteFunc(split(f.parse(c.after("boot"))["order"]), func(device string) bool { return c.after(device) == "" })
+	if len(before) == 0 || len(order) == 0 || len(declared) == 0 && c.env.Fresh {
+		return
+	}
 	for key := range c.Set {
-		if c.want.wishes[key].cdrom && len(before) > 0 && !slices.Contains(before, key) {
-			c.Then["boot"] = c.after("boot")
+		if c.want.wishes[key].cdrom && !slices.Contains(before, key) {
+			c.Then["boot"] = "order=" + strings.Join(order, ";")
 		}
 	}
 }
 
 // pending lists the declared keys that need no edit, but are not in effect yet.
 func (c *comparison) pending() {
-	stale := append(sorted(c.have.CloudInit), split(c.have.CloudInit["added"])...)
 	for _, key := range sorted(c.want.wishes) {
 		f := formatOf(c.have.Kind, key)
-		waits := len(c.differences(key, f.parse(c.have.Current[key]), f.parse(c.have.Next[key]))) > 0 ||
-			slices.Contains(stale, key) && c.have.cloudInitDrive() != ""
+		waits := len(c.differences(key, f.parse(c.have.Current[key]), f.parse(c.have.Next[key]))) > 0 || c.staleOnDrive(key)
 		if waits && c.env.Running && c.Set[key] == "" && !slices.Contains(c.Delete, key) {
 			c.Pending = append(c.Pending, key)
 		}

@@ -68,6 +68,8 @@ func TestEdits(t *testing.T) {
 		"destroyed later":    {vm, "unused3: a:vm-100-disk-1", `disk "scsi0" {|volume = "a:vm-100-disk-1"|ensure = "absent"|}`, "destroy a:vm-100-disk-1"},
 		"another volume":     {vm, scsi0, `disk "scsi0" {|volume = "a:vm-100-disk-1"|ensure = "absent"|}`, ""},
 		"foreign volume":     {vm, "scsi1: a:vm-200-disk-0,size=1G", `disk "scsi1" { ensure = "absent" }`, "delete scsi1"},
+		"CD and undeclared boot order": {vm, scsi0 + net0 + "boot: order=net0;scsi0", `nic "net0" { ensure = "absent" }|cdrom "ide0" {}`,
+			"ide0: none,media=cdrom|delete net0|then boot: order=scsi0"},
 		"CD and boot order": {vm, scsi0 + "boot: order=scsi0", `boot_order = ["scsi0"]|cdrom "ide0" { image = "a:iso/x.iso" }`,
 			"ide0: a:iso/x.iso,media=cdrom|then boot: order=scsi0"},
 		"EFI and TPM stay": {vm, "bios: ovmf|efidisk0: a:vm-100-disk-1,size=1M|tpmstate0: a:vm-100-disk-2,version=v2.0", `uefi {}|tpm {}`, ""},
@@ -230,4 +232,22 @@ func TestOnlyDeclaredKeysArePending(t *testing.T) {
 	require.True(t, edit.Empty())
 	require.True(t, edit.NeedsStart())
 	require.Equal(t, []string{"agent", "cores", "name"}, edit.Pending)
+}
+
+func TestOnlyWhatCloudInitSeesIsPending(t *testing.T) {
+	const nic, declared = "net0: virtio=BC:24:11:00:00:01,bridge=vmbr1|", `nic "net0" { bridge = "vmbr1" }`
+	for _, c := range []struct {
+		have, want string
+		pending    []string
+	}{
+		{nic + "ipconfig0: ip=dhcp|[special:cloudinit]|net0: virtio=BC:24:11:00:00:01,bridge=vmbr0", declared, nil},
+		{nic + "[special:cloudinit]|added: net0", declared, nil},
+		{nic + "ipconfig0: ip=dhcp|[special:cloudinit]|added: net0", declared, []string{"net0"}},
+		{"ciuser: b|cicustom: user=a:snippets/u|[special:cloudinit]|ciuser: a", `cloud_init { user = "b" }`, nil},
+		{"ciuser: b|[special:cloudinit]|added: ciuser", `cloud_init { user = "b" }`, []string{"ciuser"}},
+	} {
+		edit, _ := guestconf.Compare(parse(vm, ciDrive+c.have), wanted(t, vm, c.want), running)
+		require.True(t, edit.Empty(), c.have)
+		require.Equal(t, c.pending, edit.Pending, c.have)
+	}
 }

@@ -111,3 +111,16 @@ func (c *comparison) instance(key string, changed []string) When {
 	}
 	return NewInstance
 }
+
+// staleOnDrive reports whether cloud-init has yet to see a change of a key. Proxmox VE also records changes that do not
+// reach its data, such as that of an interface's bridge.
+func (c *comparison) staleOnDrive(key string) bool {
+	old, recorded := c.have.CloudInit[key]
+	if !recorded && !slices.Contains(split(c.have.CloudInit["added"]), key) || c.have.cloudInitDrive() == "" {
+		return false
+	}
+	f := formatOf(c.have.Kind, key)
+	changed := c.differences(key, f.parse(old), f.parse(c.have.Current[key]))
+	when := c.instance(key, changed)
+	return len(changed) > 0 && (when == NextStart || when == NewInstance)
+}
