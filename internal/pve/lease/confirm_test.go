@@ -158,6 +158,19 @@ func TestTheClustersLeaseIsGivenBackByAnotherNode(t *testing.T) {
 	require.ErrorContains(t, l.Release(t.Context()), "no route to host", "nobody else can")
 }
 
+func TestAClusterWhoseNodesAreAllSlowGivesItsLeaseBack(t *testing.T) {
+	nodes := []string{"pve1", "pve2", "pve3"}
+	w := newWorld(t, nodes...)
+	w.form("lab", nodes...)
+	l, _ := w.held("run1", nodes, nodes...)
+	for _, c := range w.conns {
+		c.set(func() { c.slow = true })
+	}
+	require.NoError(t, l.Release(t.Context()))
+	next, _ := w.held("run2", nodes, nodes...)
+	w.release(next)
+}
+
 func TestKeepBearsSilenceAndKeepsTheClustersLeaseByAnotherNode(t *testing.T) {
 	w := newWorld(t, "pve1", "pve2")
 	w.form("lab", "pve1", "pve2")

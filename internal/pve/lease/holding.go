@@ -299,9 +299,20 @@ func (h *holding) giveBack(ctx context.Context, hosts []string) error {
 			drop(ctx, i, "drop")
 		}
 	})
-	if clustered && slices.ContainsFunc(errs, silent) && (slices.Contains(given, true) || h.givenBySpare(ctx)) {
-		errs = slices.DeleteFunc(errs, silent)
+	if !clustered || !slices.ContainsFunc(errs, silent) {
+		return errors.Join(errs...)
 	}
+	if !slices.Contains(given, true) && !h.givenBySpare(ctx) {
+		each(len(hosts), func(i int) { // nobody else has done it, so slow nodes get the rest of the time
+			if errors.Is(errs[i], context.DeadlineExceeded) {
+				drop(ctx, i, "drop")
+			}
+		})
+		if !slices.Contains(given, true) {
+			return errors.Join(errs...)
+		}
+	}
+	errs = slices.DeleteFunc(errs, silent)
 	return errors.Join(errs...)
 }
 

@@ -39,12 +39,16 @@ type hostConn struct {
 	mu      sync.Mutex
 	cluster string // "" while standalone
 	down    error
+	slow    bool   // the next command runs out of time
 	boot    string // "" is that of this machine
 }
 
 func (c *hostConn) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
 	c.mu.Lock()
 	cluster, down, boot := c.cluster, c.down, c.boot
+	if c.slow {
+		c.slow, down = false, context.DeadlineExceeded
+	}
 	c.mu.Unlock()
 	if down != nil {
 		return transport.Result{}, down
