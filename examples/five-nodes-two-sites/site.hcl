@@ -156,7 +156,7 @@ runbook "site" {
   task "vm" "guest_a" {
     id     = 100
     name   = "app-a"
-    node   = "a1"
+    node   = cluster.stretched.a1
     memory = "2G"
     disk "scsi0" {
       storage = "vm"
@@ -167,7 +167,7 @@ runbook "site" {
   task "vm" "guest_b" {
     id     = 200
     name   = "app-b"
-    node   = "b1"
+    node   = cluster.stretched.b1
     memory = "2G"
     disk "scsi0" {
       storage = "vm"

@@ -15,23 +15,24 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
 
 // Life are the arguments that say where a guest comes from, and whether it runs.
 type Life struct {
-	ID              int           `hcl:"id" min:"100" max:"999999999" doc:"The guest's ID. It identifies the guest on whichever node it is."`
-	Node            string        `hcl:"node,optional" doc:"The node to create it on (default: chosen by HA rules and free memory). It is not used afterwards."`
-	Pool            string        `hcl:"pool,optional" doc:"The resource pool that it is in."`
-	Clone           int           `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. It is not used afterwards."`
-	Full            bool          `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
-	Storage         string        `hcl:"storage,optional" doc:"The storage of a full clone's disks (default: those of its source)."`
-	Template        *bool         `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
-	State           string        `hcl:"state,optional" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
-	Restart         bool          `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
-	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails; the HA manager powers the guest off."`
-	RenameFrom      *string       `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
-	Ensure          string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"absent destroys it with its disks. That needs name as well as id."`
+	ID              int               `hcl:"id" min:"100" max:"999999999" doc:"The guest's ID. It identifies the guest on whichever node it is."`
+	Node            inventory.NodeRef `hcl:"node,optional" doc:"The node to create it on (default: chosen by HA rules and free memory). It is not used afterwards." example:"cluster.lab.pve1"`
+	Pool            string            `hcl:"pool,optional" doc:"The resource pool that it is in."`
+	Clone           int               `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. It is not used afterwards."`
+	Full            bool              `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
+	Storage         string            `hcl:"storage,optional" doc:"The storage of a full clone's disks (default: those of its source)."`
+	Template        *bool             `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
+	State           string            `hcl:"state,optional" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
+	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
+	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails; the HA manager powers the guest off."`
+	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
+	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"absent destroys it with its disks. That needs name as well as id."`
 }
 
 // lifecycle is a task of the module vm or container.

@@ -263,7 +263,7 @@ func (p *planning) judgeClone(src guest.Guest, full bool) (only string, err erro
 	switch {
 	case local == "":
 		return "", nil
-	case p.Node != "" && p.Node != src.Node:
+	case p.Node != "" && string(p.Node) != src.Node:
 		return "", p.refuse(fmt.Sprintf("%s is on %s, and %s is not shared", src, src.Node, local), "shared storage, for a clone on another node",
 			fmt.Sprintf("set node = %q, and move the clone with a migrate task", src.Node))
 	}

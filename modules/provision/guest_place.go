@@ -26,10 +26,10 @@ func (p *planning) approved() *module.Change {
 
 // place chooses the node of a new guest. only is the one node that can have it, if there is such a one.
 func (p *planning) place(n needs, only string) (string, error) {
-	if p.Node != "" && !slices.Contains(p.nodes, p.Node) {
+	if p.Node != "" && !slices.Contains(p.nodes, string(p.Node)) {
 		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct node")
 	}
-	if only = cmp.Or(p.Node, only); only != "" {
+	if only = cmp.Or(string(p.Node), only); only != "" {
 		return p.best([]string{only}, n)
 	}
 	if was := p.approved(); was != nil && slices.Contains(p.nodes, was.Host) {
