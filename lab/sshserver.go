@@ -99,6 +99,11 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	if port != sshPort || !target.machine.Accepting() || target.refusing() {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
+	if target.listen() == "" { // a lab without ports
+		near, far := net.Pipe()
+		h.lab.wg.Go(func() { target.server.ServeConn(h.lab.ctx, far) })
+		return near, nil
+	}
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", target.listen())
 }

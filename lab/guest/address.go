@@ -24,3 +24,22 @@ func (w *World) Answers(id int, address string) bool {
 	}
 	return false
 }
+
+// plug shows the system inside a guest the MAC addresses of the guest's network devices.
+func (w *World) plug(i *instance) error {
+	m := w.inside(i.id)
+	if m == nil {
+		return nil
+	}
+	for n, key := range i.conf.nics() {
+		dir := fmt.Sprintf("/sys/class/net/eth%d", n)
+		if err := m.FS.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		mac := strings.ToLower(macAddress.FindString(i.conf.Values[key]))
+		if err := m.FS.WriteFile(dir+"/address", []byte(mac+"\n"), 0o444); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -78,6 +78,9 @@ func (h *Host) enter(i *instance) error {
 		h.w.boots[i.id]++
 	}
 	h.w.mu.Unlock()
+	if err := h.w.plug(i); err != nil {
+		return err
+	}
 	if err := h.m.FS.MkdirAll(i.group(), 0o755); err != nil {
 		return err
 	}

@@ -1,7 +1,9 @@
 package kindstest_test
 
 import (
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -73,5 +75,114 @@ func TestTasksRunOnGuestsThatTheRunCreates(t *testing.T) {
 		out = s.expect(engine.ExitUnreachable, "plan", "site", "-i", s.dir)
 		require.Contains(t, out, `it is named "web1", not "web0"`)
 		require.Contains(t, out, "no such guest")
+	})
+}
+
+const guestsOfBothKinds = `
+task "vm" "web" {
+  for_each = { web0 = 200, web1 = 201 }
+  id       = each.value
+  name     = each.key
+  node     = cluster.lab.pve2
+  agent    = true
+  memory   = 256
+  cores    = CORES
+  restart  = true
+  nic "net0" {}
+}
+task "container" "db" {
+  for_each = { db0 = "192.0.2.202/24", db1 = "dhcp" }
+  id       = each.key == "db0" ? 202 : 203
+  name     = each.key
+  node     = cluster.lab.pve1
+  image    = "local:vztmpl/debian-13.tar.zst"
+  rootfs {
+    storage = "local-lvm"
+    size    = "1G"
+  }
+  nic "net0" { address = each.value }
+}
+task "file" "motd" {
+  hosts   = group.all_guests
+  path    = "/etc/motd"
+  content = "${self.name} CORES"
+}`
+
+var guestNames = []string{"web0", "web1", "db0", "db1"}
+
+// newGuestSite has systems for the guests of guestsOfBothKinds, which do not exist yet.
+func newGuestSite(t *testing.T, speed float64, ssh string) *site {
+	var systems []lab.HostSpec
+	for i, name := range guestNames {
+		systems = append(systems, lab.HostSpec{Name: name, Address: fmt.Sprint("192.0.2.", 50+i), Guest: 200 + i})
+	}
+	s := newSite(t, speed, systems...)
+	s.shell("mkdir -p /var/lib/vz/template/cache; echo x >/var/lib/vz/template/cache/debian-13.tar.zst")
+	s.inventory += fmt.Sprintf("group \"all_guests\" {\n guests = { web0 = 200, web1 = 201, db0 = 202, db1 = 203 }\n"+
+		" ssh {\n identity_file = %q\n %s\n }\n}\n", s.key(), ssh)
+	s.declareGuests("1")
+	return s
+}
+
+func (s *site) declareGuests(cores string) {
+	s.declare(strings.ReplaceAll(guestsOfBothKinds, "CORES", cores))
+}
+
+func (s *site) requireMotd(cores string) {
+	s.t.Helper()
+	for _, name := range guestNames {
+		motd, err := s.lab.Machine(name).FS.ReadFile("/etc/motd")
+		require.NoError(s.t, err)
+		require.Equal(s.t, name+" "+cores, string(motd))
+	}
+}
+
+func TestGuestsAreReachedThroughANodeAlsoAfterARestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newGuestSite(t, 0, "jump = cluster.lab.pve1")
+		defer s.close()
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "(web0) on pve2")
+		s.requireMotd("1")
+		s.declareGuests("2")
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "restart vm 200")
+		s.requireMotd("2")
+	})
+}
+
+func TestARunOnNewGuestsIsResumed(t *testing.T) {
+	t.Parallel()
+	for _, cut := range []int{2, 5, 9, 12} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newGuestSite(t, 1, "")
+			defer s.close()
+			s.lab.ResetCosts()
+			s.cutAfter = cut
+			code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
+			require.NotZero(t, code, out)
+			s.cutAfter = 0
+			s.expect(0, "resume", "--auto-approve", "-i", s.dir)
+			s.requireMotd("1")
+		})
+	}
+}
+
+func TestAGuestThatReportsTheAddressOfAnotherIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newGuestSite(t, 0, "")
+		defer s.close()
+		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+		const keyFile = "/etc/ssh/ssh_host_ed25519_key.pub"
+		other := s.lab.Machine("web0")
+		key, err := other.FS.ReadFile(keyFile)
+		require.NoError(t, err)
+		for _, name := range []string{"web1", "db1"} { // like clones that share their host key and their DHCP lease
+			require.NoError(t, s.lab.Machine(name).FS.WriteFile(keyFile, key, 0o644))
+			s.lab.Machine(name).SetInterfaces(other.Interfaces())
+		}
+		out := s.expect(engine.ExitUnreachable, "apply", "site", "--auto-approve", "-i", s.dir)
+		require.Contains(t, out, "it reports 192.0.2.50: the machine there does not have the guest's MAC address")
+		s.requireMotd("1")
 	})
 }

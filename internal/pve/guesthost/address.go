@@ -1,6 +1,7 @@
 package guesthost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,8 @@ func hasAgent(d guest.Detail) bool {
 }
 
 // addressOf is the address of the guest's first network device: the configured one, or else what the guest reports.
-func addressOf(ctx context.Context, node transport.Conn, d guest.Detail) (netip.Addr, error) {
+// unproven is the device's config if there is only the guest's word for it.
+func addressOf(ctx context.Context, node transport.Conn, d guest.Detail) (address netip.Addr, unproven string, err error) {
 	for i := range maxNICs {
 		nic := d.Current["net"+strconv.Itoa(i)]
 		if nic == "" {
@@ -37,54 +39,69 @@ func addressOf(ctx context.Context, node transport.Conn, d guest.Detail) (netip.
 			settings = config.ParseProperties(d.Current["ipconfig"+strconv.Itoa(i)], "")
 		}
 		if address, err := best([]string{settings["ip"], settings["ip6"]}); err == nil {
-			return address, nil
+			return address, "", nil
 		}
-		if d.Kind == guest.VM {
-			return fromAgent(ctx, node, d, nic)
-		}
-		return fromContainer(ctx, node, d, settings["name"])
+		address, err = reported(ctx, node, d, nic)
+		return address, nic, err
 	}
-	return netip.Addr{}, module.Fatal(errors.New("it has no network device"))
+	return netip.Addr{}, "", module.Fatal(errors.New("it has no network device"))
 }
 
-// fromAgent goes by the MAC address, since a guest also reports its own bridges and tunnels.
-func fromAgent(ctx context.Context, node transport.Conn, d guest.Detail, nic string) (netip.Addr, error) {
-	if !hasAgent(d) {
-		return netip.Addr{}, module.Fatal(fmt.Errorf("no address is configured, and %w: give it a static address, or enable the agent", errNoAgent))
-	}
-	var answer struct {
-		Result []struct {
-			MAC       string `json:"hardware-address"`
-			Addresses []struct {
-				IP string `json:"ip-address"`
-			} `json:"ip-addresses"`
-		}
-	}
-	path := api.Join("/nodes", d.Node, "qemu", strconv.Itoa(d.ID), "agent", "network-get-interfaces")
-	if err := api.Do(ctx, node, api.Get(path, nil), &answer); err != nil {
-		return netip.Addr{}, err
-	}
-	var all []string
-	for _, device := range answer.Result {
-		for _, a := range device.Addresses {
-			if device.MAC != "" && strings.Contains(strings.ToLower(nic), "="+strings.ToLower(device.MAC)) {
-				all = append(all, a.IP)
-			}
-		}
-	}
-	return best(all)
+// hasMAC reports whether the config of a network device has a MAC address.
+func hasMAC(nic, mac string) bool {
+	return mac != "" && strings.Contains(strings.ToLower(nic)+",", "="+strings.ToLower(mac)+",")
 }
 
-func fromContainer(ctx context.Context, node transport.Conn, d guest.Detail, device string) (netip.Addr, error) {
-	out, err := inside(ctx, node, d, "ip", "-o", "address")
+// owns proves that the machine behind conn has a guest's network device. A host key cannot: the guest names that too,
+// and clones may share one.
+func owns(ctx context.Context, conn transport.Conn, nic string) error {
+	r, err := conn.Run(ctx, transport.Command{Script: "cat /sys/class/net/*/address", Timeout: askWithin})
+	if err != nil || slices.ContainsFunc(strings.Fields(r.Out()), func(mac string) bool { return hasMAC(nic, mac) }) {
+		return err
+	}
+	return module.Fatal(errors.New("the machine there does not have the guest's MAC address"))
+}
+
+// device is a network device as a VM's agent or a container's node lists it.
+type device struct {
+	MAC       string `json:"hardware-address"`
+	Addresses []struct {
+		IP string `json:"ip-address"`
+	} `json:"ip-addresses"`
+	// Older nodes give only these for a container.
+	HWAddr, Inet, Inet6 string
+}
+
+func devicesOf(ctx context.Context, node transport.Conn, d guest.Detail) ([]device, error) {
+	var answer struct{ Result []device }
+	path := api.Join("/nodes", d.Node, d.Kind.API(), strconv.Itoa(d.ID))
+	var err error
+	switch {
+	case d.Kind == guest.CT:
+		err = api.Do(ctx, node, api.Get(api.Join(path, "interfaces"), nil), &answer.Result)
+	case hasAgent(d):
+		err = api.Do(ctx, node, api.Get(api.Join(path, "agent", "network-get-interfaces"), nil), &answer)
+	default:
+		err = module.Fatal(fmt.Errorf("no address is configured, and %w: give it a static address, or enable the agent", errNoAgent))
+	}
+	return answer.Result, err
+}
+
+// reported goes by the MAC address, since a guest also has its own bridges and tunnels.
+func reported(ctx context.Context, node transport.Conn, d guest.Detail, nic string) (netip.Addr, error) {
+	devices, err := devicesOf(ctx, node, d)
 	if err != nil {
 		return netip.Addr{}, err
 	}
 	var all []string
-	for line := range strings.Lines(out) {
-		if f := strings.Fields(line); len(f) > 3 && f[1] == device { // 2: eth0 inet 192.0.2.7/24 …
-			all = append(all, f[3])
+	for _, device := range devices {
+		if !hasMAC(nic, cmp.Or(device.MAC, device.HWAddr)) {
+			continue
 		}
+		for _, a := range device.Addresses {
+			all = append(all, a.IP)
+		}
+		all = append(all, device.Inet, device.Inet6)
 	}
 	return best(all)
 }

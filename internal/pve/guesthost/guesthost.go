@@ -33,8 +33,9 @@ type Network struct {
 func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	d, node, err := n.locate(ctx, h)
 	var address netip.Addr
+	var unproven string
 	if err == nil {
-		address, err = addressOf(ctx, node, d)
+		address, unproven, err = addressOf(ctx, node, d)
 	}
 	if err == nil {
 		err = n.foreign(address)
@@ -57,7 +58,17 @@ func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, er
 		}
 		return nil, &explained
 	}
-	return conn, err
+	if err != nil || unproven == "" {
+		return conn, err
+	}
+	if err := owns(ctx, conn, unproven); err != nil {
+		_ = conn.Close() // nothing was done with it
+		return nil, &transport.UnreachableError{
+			Host: h.Name, Phase: fmt.Sprintf("find guest %d", h.Guest.ID), Cause: fmt.Errorf("it reports %s: %w", address, err),
+			Hint: "look for another machine with that address, or give the guest a static one",
+		}
+	}
+	return conn, nil
 }
 
 // locate reads a running guest from its own node, after the first node that answers has said which that is.
