@@ -19,13 +19,23 @@ const guestWithin = 5 * time.Minute
 // guestChange is the ID of the changes that create or update a guest. Those of its other changes begin with it.
 func guestChange(g *inventory.Guest) string { return "guest/" + strconv.Itoa(g.ID) }
 
+// stoppedError is what dialling a guest gives that exists and does not run.
+type stoppedError interface {
+	error
+	Stopped()
+}
+
 // awaited says why the plan leaves a guest that cannot be reached to the run; "" if nothing is going to bring it up.
 func (p *planner) awaited(h inventory.Host, planned []module.Planned, unreachable error) string {
 	if h.Guest == nil {
 		return ""
 	}
 	id := guestChange(h.Guest)
+	_, stopped := errors.AsType[stoppedError](unreachable)
 	coming := slices.ContainsFunc(planned, func(c module.Planned) bool {
+		if stopped && c.Action == module.Update {
+			return false // a new config starts nothing
+		}
 		return c.Action != module.Delete && (c.ID == id || strings.HasPrefix(c.ID, id+"/"))
 	})
 	// A deferred task may create it, and it may still be booting when its run is resumed.

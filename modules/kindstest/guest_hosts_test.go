@@ -186,3 +186,18 @@ func TestAGuestThatReportsTheAddressOfAnotherIsRefused(t *testing.T) {
 		s.requireMotd("1")
 	})
 }
+
+func TestAStoppedGuestIsAwaitedOnlyIfATaskStartsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newGuestSite(t, 0, "")
+		defer s.close()
+		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+		s.shell("pvesh create /nodes/pve2/qemu/200/status/stop")
+		s.declareGuests("2")
+		require.Contains(t, s.expect(engine.ExitUnreachable, "plan", "site", "-i", s.dir), "it does not run")
+		s.declare(strings.NewReplacer("CORES", "2", "restart  = true", `state = "running"`).Replace(guestsOfBothKinds))
+		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+		s.requireMotd("2")
+	})
+}

@@ -20,6 +20,14 @@ import (
 // askWithin bounds a command inside of a guest.
 const askWithin = 10 * time.Second
 
+// stoppedError says that a guest does not run.
+type stoppedError struct{}
+
+func (stoppedError) Error() string { return "it does not run" }
+
+// Stopped is how the engine knows this error.
+func (stoppedError) Stopped() {}
+
 // Network is what Dial connects with.
 type Network struct {
 	Site *inventory.Site
@@ -99,7 +107,7 @@ func (n Network) locate(ctx context.Context, h inventory.Host) (d guest.Detail, 
 	case !strings.EqualFold(d.Name, h.Name) && !strings.EqualFold(label, h.Name):
 		err = module.Fatal(fmt.Errorf("it is named %q, not %q", d.Name, h.Name))
 	case !d.Running():
-		err = errors.New("it does not run")
+		err = stoppedError{}
 	}
 	return d, conn, err
 }
