@@ -84,7 +84,8 @@ func (r *run) besideEachOther(ctx context.Context, n *node, subject string, item
 }
 
 // admission says how many items may be under way for each slot that the approved changes of one need. With a timeout
-// none queues, since the wait would count against it.
+// none queues, since the wait would count against it. Nor does one for a disruptive change:
+// it would follow one that has failed.
 func (n *node) admission(approved *HostPlan) map[string]int {
 	if approved == nil {
 		return nil
@@ -92,7 +93,7 @@ func (n *node) admission(approved *HostPlan) map[string]int {
 	slots := map[string]int{}
 	for _, c := range approved.Changes {
 		for name, most := range c.Slots {
-			if slots[name] = most; n.task.Timeout == 0 {
+			if slots[name] = most; n.task.Timeout == 0 && c.Risk != module.RiskDisruptive {
 				slots[name] += queuedItems
 			}
 		}
