@@ -119,6 +119,62 @@ func TestPlacementFollowsHARules(t *testing.T) {
 	})
 }
 
+func TestAPlanSaysWhatItLeavesAloneAndWhatMayNotStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		s.shell("qm set 100 --name old")
+		s.declare(`task "vm" "old" {
+			id    = 100
+			cores = 3
+		}
+		task "vm" "new" {
+			for_each = { first = [201, 64], huge = [202, 900000] }
+			id       = each.value[0]
+			name     = each.key
+			memory   = each.value[1]
+		}`)
+		out := s.expect(0, "plan", "site", "--limit", "pve2", "-i", s.dir)
+		require.Contains(t, out, "vm 100 (old) stays as it is: pve1 is left out by --limit")
+		require.Contains(t, out, "vm 202 (huge) needs 900000 MiB of memory")
+		require.NotContains(t, out, "(first) needs")
+	})
+}
+
+func TestWhatAnApplyCannotCorrectIsDrift(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		s.declare(`task "vm" "db" {
+			id    = 100
+			cores = 2
+			disk "scsi5" { size = "1G" }
+		}`)
+		s.shell("qm set 100 --name db --cores 2 --scsi5 local-lvm:2")
+		require.Contains(t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "scsi5 has 2G, more than 1G")
+		s.shell("qm set 100 --cores 8")
+		require.Regexp(t, `(?s)scsi5 has 2G.*cores`, s.expect(engine.ExitChanges, "drift", "-i", s.dir))
+	})
+}
+
+func TestNoGuestRestartsAfterOneHasNotComeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		manyGuests(s, 1, 3, 3)
+		s.declare(`task "vm" "g" {
+			for_each = { g0 = 1000, g1 = 1001, g2 = 1002 }
+			id       = each.value
+			name     = each.key
+			memory   = "900G"
+			restart  = true
+		}`)
+		code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
+		require.NotZero(t, code, out)
+		s.shell(`test "$(qm list | grep -c running)" = 2`)
+	})
+}
+
 // manyGuests declares n guests. The first existing ones are put on the nodes.
 func manyGuests(s *site, nodes, n, existing int) {
 	for i := range existing {

@@ -62,6 +62,8 @@ func (l Life) validate(name string) error {
 	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove state")
 	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
 	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set name")
+	no(l.Ensure == "absent" && l.RenameFrom != nil && *l.RenameFrom != "", "rename_from",
+		"a guest is destroyed only under its present name. Put that in name, and remove rename_from")
 	return errors.Join(errs...)
 }
 

@@ -63,9 +63,11 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if g.Pool = p.Pool; !p.template() {
 		g.Status = cmp.Or(p.State, stateRunning)
 	}
+	p.warnOfMemory(g)
 	c.Summary += " on " + c.Host + o.how
 	if leftover {
-		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, " + c.Summary
+		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, remove what is left and " + c.Summary
+		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
 	}
 	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, p.shown(o.edit)
 	c.Slots = p.storageSlots(c.Host, storagesOf(g))
@@ -155,7 +157,7 @@ func (p *planning) commonCPU() string {
 // source finds the guest to clone. known is false if an earlier task may make it, in a way that the plan cannot foresee.
 func (p *planning) source() (src blueprint, known bool, err error) {
 	if src, known = p.earlier.blueprints[p.Clone]; known {
-		p.forecast = fmt.Sprintf("an earlier task makes %s", src)
+		p.forecast = fmt.Sprintf("an earlier task creates or changes %s", src)
 		return src, true, nil
 	}
 	g, there := p.Guest(p.Clone)

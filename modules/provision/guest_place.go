@@ -88,6 +88,17 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 	return "", r
 }
 
+// warnOfMemory warns of a new VM that is to start on a node without room for it. A container's memory is only a limit.
+func (p *planning) warnOfMemory(g guest.Guest) {
+	if g.Kind != guest.VM || g.Status != stateRunning || module.Performing(p.t) {
+		return
+	}
+	if left := p.capacityOf(p.nodes).nodes[g.Node].Available - p.earlier.placed[g.Node]; g.Memory > left {
+		p.t.Warn(g.Node, fmt.Sprintf("%s needs %d MiB of memory, and %s will have %d MiB available: it may not start, or may "+
+			"take memory from other guests", g, g.Memory>>20, g.Node, max(left, 0)>>20))
+	}
+}
+
 // unfit says why a node cannot get the guest. HA has a say only where pxrun chooses.
 func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
 	switch {

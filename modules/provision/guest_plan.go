@@ -85,6 +85,9 @@ func (p *planning) decide() ([]module.Change, error) {
 	have := guestconf.Parse(g.Kind, p.texts[g.ID])
 	_, marked := cutMark(have, g.ID)
 	if g.Kind == p.kind && creationLock(g) && (marked || g.Name == "") && p.Ensure != "absent" {
+		if err := p.identify(g, have); err != nil && g.Name != "" {
+			return nil, err
+		}
 		if err := p.judgeLeftover(g, marked); err != nil {
 			return nil, err
 		}
@@ -94,7 +97,9 @@ func (p *planning) decide() ([]module.Change, error) {
 		return nil, err
 	}
 	if !p.t.Selected(g.Node) && !p.comparing {
-		p.t.Log(g.Node, fmt.Sprintf("%s is left alone: --limit leaves its node out", g))
+		if !module.Performing(p.t) {
+			p.t.Warn(g.Node, fmt.Sprintf("%s stays as it is: %s is left out by --limit", g, g.Node))
+		}
 		return nil, nil
 	}
 	if p.Ensure == "absent" {
@@ -111,7 +116,7 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 	}
 	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct id or name")
 	r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
-	if g.Kind == p.kind {
+	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
 		r.Override = fmt.Sprintf("rename_from = %q", name)
 	}
 	return r

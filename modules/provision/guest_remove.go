@@ -3,9 +3,12 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -30,15 +33,19 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 		r.Override = `state = "stopped"`
 		return nil, r
 	}
+	lost := map[string]string{}
+	for _, v := range g.Volumes {
+		if v.Storage == "" || v.CDROM || ofAnother(v, g.ID) {
+			continue
+		}
+		if err := p.unshared(v.File); err != nil {
+			return nil, err
+		}
+		lost[v.Key] = v.File
+	}
 	changes, err := p.planPower(d)
 	if err != nil {
 		return nil, err
-	}
-	lost := map[string]string{}
-	for _, v := range g.Volumes {
-		if v.Storage != "" && !v.CDROM {
-			lost[v.Key] = v.File
-		}
 	}
 	return append(changes, module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive, Summary: "destroy " + g.String(),
@@ -53,6 +60,36 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 			return callPatiently(ctx, t, now.Node, c)
 		}),
 	}), nil
+}
+
+// volumeOwner finds the guest's ID in a volume's: in its folder, or else in its name.
+var volumeOwner = regexp.MustCompile(`[:/](?:(\d+)/[^/]+|(?:vm|base|subvol|basevol)-(\d+)-[^/]+)$`)
+
+// ofAnother reports whether a volume belongs to another guest, so that Proxmox VE keeps it when this one is destroyed.
+func ofAnother(v guest.Volume, id int) bool {
+	m := volumeOwner.FindStringSubmatch(v.File)
+	return m != nil && m[1]+m[2] != strconv.Itoa(id)
+}
+
+// unshared refuses to destroy a volume that another guest has, or gets in an earlier task. Proxmox VE does not check that.
+func (p *planning) unshared(volume string) error {
+	if p.comparing {
+		return nil
+	}
+	others := slices.Clone(p.Guests)
+	for _, id := range slices.Sorted(maps.Keys(p.earlier.blueprints)) {
+		others = append(others, p.earlier.blueprints[id].Guest)
+	}
+	for _, g := range others {
+		i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return v.File == volume || strings.HasPrefix(v.File, volume+"/") })
+		if i >= 0 && g.ID != p.ID && !p.earlier.removes(guestID(g.ID)) {
+			r := p.refuse(fmt.Sprintf("%s of %s needs %s", g.Volumes[i].Key, g, volume), "a volume that no other guest needs",
+				"take it from that guest in a run of its own, or destroy that guest first")
+			r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
+			return r
+		}
+	}
+	return nil
 }
 
 // linkedClones are the guests whose disks rest on a template's when the earlier tasks are done. While a plan is applied,

@@ -23,7 +23,17 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	node, d := p.nodeOf(g)
 	env := p.env(node)
 	env.Running, env.Fresh = d.Running(), marked && !d.Running()
-	edit, refusals := guestconf.Compare(have, p.want, env)
+	editing := env // a finished guest is shut down first, so that the edit need not plug anything
+	editing.Running = env.Running && (marked || p.State != stateStopped)
+	edit, refusals := guestconf.Compare(have, p.want, editing)
+	if p.comparing { // what an apply cannot correct is a difference too, and must not hide the others
+		for i, r := range refusals {
+			edit.Fields = append(edit.Fields, guestconf.Field{
+				Name: fmt.Sprint("conflict ", i+1), Before: r.Saw, After: r.Want, When: guestconf.Now,
+			})
+		}
+		refusals = nil
+	}
 	switch {
 	case g.Template && p.Template != nil && !*p.Template:
 		return nil, p.refuse(g.String()+" is a template", "a guest", "set template = true, or clone it under another id")
@@ -31,6 +41,11 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 		return nil, refusals
 	case len(edit.Destroy) > 0 && !p.named:
 		return nil, p.refuse("the task destroys a disk, and has no name", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+	}
+	for _, v := range edit.Destroy {
+		if err := p.unshared(v.ID); err != nil {
+			return nil, err
+		}
 	}
 	busy := p.busy(node, d)
 	changes, err := p.planPool(g)
@@ -40,7 +55,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	var more []module.Change
 	if marked {
 		more = append(more, p.finishing(g, env, edit, true))
-	} else if more, err = p.planEdit(d, have, env, edit, busy == nil); err != nil {
+	} else if more, err = p.planEdit(d, env, edit, busy == nil); err != nil {
 		return nil, err
 	}
 	if changes = append(changes, more...); len(changes) == 0 || p.comparing {
@@ -59,7 +74,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 }
 
 // planEdit plans the changes of a finished guest. Unless it is settled, as in a migration or a backup, whether it runs says nothing.
-func (p *planning) planEdit(d guest.Detail, have guestconf.Config, env guestconf.Env, edit guestconf.Edit, settled bool) ([]module.Change, error) {
+func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Edit, settled bool) ([]module.Change, error) {
 	var power []module.Change
 	if settled || d.Lock == "suspended" {
 		var err error
@@ -68,11 +83,10 @@ func (p *planning) planEdit(d guest.Detail, have guestconf.Config, env guestconf
 		}
 	}
 	var changes []module.Change
-	if p.State == stateStopped && len(power) > 0 { // first, so that the edit need not plug anything
+	if p.State == stateStopped && len(power) > 0 {
 		changes, power, env.Running = power, nil, false
-		edit, _ = guestconf.Compare(have, p.want, env) // a stopped guest takes all that a running one does
 	}
-	if edit.Writes() || len(edit.Resize) > 0 {
+	if edit.Writes() || len(edit.Resize) > 0 || p.comparing && !edit.Empty() && len(edit.Destroy) == 0 {
 		changes = append(changes, p.editing(d.Guest, env, edit))
 	}
 	for _, v := range edit.Destroy {

@@ -37,6 +37,8 @@ var (
 	requests = strings.Fields(`archive background_delay bwlimit delete force ha-managed ignore-unpack-errors
 		import-working-storage live-restore node ostemplate pool restore revert skiplock skip_cloud_init start storage
 		unique vmid`)
+	// harmful are parameters that must not be reached by an abbreviation either.
+	harmful = strings.Fields("archive cdrom delete efidisk0 force restore revert rootfs skiplock tpmstate0 unique vmstate")
 )
 
 // reserved says why a key cannot be given a text, or be removed, through options and remove; "" if it can.
@@ -55,6 +57,8 @@ func reserved(kind guest.Kind, key, text string) string {
 		return "Proxmox VE manages it"
 	case slices.Contains(requests, key):
 		return "it is not part of a guest's config"
+	case key != "arch" && slices.ContainsFunc(harmful, func(full string) bool { return strings.HasPrefix(full, key) }):
+		return "pvesh would take it for the beginning of another option. Write the whole name"
 	case key == "password", key == "cipassword" && text != "":
 		return "it is a secret. Use the argument password"
 	case key == "ssh-public-keys":
@@ -113,6 +117,8 @@ func (b *builder) check(path, key string, w wish) {
 	case w.gone() && !f.drive:
 	case key == nameKey(b.Kind) && !nameForm.MatchString(strings.TrimSuffix(text, ".")):
 		b.fail(path, "%q is not a DNS name. Set name to letters, digits and hyphens", text)
+	case key == "memory" && tooLittle.MatchString(text+w.props["current"]):
+		b.fail(path, `a number is MiB, and a guest needs at least 16. For GiB, write "%sG"`, text+w.props["current"])
 	case key == "tags":
 		b.each(path, split(text), tagForm, "a tag: use letters, digits and _ + . -")
 	case key == "sshkeys":
@@ -131,6 +137,8 @@ func (b *builder) check(path, key string, w wish) {
 }
 
 var (
+	tooLittle    = regexp.MustCompile(`^(?:\d|1[0-5])$`)
+	notAnImage   = regexp.MustCompile(`^[^/:]+:(?:iso|vztmpl|snippets|backup)/`)
 	snippetParts = regexp.MustCompile(`^(?:user|network|meta|vendor)$`)
 	startupParts = regexp.MustCompile(`^(?:order|up|down)$`)
 )
@@ -151,6 +159,9 @@ func (b *builder) checkVolume(path string, w wish) {
 	case strings.ContainsAny(w.volume+w.image, ",\n"), newVolume.MatchString(existing), isCloudInit(existing),
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
+	case notAnImage.MatchString(w.image):
+		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, or from another disk. "+
+			"Fetch a cloud image with an image task, under a name that ends in .qcow2; put an ISO in a cdrom block")
 	case w.volume != "" && (w.Storage != "" || w.image != ""):
 		b.fail(path+".volume", "volume names an existing volume. Remove storage and image, which are for a new one")
 	case strings.HasPrefix(w.volume, "/") && w.Size != "":
