@@ -48,6 +48,9 @@ package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS,
 	$(PLAIN) GOOS= GOARCH= $(GO) run -trimpath ./tools/pack -version '$(VERSION)' -out dist dist/pxrun
 	@rm dist/pxrun
 
+# Property tests draw the same inputs each time. `make soak` draws new ones.
+test scenarios race: export RAPID_SEED ?= 1
+
 test: ## run all tests that are quick
 	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -skip '^TestScenario' $(PACKAGES)
 
