@@ -39,7 +39,7 @@ func TestScenarioComingFromAnsible(t *testing.T) {
 func TestComingFromTerraform(t *testing.T) {
 	site := filepath.Join(t.TempDir(), "site.hcl")
 	require.NoError(t, os.WriteFile(site, []byte(fenced(t, "../docs/from-terraform.md", "hcl")[0]), 0o600))
-	require.Contains(t, typed(t, "pxrun apply --lab --auto-approve "+site), "folder: changed")
+	require.Contains(t, typed(t, "pxrun apply --lab --auto-approve "+site), "web: changed")
 }
 
 // manual has the text of each page, by its path.
