@@ -253,7 +253,7 @@ func (v *planView) deferred(t engine.TaskPlan) {
 		if _, seen := byReason[h.Deferred]; !seen {
 			reasons = append(reasons, h.Deferred)
 		}
-		byReason[h.Deferred] = append(byReason[h.Deferred], h.Host)
+		byReason[h.Deferred] = appendNew(byReason[h.Deferred], h.Host) // once, however many items it has
 	}
 	for _, reason := range reasons {
 		hosts := hostList(byReason[reason], 3)

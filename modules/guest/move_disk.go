@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -123,7 +124,7 @@ func diskID(args moveDiskArgs) string { return fmt.Sprintf("guest/%d/%s", args.G
 // plannedStorage is why a storage is there only later: an earlier task makes it.
 func plannedStorage(planned []module.Planned, name string) string {
 	for _, p := range planned {
-		if p.Module == "storage" && strings.HasSuffix(p.ID, "/"+name) && p.Action != module.Delete {
+		if members.StorageOf(&p.Change) == name && p.Action != module.Delete {
 			return "storage " + name + " comes with an earlier task"
 		}
 	}

@@ -32,7 +32,7 @@ type Life struct {
 	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
 	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails; the HA manager powers the guest off."`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
-	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"absent destroys it with its disks. That needs name as well as id."`
+	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`
 }
 
 // lifecycle is a task of the module vm or container.

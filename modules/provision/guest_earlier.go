@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // earlier is an index of what the earlier tasks of a plan do. Target.Planned grows from task to task, so each task adds only
@@ -63,7 +64,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 
 func (f *foreseen) add(p *module.Planned) {
 	f.last, f.actions[p.ID] = p.ID, p.Action
-	name := p.ID[strings.LastIndexByte(p.ID, '/')+1:]
+	name := members.StorageOf(&p.Change)
 	switch g, isGuest := p.Intent.(guest.Guest); {
 	case isGuest:
 		f.guests[g.ID] = g
@@ -72,10 +73,8 @@ func (f *foreseen) add(p *module.Planned) {
 		}
 	case p.Module == "cluster_create" || p.Module == "node_join":
 		f.joins++
-	case p.Module == "storage" && p.Action != module.Delete:
+	case name != "" && p.Action != module.Delete:
 		f.storages[name] = plannedStorage(name, p.After)
-	case (p.Module == "ceph_pool" || p.Module == "ceph_fs") && p.Action == module.Create:
-		f.storages[name] = config.Section{ID: name, Values: map[string]string{"shared": "1"}}
 	case slices.Contains(opaqueModules, p.Module):
 		f.opaque = p.Module
 	case strings.HasPrefix(p.Module, "sdn") || strings.HasPrefix(p.Module, "network"):

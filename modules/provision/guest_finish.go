@@ -173,7 +173,7 @@ func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Ed
 		c.Summary = fmt.Sprintf("configure %s, which stays stopped", g)
 	}
 	if resumed && !edit.Empty() {
-		c.After = p.shown(edit)
+		_, c.Before, c.After = differences(edit)
 	}
 	if len(edit.Destroy) > 0 {
 		c.Risk, c.Final = module.RiskDestructive, fmt.Sprintf("disks of %s are destroyed", g)

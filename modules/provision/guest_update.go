@@ -121,9 +121,9 @@ func (l *lifecycle) withGuest(act func(context.Context, module.Target, observed)
 	}
 }
 
-func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
-	before, after := map[string]string{}, map[string]string{}
-	var names []string
+// differences are the fields of an edit as a plan shows them, with when each takes effect.
+func differences(edit guestconf.Edit) (names []string, before, after map[string]string) {
+	before, after = map[string]string{}, map[string]string{}
 	for _, f := range edit.Fields {
 		if names = append(names, f.Name); f.Before != "" {
 			before[f.Name] = f.Before
@@ -137,6 +137,11 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 			after[f.Name] = f.After
 		}
 	}
+	return names, before, after
+}
+
+func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
+	names, before, after := differences(edit)
 	l, digest := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID]).Digest
 	c := module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Update, Before: before, After: after, Slots: nodeSlots(g.Node),

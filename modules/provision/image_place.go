@@ -50,7 +50,7 @@ func readImageStore(ctx context.Context, t module.Target, view *members.View, id
 	maps.Copy(values, s.Values)
 	s.ID, s.Values = id, values
 	for _, p := range t.Planned() {
-		if p.ID == "storage/"+id || p.ID == p.Host+"/ceph-storage/"+id {
+		if members.StorageOf(&p.Change) == id {
 			s.follow(p.Change)
 		}
 	}
