@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/lab/checklist"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/disk"
+	pvefirewall "github.com/pxrun/pxrun/lab/firewall"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/notification"
@@ -83,7 +84,7 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 			n.hosts[addr] = h
 		}
 	})
-	h.server = sshd.New(h.machine, sshd.Options{Dial: h.forward})
+	h.server = sshd.New(h.machine, sshd.Options{Dial: h.forward, Outside: h.outside})
 	h.codename = options.Codename
 	h.server.SetPenalties(h.penalises(h.codename))
 	h.machine.OnPower(func(bool) { l.world.NetworkChanged() })
@@ -235,6 +236,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		admin.Install(node, guests.HandleOnNode)
+		pvefirewall.Install(node)
 		sdn.Install(node, guests.HandleOnNode)
 		certificate.Install(node, guests.HandleOnNode, h.dialProxy)
 		h.installProxy(node)

@@ -154,8 +154,13 @@ func (l *Lab) Dial(ctx context.Context, networkName, addr string) (net.Conn, err
 
 // Accept gives a machine's sshd a connection that came to it some other way than through its port: for a lab that is not
 // started and whose network is in memory. It fails where Dial would, and the connection is then the caller's.
+// One that a firewall drops stays silent instead.
 func (l *Lab) Accept(addr string, conn net.Conn) error {
 	h, err := l.reach(conn.RemoteAddr().Network(), addr)
+	if errors.Is(err, syscall.ETIMEDOUT) {
+		l.wg.Go(func() { l.acceptLater(l.ctx, addr, conn) })
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -178,7 +183,11 @@ func (l *Lab) reach(networkName, addr string) (*host, error) {
 		return nil, fail(fmt.Errorf("lookup %s: no such host in the lab", name))
 	case !h.machine.Up() || h.isolated() || h.absent():
 		return nil, fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
-	case !h.machine.Accepting() || h.refusing():
+	}
+	if err := h.screen(name); err != nil {
+		return nil, fail(err)
+	}
+	if !h.machine.Accepting() || h.refusing() {
 		return nil, fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
 	return h, nil

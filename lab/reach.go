@@ -19,14 +19,18 @@ const (
 // arrive is reach for a connection that is being made: an address where nobody answers is known to be one only after a while, and a machine
 // that comes up meanwhile is found.
 func (l *Lab) arrive(ctx context.Context, networkName, addr string) (*host, error) {
-	for try := 1; ; try++ {
+	for waited := time.Duration(0); ; {
 		h, err := l.reach(networkName, addr)
-		if !errors.Is(err, syscall.EHOSTUNREACH) || try > neighbourAsks {
+		pause := neighbourPause
+		if errors.Is(err, syscall.ETIMEDOUT) && waited < synTimeout {
+			pause = waited + time.Second
+		} else if !errors.Is(err, syscall.EHOSTUNREACH) || waited >= neighbourAsks*neighbourPause {
 			return h, err
 		}
-		if slept := l.clock.Sleep(ctx, neighbourPause); slept != nil {
+		if slept := l.clock.Sleep(ctx, pause); slept != nil {
 			return nil, err
 		}
+		waited += pause
 	}
 }
 
@@ -34,6 +38,7 @@ func (l *Lab) arrive(ctx context.Context, networkName, addr string) (*host, erro
 const (
 	reachNoRoute = "no route"
 	reachRefused = "refused"
+	reachDropped = "dropped"
 )
 
 // reachOf is the answer to a request reach.
@@ -46,6 +51,8 @@ func (l *Lab) reachOf(addr string) Response {
 		return Response{Reach: reachNoRoute}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Response{Reach: reachRefused}
+	case errors.Is(err, syscall.ETIMEDOUT):
+		return Response{Reach: reachDropped}
 	default:
 		return Response{Error: err.Error()}
 	}
@@ -62,6 +69,8 @@ func (a Access) reach(ctx context.Context, networkName, addr string) error {
 		return fail(fmt.Errorf("the lab does not answer: %w", err))
 	case answer.Reach == reachNoRoute:
 		return fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
+	case answer.Reach == reachDropped:
+		return fail(os.NewSyscallError("connect", syscall.ETIMEDOUT))
 	case answer.Reach == reachRefused:
 		return fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}

@@ -32,6 +32,8 @@ type Spec struct {
 	// 1000 and 200.
 	RAMSpeed  int `json:"ram_speed,omitempty"`
 	DiskSpeed int `json:"disk_speed,omitempty"`
+	// Controller is the address from which connections from outside come. "" is the one beside each host's that ends in 254.
+	Controller string `json:"controller,omitempty"`
 	// Common is what the lab shares with others of the process; nil for nothing.
 	Common *Common `json:"-"`
 }
@@ -157,6 +159,9 @@ func (s Spec) Validate() error {
 	var problems []error
 	if len(s.Hosts) == 0 {
 		problems = append(problems, errors.New("the lab has no hosts"))
+	}
+	if _, err := netip.ParseAddr(s.Controller); err != nil && s.Controller != "" {
+		problems = append(problems, fmt.Errorf("invalid address of the controller %q", s.Controller))
 	}
 	names, addrs := map[string]bool{}, map[string]string{}
 	for _, h := range s.Hosts {

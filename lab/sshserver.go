@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/machine"
 )
 
 // serve answers SSH on a listener until the lab ends.
@@ -93,6 +95,10 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	if !h.lab.net.Path(from, to).Reachable || target.absent() {
 		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
 	}
+	if !h.machine.Passes(target.machine, machine.Connection(from, to, port)) {
+		_ = h.machine.Sleep(ctx, synTimeout) // a client that gives up earlier hears nothing
+		return nil, os.NewSyscallError("connect", syscall.ETIMEDOUT)
+	}
 	if port != sshPort && (target == h || !target.machine.Drops(from, port)) {
 		return target.dialProxy(to, port)
 	}
@@ -101,7 +107,7 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	}
 	if target.listen() == "" { // a lab without ports
 		near, far := net.Pipe()
-		h.lab.wg.Go(func() { target.server.ServeConn(h.lab.ctx, far) })
+		h.lab.wg.Go(func() { target.server.ServeConn(h.lab.ctx, relayed{far, from}) })
 		return near, nil
 	}
 	var d net.Dialer

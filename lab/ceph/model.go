@@ -120,17 +120,25 @@ func (m *Model) reaches(from, to netip.Addr) bool {
 	return from == to || from.IsValid() && to.IsValid() && m.world.Path(from, to).Reachable
 }
 
-// reachesFrom reports whether a node reaches an address from any of its own.
+// The ports that stand for a monitor and for the other daemons.
+const monitorPort, daemonPort = 3300, 6800
+
+// connects is reaches for a new connection, which a firewall may stop.
+func (m *Model) connects(from, to netip.Addr, port int) bool {
+	return m.reaches(from, to) && m.world.Admits(from, to, port)
+}
+
+// reachesFrom reports whether a node connects to a monitor's address from any of its own.
 func (n *Node) reachesFrom(to netip.Addr) bool {
 	if n.m.Owns(to) {
 		return n.m.Up()
 	}
 	for _, a := range n.m.Addresses() {
 		if sameNetwork(a, to) && n.model.reaches(a, to) {
-			return true
+			return n.model.world.Admits(a, to, monitorPort)
 		}
 	}
-	return n.model.reaches(n.pve.Address(), to)
+	return n.model.connects(n.pve.Address(), to, monitorPort)
 }
 
 // sameNetwork compares the first 24 bits (64 of IPv6), as networks are in the lab.

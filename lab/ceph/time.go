@@ -43,7 +43,7 @@ func (c *Cluster) observe(now time.Duration) {
 			ok = c.hearsQuorum(o.node)
 			reach[o.node] = ok
 		}
-		want := o.on && ok && !(c.flags["noup"] && !o.up)
+		want := o.on && ok && (o.up || !c.flags["noup"] && c.openTo(o.node))
 		switch {
 		case want == o.up || !want && c.flags["nodown"]:
 			o.change = 0
@@ -80,6 +80,19 @@ func (c *Cluster) hearsQuorum(n *Node) bool {
 	return len(c.quorum) == 0 // nobody is there to miss it
 }
 
+// openTo reports whether the firewalls let an OSD that starts on a node connect to a monitor, and the others to it.
+func (c *Cluster) openTo(n *Node) bool {
+	w, own := c.model.world, n.publicAddress(c)
+	reported := len(c.quorum) == 0
+	for _, m := range c.quorum {
+		if !w.Admits(m.addr, own, daemonPort) {
+			return false
+		}
+		reported = reported || w.Admits(own, m.addr, monitorPort)
+	}
+	return reported
+}
+
 func (c *Cluster) observeQuorum(now time.Duration) {
 	want := c.largestQuorum()
 	if slices.Equal(want, c.quorum) {
@@ -112,7 +125,8 @@ func (c *Cluster) largestQuorum() []*mon {
 		}
 		var island []*mon
 		for _, other := range c.mons {
-			if other.on && c.model.reaches(m.addr, other.addr) {
+			established := slices.Contains(c.quorum, m) && slices.Contains(c.quorum, other)
+			if other.on && c.model.reaches(m.addr, other.addr) && (established || c.model.world.Admits(m.addr, other.addr, monitorPort)) {
 				island = append(island, other)
 			}
 		}

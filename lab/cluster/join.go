@@ -247,6 +247,9 @@ func (n *Node) apiPeer(host string) (*Node, error) {
 	if peer == nil || !to.IsValid() || !n.w.path(n.ip, to).Reachable {
 		return nil, unreachable
 	}
+	if !n.w.Admits(n.ip, to, apiPort) {
+		return nil, fmt.Errorf("500 Can't connect to %s:8006 (Connection timed out)", host)
+	}
 	if state, _ := m.Unit("pveproxy.service"); state.Active != "active" {
 		return nil, fmt.Errorf("500 Can't connect to %s:8006 (Connection refused)", host)
 	}

@@ -32,7 +32,7 @@ func (w *World) connected(a, b *Node) bool {
 func (w *World) linkUp(a, b ConfNode, link int) bool {
 	from, err1 := netip.ParseAddr(a.resolved[link])
 	to, err2 := netip.ParseAddr(b.resolved[link])
-	if err1 != nil || err2 != nil {
+	if err1 != nil || err2 != nil || !w.admitsKnet(from, to, link) {
 		return false
 	}
 	there, back := w.knet(from, to), w.knet(to, from)

@@ -240,6 +240,7 @@ func (f pveFS) store(p string, i *inode, data []byte) {
 func (f pveFS) changed(p string) {
 	db := f.n.pmx.db
 	db.touched(p)
+	f.n.w.noteFirewall(p)
 	if p != "/corosync.conf" {
 		return
 	}

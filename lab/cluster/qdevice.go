@@ -35,7 +35,8 @@ func (w *World) arbiterOf(host string) *Arbiter {
 func (n *Node) reaches(host string) bool {
 	a := n.w.arbiterOf(host)
 	to, err := netip.ParseAddr(host)
-	return a != nil && a.running && a.m.Up() && err == nil && n.w.path(n.ip, to).Reachable && n.qdev.authority != "" && n.qdev.authority == a.authority
+	return a != nil && a.running && a.m.Up() && err == nil && n.w.path(n.ip, to).Reachable && n.qdev.authority != "" && n.qdev.authority == a.authority &&
+		(n.qdev.connected || n.w.Admits(n.ip, to, qnetdPort))
 }
 
 // setQDevice starts or stops the node's daemon in the model.

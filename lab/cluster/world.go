@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/clock"
@@ -79,6 +80,9 @@ type World struct {
 	shelves  map[string]*database // databases at rest, by the mark in config.db
 	devices  map[string]deviceVote
 	watchers []func()
+
+	hasFirewall atomic.Bool
+	onFirewall  []func()
 }
 
 // deviceVote remembers who had an arbiter's vote last, per cluster.

@@ -179,6 +179,9 @@ func (m *migration) sendMemory(ctx context.Context) error {
 	} {
 		m.log("%s", line)
 	}
+	if m.insecure && !m.m.Connects(m.ip, 60000) {
+		return m.statusError(errTargetLost)
+	}
 	speed := m.speed(m.w.opt.RAMSpeed)
 	begun := m.m.Clock().Elapsed()
 	progress := func(done int64) {

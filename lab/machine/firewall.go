@@ -42,10 +42,16 @@ func (m *Machine) Drops(from netip.Addr, port int) bool {
 // reachPort is reach for a TCP connection, which a firewall may drop.
 func (m *Machine) reachPort(host string, port int) (to *Machine, at netip.Addr, path Path) {
 	to, from, at, path := m.reach(host)
-	if to != nil && to.Drops(from, port) {
+	if to != nil && (to.Drops(from, port) || !m.Passes(to, Connection(from, at, port))) {
 		path.Reachable = false
 	}
 	return to, at, path
+}
+
+// Connects reports whether a new TCP connection gets to a port of a host, whether or not anything listens there.
+func (m *Machine) Connects(host string, port int) bool {
+	_, _, path := m.reachPort(host, port)
+	return path.Reachable
 }
 
 // ipNeighbour is "ip neigh show to ADDRESS", as it is after packets were sent there. Other selections list nothing.

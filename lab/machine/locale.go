@@ -13,7 +13,7 @@ var proxmoxTools = []string{"ha-manager", "pct", "pveceph", "pvecm", "pvenode", 
 
 // IsPerl reports whether a program of that name starts Perl.
 func IsPerl(name string) bool {
-	return slices.Contains(proxmoxTools, name) || slices.Contains([]string{"perl", "pve8to9", "pvesubscription", "pveversion"}, name)
+	return slices.Contains(proxmoxTools, name) || slices.Contains([]string{"perl", "pve8to9", "pvesubscription", "pveversion", "pve-firewall"}, name)
 }
 
 // decodingArguments makes a Proxmox tool see its arguments through the locale (pve-common 9.2.1, JSONSchema.pm, get_options).

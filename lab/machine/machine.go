@@ -58,6 +58,7 @@ type Machine struct {
 	closed     bool
 	ports      []int // open, besides sshd's
 	firewall   *Firewall
+	filter     Filter
 
 	upgradedFrom string // the codename at boot, if another is installed now; guarded by mu
 }

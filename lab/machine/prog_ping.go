@@ -139,7 +139,8 @@ func (g *ping) probe(from, to netip.Addr) (time.Duration, bool) {
 	}
 	other := m.network.Find(to.String())
 	path := m.network.Path(from, to)
-	if other == nil || !path.Reachable || !other.Up() || other.Drops(from, echo) {
+	if other == nil || !path.Reachable || !other.Up() || other.Drops(from, echo) ||
+		!m.Passes(other, Packet{Protocol: "icmp", From: from, To: to}) {
 		return 0, false
 	}
 	m.mu.Lock()

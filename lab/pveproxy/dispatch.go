@@ -137,7 +137,7 @@ func (s *Server) passOn(ctx context.Context, name string, c call) *response {
 	case !peer.m.Up() || !s.node.World().Path(from, to).Reachable:
 		_ = s.m.Sleep(ctx, noRouteDelay) // if this node dies meanwhile, nobody gets the answer
 		return &response{status: statusNoConnection, reason: "No route to host"}
-	case peer.m.Drops(from, Port):
+	case peer.m.Drops(from, Port) || !s.node.World().Admits(from, to, Port):
 		_ = s.m.Sleep(ctx, passTimeout)
 		return &response{status: statusNoConnection, reason: "Connection timed out"}
 	case !peer.listensAt(to):

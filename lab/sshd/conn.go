@@ -136,6 +136,9 @@ func (k *connection) forward(ctx context.Context, c ssh.NewChannel) {
 // peers are the addresses of a connection as SSH_CONNECTION shows them.
 func (k *connection) peers() (local, peer netip.AddrPort) {
 	peer = addrPort(k.net.RemoteAddr())
+	if outside := k.server.opt.Outside; outside != nil && peer.Addr().IsLoopback() {
+		peer = netip.AddrPortFrom(outside(), peer.Port())
+	}
 	local = netip.AddrPortFrom(netip.IPv4Unspecified(), 22)
 	if list := k.server.m.Addresses(); len(list) > 0 {
 		local = netip.AddrPortFrom(list[0], 22)

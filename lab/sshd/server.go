@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 type Options struct {
 	// Dial opens what a client forwards to through this machine (direct-tcpip). nil forbids forwarding.
 	Dial func(ctx context.Context, host string, port int) (net.Conn, error)
+	// Outside is the address that sessions show for a client on the loopback or in memory; nil shows the loopback.
+	Outside func() netip.Addr
 	// OnConnect hears of each connection before the first byte; an error drops it.
 	OnConnect func(ctx context.Context, remote net.Addr) error
 	// OnAuth hears of each login that would be let in; an error refuses it.
