@@ -56,6 +56,11 @@ func LoadAccess(dir string) (Access, error) {
 // unreachable, one whose sshd does not run refuses.
 func (a Access) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	listen, err := a.listener(addr)
+	if err != nil { // a node may have got the address since the lab began
+		if answer, _ := a.Ask(ctx, Request{Op: "reach", Address: addr}); answer.Listen != "" {
+			listen, err = answer.Listen, nil
+		}
+	}
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}

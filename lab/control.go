@@ -41,6 +41,8 @@ type Response struct {
 	Guests []guest.State `json:"guests,omitempty"`
 	// Reach is the answer to reach: why no connection can be made, "" if one can.
 	Reach string `json:"reach,omitempty"`
+	// Listen is the loopback port to which the address leads, if one can.
+	Listen string `json:"listen,omitempty"`
 	// Updates is the answer to updates-list.
 	Updates []Pending `json:"updates,omitempty"`
 }

@@ -8,8 +8,12 @@ import (
 	"github.com/pxrun/pxrun/lab/hardware"
 )
 
-func bondMember(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	return func() error { return h.bonds.SetDown(f.Value, false) }, h.bonds.SetDown(f.Value, true)
+func bondMember(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
+	set := func(down bool) error {
+		defer l.world.NetworkChanged()
+		return h.bonds.SetDown(f.Value, down)
+	}
+	return func() error { return set(false) }, set(true)
 }
 
 func timeAway(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error) {

@@ -51,6 +51,7 @@ func allFaults() map[string]faultKind {
 	add("link-missing", "a node address is missing from its interface", "address (default: the last link)", true, linkMissing)
 	add("link-down", "an interface is down", "address (default: the last link)", true, linkDown)
 	add("bond-member", "a bond member is unplugged", "interface", true, bondMember)
+	add("nic-miscabled", "a NIC has a carrier, but its cable leads nowhere", "NIC", true, miscable)
 	add("ntp-away", "time servers outside the lab are unreachable", "", true, timeAway)
 	add("quorum-hang", "corosync's packets to and from the node are dropped: a join waits for quorum forever", "", true, muteCorosync)
 	add("firewall", "Proxmox's firewall is on, without rules, on the node or on all", "more management networks: 10.0.1.0/24", false, firewall)

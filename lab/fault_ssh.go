@@ -70,8 +70,11 @@ func refuseSudo(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, erro
 	}, nil
 }
 
-// isolated reports whether the outside does not reach the host. A partition separates hosts from each other, not from
+// isolated reports whether the outside does not reach the host at a name or address. A partition separates hosts from each other, not from
 // whoever drives them.
-func (h *host) isolated() bool {
+func (h *host) isolated(name string) bool {
+	if !h.startup.AsInstalled() {
+		return h.cutOff(h.addressOf(name))
+	}
 	return len(h.machine.Interfaces()) == 0 || !h.machine.Owns(netip.MustParseAddr(h.spec.Address))
 }

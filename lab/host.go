@@ -48,6 +48,7 @@ type host struct {
 	mu       sync.Mutex
 	listener net.Listener
 	refused  bool
+	dialed   string       // the name or address at which it was last reached
 	files    []*vfs.Fault // of the machine's tree
 }
 
@@ -266,6 +267,9 @@ func (h *host) software(release cluster.Release) error {
 	if h.loader != nil {
 		var err error
 		if h.startup, err = hardware.InstallStartup(l.ctx, h.machine, h.loader); err != nil {
+			return err
+		}
+		if err := h.cable(); err != nil {
 			return err
 		}
 	}

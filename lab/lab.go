@@ -164,6 +164,7 @@ func (l *Lab) Accept(addr string, conn net.Conn) error {
 	if err != nil {
 		return err
 	}
+	conn = h.wire(conn)
 	l.wg.Go(func() { h.server.ServeConn(l.ctx, conn) })
 	return nil
 }
@@ -181,7 +182,7 @@ func (l *Lab) reach(networkName, addr string) (*host, error) {
 	switch {
 	case h == nil:
 		return nil, fail(fmt.Errorf("lookup %s: no such host in the lab", name))
-	case !h.machine.Up() || h.isolated() || h.absent():
+	case !h.machine.Up() || h.isolated(name) || h.absent():
 		return nil, fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
 	}
 	if err := h.screen(name); err != nil {
@@ -190,6 +191,7 @@ func (l *Lab) reach(networkName, addr string) (*host, error) {
 	if !h.machine.Accepting() || h.refusing() {
 		return nil, fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
+	h.reachedAt(name)
 	return h, nil
 }
 

@@ -25,11 +25,14 @@ type network struct {
 	// rtt and mtu override a host's or an address's paths.
 	rtt map[string]time.Duration
 	mtu map[string]int
+	// believed holds the paths whose change knet has not noticed yet.
+	believed map[[2]netip.Addr]machine.Path
 }
 
 func newNetwork(c clock.Clock, base machine.Path) *network {
 	return &network{
 		clock: c, base: base, hosts: map[string]*host{}, parts: map[string]int{}, mute: map[string]bool{}, rtt: map[string]time.Duration{}, mtu: map[string]int{},
+		believed: map[[2]netip.Addr]machine.Path{},
 	}
 }
 
@@ -57,6 +60,12 @@ func (n *network) Path(from, to netip.Addr) machine.Path {
 
 // knet is Path for the packets of corosync.
 func (n *network) knet(from, to netip.Addr) machine.Path {
+	n.mu.Lock()
+	p, stale := n.believed[[2]netip.Addr{from, to}]
+	n.mu.Unlock()
+	if stale {
+		return p
+	}
 	return n.between(from, to, true)
 }
 
@@ -72,9 +81,11 @@ func (n *network) between(from, to netip.Addr, knet bool) machine.Path {
 		p.Reachable = false
 		return p
 	}
+	there, leaves := source.startup.Segment(from, to)
+	back, returns := target.startup.Segment(to, from)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p.Reachable = n.parts[source.spec.Name] == n.parts[target.spec.Name]
+	p.Reachable = leaves && returns && there == back && n.parts[source.spec.Name] == n.parts[target.spec.Name]
 	if knet && (n.mute[source.spec.Name] || n.mute[target.spec.Name]) {
 		p.Reachable = false
 	}

@@ -27,10 +27,7 @@ func (h *host) outside() netip.Addr {
 
 // screen is the error of an SSH connection from outside to a name or address of the host, if its filter stops it.
 func (h *host) screen(name string) error {
-	to, err := netip.ParseAddr(name)
-	if err != nil {
-		to = netip.MustParseAddr(h.spec.Address) // checked by Validate
-	}
+	to := h.addressOf(name)
 	switch h.machine.Judge(false, machine.Connection(h.outside(), to, sshPort)) {
 	case machine.Drop:
 		return os.NewSyscallError("connect", syscall.ETIMEDOUT)
@@ -51,7 +48,7 @@ func (l *Lab) acceptLater(ctx context.Context, addr string, conn net.Conn) {
 		_ = conn.Close() // the client has given up long ago
 		return
 	}
-	h.server.ServeConn(ctx, conn)
+	h.server.ServeConn(ctx, h.wire(conn))
 }
 
 // relayed is a connection that another host of the lab has made for a client.

@@ -43,10 +43,10 @@ const (
 
 // reachOf is the answer to a request reach.
 func (l *Lab) reachOf(addr string) Response {
-	_, err := l.arrive(l.ctx, "tcp", addr)
+	h, err := l.arrive(l.ctx, "tcp", addr)
 	switch {
 	case err == nil:
-		return Response{}
+		return Response{Listen: h.listen()}
 	case errors.Is(err, syscall.EHOSTUNREACH):
 		return Response{Reach: reachNoRoute}
 	case errors.Is(err, syscall.ECONNREFUSED):

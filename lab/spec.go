@@ -93,6 +93,8 @@ type HostSpec struct {
 	Disks []disk.Spec `json:"disks,omitempty"`
 	// BMC is the host's management controller, if it has one.
 	BMC *bmc.Spec `json:"bmc,omitempty"`
+	// NICs are a node's cards besides nic0, nic1, …, which are the ports of its bridges.
+	NICs []hardware.NIC `json:"nics,omitempty"`
 	// Bonds are those of its network cards.
 	Bonds []hardware.Bond `json:"bonds,omitempty"`
 	// Subscription is the key of a node, like "pve1c-0123456789". Without one the enterprise repositories, which a fresh node
@@ -212,6 +214,11 @@ func (s Spec) Validate() error {
 			}
 			if h.PVE == "" {
 				problems = append(problems, fmt.Errorf("host %q: guest %d: the host is not a Proxmox VE node", h.Name, g.ID))
+			}
+		}
+		for _, nic := range h.NICs {
+			if nic.Name == "" || strings.ContainsAny(nic.Name, " ./\t\n") {
+				problems = append(problems, fmt.Errorf("host %q: invalid NIC name %q", h.Name, nic.Name))
 			}
 		}
 		for _, b := range h.Bonds {

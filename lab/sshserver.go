@@ -17,7 +17,7 @@ import (
 
 // serve answers SSH on a listener until the lab ends.
 func (h *host) serve(listener net.Listener) {
-	_ = h.server.Serve(h.lab.ctx, listener) // ends with the lab; there is nobody to tell
+	_ = h.server.Serve(h.lab.ctx, wireListener{listener, h}) // ends with the lab; there is nobody to tell
 }
 
 // hostKeys are the machine's host keys as lines of known_hosts without the names. The RSA key is left out: to read it is
@@ -85,13 +85,13 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	if err != nil {
 		return nil, err
 	}
+	if own := h.machine.Addresses(); !h.startup.AsInstalled() && !h.machine.Owns(from) && len(own) > 0 {
+		from = own[0]
+	}
 	if target == nil {
 		return nil, fmt.Errorf("%s: Name or service not known", name)
 	}
-	to, err := netip.ParseAddr(name)
-	if err != nil || target.spec.Guest != 0 {
-		to = netip.MustParseAddr(target.spec.Address) // checked by Validate
-	}
+	to := target.addressOf(name)
 	if !h.lab.net.Path(from, to).Reachable || target.absent() {
 		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
 	}
@@ -105,9 +105,10 @@ func (h *host) forward(ctx context.Context, name string, port int) (net.Conn, er
 	if port != sshPort || !target.machine.Accepting() || target.refusing() {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
+	target.reachedAt(name)
 	if target.listen() == "" { // a lab without ports
 		near, far := net.Pipe()
-		h.lab.wg.Go(func() { target.server.ServeConn(h.lab.ctx, relayed{far, from}) })
+		h.lab.wg.Go(func() { target.server.ServeConn(h.lab.ctx, target.wire(relayed{far, from})) })
 		return near, nil
 	}
 	var d net.Dialer

@@ -26,6 +26,12 @@ var modes = map[string]string{
 	"broadcast": "fault-tolerance (broadcast)", "802.3ad": "IEEE 802.3ad Dynamic link aggregation", "balance-tlb": "transmit load balancing", "balance-alb": "adaptive load balancing",
 }
 
+// bondModes are the modes by their numbers.
+var bondModes = []string{"balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"}
+
+// defaultSpeed is that of a NIC in Mbit/s.
+const defaultSpeed = 10000
+
 // Validate says what is wrong with a bond.
 func (b Bond) Validate() error {
 	switch {
@@ -44,9 +50,10 @@ type Bonds struct {
 	m    *machine.Machine
 	list []Bond
 
-	mu       sync.Mutex
-	down     map[string]bool
-	failures map[string]int
+	mu         sync.Mutex
+	configured []Bond // by the interfaces file
+	down       map[string]bool
+	failures   map[string]int
 }
 
 // InstallBonds makes a machine's bonds visible where the kernel shows them: /proc/net/bonding and /sys/class/net.
@@ -62,7 +69,7 @@ func InstallBonds(m *machine.Machine, list []Bond) (*Bonds, error) {
 	}
 	for _, bond := range list {
 		if bond.Speed == 0 {
-			bond.Speed = 10000
+			bond.Speed = defaultSpeed
 		}
 		m.ProcFile("/net/bonding/"+bond.Name, func() []byte { return []byte(b.show(bond)) })
 		card(bond.Name, bond.Speed*len(bond.Members))
@@ -75,10 +82,12 @@ func InstallBonds(m *machine.Machine, list []Bond) (*Bonds, error) {
 
 // SetDown takes the cable of a member out, or puts it back.
 func (b *Bonds) SetDown(member string, down bool) error {
-	if !slices.ContainsFunc(b.list, func(bond Bond) bool { return slices.Contains(bond.Members, member) }) {
+	b.mu.Lock()
+	has := func(bond Bond) bool { return slices.Contains(bond.Members, member) }
+	if !b.down[member] && !slices.ContainsFunc(slices.Concat(b.list, b.configured), has) {
+		b.mu.Unlock()
 		return fmt.Errorf("%s is not a bond member on %s", member, b.m.Name())
 	}
-	b.mu.Lock()
 	if down && !b.down[member] {
 		b.failures[member]++
 	}
@@ -89,6 +98,26 @@ func (b *Bonds) SetDown(member string, down bool) error {
 		state = "down"
 	}
 	return b.m.FS.WriteFile("/sys/class/net/"+member+"/operstate", []byte(state+"\n"), 0o644)
+}
+
+func (b *Bonds) unplugged(nic string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.down[nic]
+}
+
+// configure replaces the bonds that the interfaces file has made.
+func (b *Bonds) configure(list []Bond) {
+	b.mu.Lock()
+	old := b.configured
+	b.configured = list
+	b.mu.Unlock()
+	for _, bond := range old {
+		b.m.ProcFile("/net/bonding/"+bond.Name, nil)
+	}
+	for _, bond := range list {
+		b.m.ProcFile("/net/bonding/"+bond.Name, func() []byte { return []byte(b.show(bond)) })
+	}
 }
 
 // show is the file in /proc/net/bonding.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -28,8 +29,14 @@ type Startup struct {
 	entry, started int
 	cards          []string // present names, by slot
 	drivers        []string // DKMS modules
-	// addresses are those that the last boot has configured, by interface.
-	addresses map[string][]netip.Prefix
+	running        config   // of the network
+
+	around   Surroundings
+	cables   []map[int][]netip.Prefix // by slot, as NIC.Networks
+	astray   sync.Map                 // whether a cable leads nowhere, by slot
+	removed  sync.Map                 // when an interface was last removed, by name
+	rewired  atomic.Bool
+	applying sync.Mutex
 
 	defaultNames sync.Map // of added NICs, by slot
 }
@@ -37,10 +44,8 @@ type Startup struct {
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.
 func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startup, error) {
 	s := &Startup{m: m, loader: l, esp: &fat{vfs.NewMem(m.Now)}}
-	s.disk, s.addresses = vfs.NewTree(s.esp), map[string][]netip.Prefix{}
-	for _, one := range m.Interfaces() {
-		s.addresses[one.Name] = one.Addrs
-	}
+	s.disk, s.around.Bonds = vfs.NewTree(s.esp), &Bonds{m: m}
+	s.adopt()
 	for name, program := range map[string]machine.Program{
 		"/usr/sbin/grub-install": s.grubInstall, "/usr/sbin/update-grub": s.updateGrub, "/usr/sbin/update-initramfs": s.updateInitramfs,
 		"/usr/sbin/ifquery": s.ifquery, "udevadm": s.udevadm, "efibootmgr": s.efibootmgr, "mount": s.mount, "umount": s.umount,
@@ -53,7 +58,7 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 
 // Boot starts a kernel. An error is why the node never answers, as its console would show it.
 func (s *Startup) Boot(kernel string) error {
-	if err := errors.Join(s.startLoader(), s.mountAll(), s.startNetwork()); err != nil {
+	if err := errors.Join(s.startLoader(), s.mountAll(), s.commitNetwork()); err != nil {
 		return err
 	}
 	unit, _ := s.m.Unit("networking.service")
@@ -67,7 +72,10 @@ func (s *Startup) Boot(kernel string) error {
 	case s.trixie() && s.hookRestartsFRR():
 		return errors.New("networking.service and frr.service wait for each other")
 	}
-	return s.nameCards(kernel)
+	if err := s.nameCards(kernel); err != nil {
+		return err
+	}
+	return s.startNetwork()
 }
 
 // mountAll fails if a line of /etc/fstab that the boot depends on names a device that does not exist.

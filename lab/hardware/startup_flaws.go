@@ -81,6 +81,7 @@ func (s *Startup) systemdBoot(ctx context.Context) (func() error, error) {
 }
 
 func (s *Startup) unpinCard(context.Context) (func() error, error) {
+	defer s.adopt()
 	name := pathName(0, s.m.Kernel())
 	config := strings.ReplaceAll(s.read(interfacesFile), s.cardNames()[0], name)
 	return func() error { return s.write(installerPin(0), linkFile(0, name)) },

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -37,12 +36,17 @@ func pathName(slot int, kernel string) string {
 func (s *Startup) installCards() error {
 	err := s.write(linkDirs[0]+"99-default.link", "[Match]\nOriginalName=*\n\n[Link]\nNamePolicy=keep kernel database onboard slot path\n")
 	for slot := range s.m.Interfaces() {
-		name := fmt.Sprintf("nic%d", slot)
-		s.cards = append(s.cards, name)
-		err = errors.Join(err, s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(slot)+"\n"), s.write(installerPin(slot), linkFile(slot, name)))
-		err = errors.Join(err, backdate(s.m, installerPin(slot), linkDirs[1]))
+		s.cards = append(s.cards, fmt.Sprintf("nic%d", slot))
+		err = errors.Join(err, s.pinCard(slot))
 	}
 	return err
+}
+
+// pinCard shows a NIC, and pins its name.
+func (s *Startup) pinCard(slot int) error {
+	name := s.cards[slot]
+	err := errors.Join(s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(slot)+"\n"), s.write(installerPin(slot), linkFile(slot, name)))
+	return errors.Join(err, backdate(s.m, installerPin(slot), linkDirs[1]))
 }
 
 func (s *Startup) cardNames() []string {
@@ -127,32 +131,4 @@ func (s *Startup) udevadm(_ context.Context, p *machine.Proc) int {
 		return p.Fail(1, "%s is not simulated", args[1])
 	}
 	return 0
-}
-
-// ifquery prints the configuration, or with -c whether each bridge exists and has its addresses.
-func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
-	text, err := p.View().ReadFile(interfacesFile)
-	switch args := strings.Join(p.Args(), " "); {
-	case err != nil:
-		return exit(p, err)
-	case args == "-a":
-		p.Printf("%s", text)
-	case args == "-c -a":
-		wanted := s.configured()
-		for line := range strings.Lines(string(text)) {
-			if name, ok := strings.CutPrefix(strings.TrimSpace(line), "auto "); ok && name != "lo" {
-				verdict := "pass"
-				if !slices.ContainsFunc(s.m.Interfaces(), func(i machine.Interface) bool {
-					lacks := func(a netip.Prefix) bool { return !slices.Contains(i.Addrs, a) }
-					return i.Name == name && !slices.ContainsFunc(wanted[name], lacks)
-				}) {
-					verdict, status = "fail", 1
-				}
-				p.Printf("auto %s\niface %-61[1]s [%s]\n\n", name, verdict)
-			}
-		}
-	default:
-		return p.Fail(1, "not simulated: anything but -a and -c -a")
-	}
-	return status
 }

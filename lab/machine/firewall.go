@@ -66,7 +66,7 @@ func (p *Proc) ipNeighbour(args []string) int {
 	if err != nil {
 		return p.Fail(1, "the selector %q is not simulated", strings.Join(args[1:], " "))
 	}
-	for _, l := range p.Machine.links() {
+	for _, l := range p.Machine.links(false) {
 		if l.Down || p.Machine.Owns(addr) || !slices.ContainsFunc(l.Addrs, func(n netip.Prefix) bool { return n.Contains(addr) }) {
 			continue
 		}

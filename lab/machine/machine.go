@@ -43,6 +43,7 @@ type Machine struct {
 	programs   map[string]Program
 	builtins   map[string]builtin // never changes
 	interfaces []Interface
+	describe   func([]Interface, bool) []Link
 	skew       time.Duration
 	random     *rand.Rand
 	power      power

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,12 +17,12 @@ import (
 // link is an interface as ip shows it.
 type link struct {
 	index int
-	Interface
+	Link
 }
 
-func (m *Machine) links() []link {
-	list := []link{{1, Interface{Name: "lo", MTU: 65536, Addrs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("::1/128")}}}}
-	for n, i := range m.Interfaces() {
+func (m *Machine) links(ports bool) []link {
+	list := []link{{1, Link{Interface: Interface{Name: "lo", MTU: 65536, Addrs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("::1/128")}}}}}
+	for n, i := range m.described(ports) {
 		if i.MTU == 0 {
 			i.MTU = 1500
 		}
@@ -34,7 +35,7 @@ func (l link) state() string {
 	switch {
 	case l.Name == "lo":
 		return "UNKNOWN"
-	case l.Down:
+	case l.Down || l.NoCarrier:
 		return "DOWN"
 	}
 	return "UP"
@@ -46,6 +47,8 @@ func (l link) flags() []string {
 		return []string{"LOOPBACK", "UP", "LOWER_UP"}
 	case l.Down:
 		return []string{"BROADCAST", "MULTICAST"}
+	case l.NoCarrier:
+		return []string{"NO-CARRIER", "BROADCAST", "MULTICAST", "UP"}
 	}
 	return []string{"BROADCAST", "MULTICAST", "UP", "LOWER_UP"}
 }
@@ -53,6 +56,9 @@ func (l link) flags() []string {
 func (m *Machine) mac(l link) string {
 	if l.Name == "lo" {
 		return "00:00:00:00:00:00"
+	}
+	if l.MAC != "" {
+		return l.MAC
 	}
 	h := fnv.New32a()
 	h.Write([]byte(m.opt.Name + l.Name))
@@ -75,21 +81,28 @@ type ipAddress struct {
 // ipLink is an element of `ip -j addr`.
 type ipLink struct {
 	Index     int         `json:"ifindex"`
+	Parent    string      `json:"link,omitempty"`
 	Name      string      `json:"ifname"`
 	Flags     []string    `json:"flags"`
 	MTU       int         `json:"mtu"`
 	Qdisc     string      `json:"qdisc"`
+	Master    string      `json:"master,omitempty"`
 	State     string      `json:"operstate"`
 	Group     string      `json:"group"`
 	TxQLen    int         `json:"txqlen"`
 	Type      string      `json:"link_type"`
 	Address   string      `json:"address"`
 	Broadcast string      `json:"broadcast"`
+	Info      *linkInfo   `json:"linkinfo,omitempty"`
 	Addrs     []ipAddress `json:"addr_info,omitempty"`
 }
 
 func (m *Machine) ipLink(l link, four, six bool) ipLink {
 	out := ipLink{Index: l.index, Name: l.Name, Flags: l.flags(), MTU: l.MTU, Qdisc: "fq_codel", State: l.state(), Group: "default", TxQLen: 1000, Type: "ether", Address: m.mac(l), Broadcast: "ff:ff:ff:ff:ff:ff"}
+	out.Master, out.Parent = l.Master, l.Parent
+	if l.Kind != "" || l.MasterKind != "" {
+		out.Info = &linkInfo{l.Kind, l.Data, l.MasterKind}
+	}
 	if l.Name == "lo" {
 		out.Qdisc, out.Type, out.Broadcast = "noqueue", "loopback", "00:00:00:00:00:00"
 	}
@@ -122,7 +135,7 @@ func broadcast(p netip.Prefix) netip.Addr {
 
 func runIP(_ context.Context, p *Proc) int {
 	args := p.Args()
-	var asJSON, brief, one, four, six bool
+	var asJSON, brief, one, four, six, details bool
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		switch args[0] {
 		case "-j", "-json":
@@ -135,7 +148,9 @@ func runIP(_ context.Context, p *Proc) int {
 			four = true
 		case "-6":
 			six = true
-		case "-p", "-pretty", "-d", "-s", "-c", "-color", "-c=never":
+		case "-d", "-details":
+			details = true
+		case "-p", "-pretty", "-s", "-c", "-color", "-c=never":
 		default:
 			fmt.Fprintf(p.Stderr, "Option \"%s\" is unknown, try \"ip -help\".\n", args[0])
 			return 255
@@ -152,7 +167,7 @@ func runIP(_ context.Context, p *Proc) int {
 		return p.Fail(1, "an empty object is not simulated")
 	}
 	if strings.HasPrefix("route", object) {
-		return p.ipRoute(args, asJSON)
+		return p.ipRoute(args, asJSON, six)
 	}
 	if !(strings.HasPrefix("address", object) || strings.HasPrefix("link", object)) {
 		if strings.HasPrefix("neighbour", object) {
@@ -167,7 +182,7 @@ func runIP(_ context.Context, p *Proc) int {
 		fmt.Fprintf(p.Stderr, "Object \"%s\" is unknown, try \"ip help\".\n", object)
 		return 1
 	}
-	device, up, to := "", false, ""
+	device, up, to, only := "", false, "", map[string]string{}
 	for i := 0; i < len(args); i++ {
 		switch args[i] {
 		case "show", "list", "ls", "s", "l", "scope", "global":
@@ -177,6 +192,11 @@ func runIP(_ context.Context, p *Proc) int {
 			if i+1 < len(args) {
 				i++
 				to = args[i]
+			}
+		case "master", "type":
+			if i+1 < len(args) {
+				only[args[i]] = args[i+1]
+				i++
 			}
 		case "flush", "replace":
 			return p.Fail(1, "%s %s is not simulated", object, args[i])
@@ -192,7 +212,14 @@ func runIP(_ context.Context, p *Proc) int {
 		}
 	}
 	var list []link
-	for _, l := range p.Machine.links() {
+	addresses := strings.HasPrefix("address", object)
+	for _, l := range p.Machine.links(!addresses || details || device != "") {
+		if cmp.Or(only["master"], l.Master) != l.Master || cmp.Or(only["type"], l.Kind) != l.Kind {
+			continue
+		}
+		if !details {
+			l.Kind, l.MasterKind = "", ""
+		}
 		if (device == "" || l.Name == device) && !(up && l.Down) && (to == "" || slices.ContainsFunc(l.Addrs, func(a netip.Prefix) bool { return a.Addr().String() == strings.Split(to, "/")[0] })) {
 			list = append(list, l)
 		}
@@ -201,7 +228,6 @@ func runIP(_ context.Context, p *Proc) int {
 		fmt.Fprintf(p.Stderr, "Device \"%s\" does not exist.\n", device)
 		return 1
 	}
-	addresses := strings.HasPrefix("address", object)
 	return p.showLinks(list, addresses, asJSON, brief, one, four, six)
 }
 
@@ -231,13 +257,15 @@ func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six b
 			if !addresses {
 				words = []string{l.Address, "<" + strings.Join(l.Flags, ",") + ">"}
 			}
-			p.Printf("%-16s %-14s %s \n", l.Name, l.State, strings.Join(words, " "))
+			p.Printf("%-16s %-14s %s \n", l.title(), l.State, strings.Join(words, " "))
+		case one && !addresses:
+			p.Printf("%s\\    link/%s %s brd %s\n", l.head(), l.Type, l.Address, l.Broadcast)
 		case one:
 			for _, a := range l.Addrs {
 				p.Printf("%d: %s    %s %s/%d scope %s %s\\       valid_lft forever preferred_lft forever\n", l.Index, l.Name, a.Family, a.Local, a.Prefixlen, a.Scope, a.Label)
 			}
 		default:
-			p.Printf("%d: %s: <%s> mtu %d qdisc %s state %s group default qlen 1000\n    link/%s %s brd %s\n", l.Index, l.Name, strings.Join(l.Flags, ","), l.MTU, l.Qdisc, l.State, l.Type, l.Address, l.Broadcast)
+			p.Printf("%s\n    link/%s %s brd %s\n", l.head(), l.Type, l.Address, l.Broadcast)
 			for _, a := range l.Addrs {
 				brd := ""
 				if a.Broadcast != "" {
@@ -283,7 +311,7 @@ func (p *Proc) ipChange(object, verb string, args []string) int {
 	return 0
 }
 
-func (p *Proc) ipRoute(args []string, asJSON bool) int {
+func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 	type route struct {
 		Dst    string `json:"dst"`
 		Gw     string `json:"gateway,omitempty"`
@@ -322,13 +350,15 @@ func (p *Proc) ipRoute(args []string, asJSON bool) int {
 		return p.Fail(1, "the route selector %q is not simulated", strings.Join(args[1:], " "))
 	}
 	routes := []route{}
-	for n, i := range p.Machine.Interfaces() {
-		for _, a := range i.Addrs {
-			if i.Down || !a.Addr().Is4() {
-				continue
+	for _, i := range p.Machine.described(false) {
+		for _, gateway := range i.Gateways {
+			if !i.Down && len(i.Addrs) > 0 && gateway.Is6() == six {
+				routes = append(routes, route{Dst: "default", Gw: gateway.String(), Dev: i.Name})
 			}
-			if n == 0 && len(routes) == 0 {
-				routes = append(routes, route{Dst: "default", Gw: a.Masked().Addr().Next().String(), Dev: i.Name})
+		}
+		for _, a := range i.Addrs {
+			if i.Down || a.Addr().Is6() != six {
+				continue
 			}
 			routes = append(routes, route{Dst: a.Masked().String(), Dev: i.Name, Source: a.Addr().String()})
 		}

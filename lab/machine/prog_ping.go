@@ -92,7 +92,7 @@ func (g *ping) run(ctx context.Context, host string, from, to netip.Addr) int {
 	m := g.p.Machine
 	g.p.Printf("PING %s (%s) %d(%d) bytes of data.\n", host, to, g.size, g.size+overhead(to))
 	own := 65536
-	for _, l := range m.links() {
+	for _, l := range m.links(false) {
 		if slices.ContainsFunc(l.Addrs, func(a netip.Prefix) bool { return a.Addr() == from }) && !m.Owns(to) {
 			own = l.MTU
 		}

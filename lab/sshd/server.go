@@ -151,7 +151,7 @@ func (s *Server) awaits(ctx context.Context, conn net.Conn, hang chan struct{}) 
 
 // reset closes a connection so that the other side sees it refused rather than ended.
 func reset(conn net.Conn) {
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := conn.(interface{ SetLinger(seconds int) error }); ok {
 		_ = tcp.SetLinger(0) // then Close resets; if it cannot be set, the end is only milder
 	}
 	conn.Close()

@@ -1,0 +1,207 @@
+package hardware
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/lab/machine"
+)
+
+// reloadTime is how long ifreload takes until it changes anything.
+const reloadTime = time.Second
+
+// commitNetwork is pvenetcommit.service.
+func (s *Startup) commitNetwork() error {
+	if staged := interfacesFile + ".new"; s.loader.exists(staged) {
+		return s.m.FS.Rename(staged, interfacesFile)
+	}
+	return nil
+}
+
+// startNetwork is networking.service. It applies only the stanzas that have changed, so that what a fault has done to an
+// interface stays.
+func (s *Startup) startNetwork() error {
+	next := s.configured()
+	if reflect.DeepEqual(next, s.wiring().config) {
+		return nil
+	}
+	_, err := s.apply(next, false) // a node boots without the interfaces that fail
+	return err
+}
+
+// ifreload applies the configuration. Like the real one, it keeps what it could do when it fails, and its syntax check does not
+// look for devices.
+func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
+	all, act := false, true
+	for _, arg := range p.Args() {
+		switch arg {
+		case "-a", "--all":
+			all = true
+		case "-s", "--syntax-check", "-n", "--no-act":
+			act = false
+		default:
+			return p.Fail(1, "%s is not simulated", arg)
+		}
+	}
+	switch _, err := p.View().ReadFile(interfacesFile); {
+	case !all:
+		return p.Fail(2, "error: one of the arguments -a/--all -c/--currently-up --allow is required")
+	case p.UID != 0:
+		return p.Fail(1, "error: must be root to run this command")
+	case err != nil || !act:
+		return exit(p, err)
+	case s.m.Sleep(ctx, reloadTime) != nil:
+		return 1
+	}
+	s.around.Reloading()
+	messages, err := s.apply(s.configured(), true)
+	for _, line := range messages {
+		fmt.Fprintln(p.Stderr, line)
+	}
+	failed := slices.ContainsFunc(messages, func(line string) bool { return strings.HasPrefix(line, "error") })
+	return max(exit(p, err), digit(failed))
+}
+
+// possible is the part of a configuration that can be built from the cards, and what ifupdown2 says of the rest.
+func possible(wanted config, cards []string) (c config, messages []string) {
+	say := func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
+	for _, one := range wanted {
+		missing := slices.DeleteFunc(slices.Clone(one.lower), func(name string) bool { return c.of(name).name != "" })
+		switch {
+		case one.kind == "" && !slices.Contains(cards, one.name):
+			if one.auto {
+				say("warning: %s: interface not recognized - please check interface configuration", one.name)
+			}
+			continue
+		case len(missing) == 0:
+		case one.kind == kindVLAN:
+			say("error: %s: rawdevice %s not present", one.name, missing[0])
+			continue
+		case one.kind == kindBond:
+			for _, name := range missing {
+				say("error: %s: skipping slave %s, does not exist", one.name, name)
+			}
+		default:
+			for _, name := range missing {
+				say("error: %s: bridge port %s does not exist", one.name, name)
+			}
+			say("warning: %s: apply bridge ports settings: bridge configuration failed (missing ports)", one.name)
+		}
+		c = append(c, one)
+	}
+	return c, messages
+}
+
+// apply makes a configuration the running one. Without all, it leaves the interfaces alone whose stanzas are as they were.
+func (s *Startup) apply(wanted config, all bool) (messages []string, err error) {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	old := s.wiring()
+	next := old
+	next.config, messages = possible(wanted, old.cards)
+	list := s.m.Interfaces()
+	for _, gone := range old.config {
+		if now := next.of(gone.name); now.name == "" || now.kind != gone.kind {
+			list = slices.DeleteFunc(list, func(i machine.Interface) bool { return i.Name == gone.name })
+			s.removed.Store(gone.name, s.m.Clock().Elapsed())
+		}
+	}
+	for _, one := range next.config {
+		made := machine.Interface{Name: one.name, MTU: next.linkMTU(one.name), Addrs: one.addrs}
+		switch at := slices.IndexFunc(list, func(i machine.Interface) bool { return i.Name == one.name }); {
+		case !all && reflect.DeepEqual(one, old.of(one.name)):
+		case at >= 0:
+			list[at] = made
+		case one.kind != "" || one.auto:
+			list = append(list, made)
+		}
+	}
+	// The machine takes its first address for its main one.
+	slices.SortStableFunc(list, func(a, b machine.Interface) int {
+		return len(next.of(b.Name).gateways) - len(next.of(a.Name).gateways)
+	})
+	s.mu.Lock()
+	s.running = next.config
+	s.mu.Unlock()
+	s.m.SetInterfaces(list)
+	err = s.publish(old, next)
+	s.changed()
+	return messages, err
+}
+
+// publish shows the running devices in /sys/class/net and /proc/net/bonding.
+func (s *Startup) publish(old, next wiring) (err error) {
+	for _, one := range old.config {
+		dir := netDir + one.name
+		if one.kind == "" {
+			dir += "/master"
+		}
+		err = errors.Join(err, s.m.FS.RemoveAll(dir))
+	}
+	var bonds []Bond
+	for _, one := range next.config {
+		dir, up := netDir+one.name+"/", next.carrier(one.name) || len(one.lower) == 0 && one.kind != ""
+		lower := slices.DeleteFunc(slices.Clone(one.lower), func(name string) bool { return next.of(name).name == "" })
+		files := map[string]any{"mtu": next.linkMTU(one.name), "operstate": status(!up), "carrier": digit(up)}
+		switch one.kind {
+		case kindBridge:
+			files["bridge/vlan_filtering"] = digit(one.aware)
+			for _, port := range lower {
+				files["brif/"+port+"/state"] = 3 // forwarding
+			}
+		case kindBond:
+			files["bonding/slaves"] = strings.Join(lower, " ")
+			files["bonding/mode"] = fmt.Sprint(one.mode, " ", slices.Index(bondModes, one.mode))
+			bonds = append(bonds, Bond{Name: one.name, Mode: one.mode, Members: lower, Speed: defaultSpeed})
+		case "":
+			files["speed"], files["duplex"] = defaultSpeed, "full"
+		}
+		for name, content := range files {
+			err = errors.Join(err, s.write(dir+name, fmt.Sprintln(content)))
+		}
+		if master := next.master(one.name); master.name != "" {
+			err = errors.Join(err, s.m.FS.Symlink("../"+master.name, dir+"master"))
+		}
+	}
+	s.around.Bonds.configure(bonds)
+	return err
+}
+
+// ifquery prints the configuration, or with -c whether each interface exists and has its addresses and ports.
+func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
+	text, err := p.View().ReadFile(interfacesFile)
+	args := slices.Sorted(slices.Values(p.Args()))
+	switch {
+	case err != nil:
+		return exit(p, err)
+	case slices.Equal(args, []string{"-a"}):
+		p.Printf("%s", text)
+		return 0
+	case len(args) != 2 || !slices.Contains(args, "-c"):
+		return p.Fail(1, "not simulated: anything but -a, -c -a and -c NAME")
+	}
+	running := s.wiring()
+	for _, one := range s.configured() {
+		if !one.auto || args[0] != "-a" && args[1] != one.name {
+			continue
+		}
+		verdict := "pass"
+		ports := s.AsInstalled() || !slices.ContainsFunc(one.lower, func(l string) bool { return running.of(l).name == "" })
+		if !ports || !slices.Equal(one.lower, running.of(one.name).lower) || !slices.ContainsFunc(s.m.Interfaces(), one.runsAs) {
+			verdict, status = "fail", 1
+		}
+		p.Printf("auto %s\niface %-61[1]s [%s]\n\n", one.name, verdict)
+	}
+	return status
+}
+
+// runsAs reports whether an interface is that of the stanza, with its addresses.
+func (s stanza) runsAs(i machine.Interface) bool {
+	return i.Name == s.name && !slices.ContainsFunc(s.addrs, func(a netip.Prefix) bool { return !slices.Contains(i.Addrs, a) })
+}
