@@ -16,6 +16,8 @@ import (
 // reloadTime is how long ifreload takes until it changes anything.
 const reloadTime = time.Second
 
+const unrecognized = "warning: %s: interface not recognized - please check interface configuration"
+
 // commitNetwork is pvenetcommit.service.
 func (s *Startup) commitNetwork() error {
 	if staged := interfacesFile + ".new"; s.loader.exists(staged) {
@@ -35,8 +37,8 @@ func (s *Startup) startNetwork() error {
 	return err
 }
 
-// ifreload applies the configuration. Like the real one, it keeps what it could do when it fails, and its syntax check does not
-// look for devices.
+// ifreload applies the configuration. Like the real one, it keeps what it could do when it fails, and its syntax check only
+// warns of devices that do not exist.
 func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
 	all, act := false, true
 	for _, arg := range p.Args() {
@@ -54,8 +56,16 @@ func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
 		return p.Fail(2, "error: one of the arguments -a/--all -c/--currently-up --allow is required")
 	case p.UID != 0:
 		return p.Fail(1, "error: must be root to run this command")
-	case err != nil || !act:
+	case err != nil:
 		return exit(p, err)
+	case !act:
+		running := s.wiring()
+		for _, one := range s.configured() {
+			if running.of(one.name).name == "" && !slices.Contains(running.cards, one.name) {
+				fmt.Fprintf(p.Stderr, unrecognized+"\n", one.name)
+			}
+		}
+		return 0
 	case s.m.Sleep(ctx, reloadTime) != nil:
 		return 1
 	}
@@ -76,12 +86,12 @@ func possible(wanted config, cards []string) (c config, messages []string) {
 		switch {
 		case one.kind == "" && !slices.Contains(cards, one.name):
 			if one.auto {
-				say("warning: %s: interface not recognized - please check interface configuration", one.name)
+				say(unrecognized, one.name)
 			}
 			continue
 		case len(missing) == 0:
 		case one.kind == kindVLAN:
-			say("error: %s: rawdevice %s not present", one.name, missing[0])
+			say("error: rawdevice %s not present", missing[0])
 			continue
 		case one.kind == kindBond:
 			for _, name := range missing {
@@ -91,7 +101,6 @@ func possible(wanted config, cards []string) (c config, messages []string) {
 			for _, name := range missing {
 				say("error: %s: bridge port %s does not exist", one.name, name)
 			}
-			say("warning: %s: apply bridge ports settings: bridge configuration failed (missing ports)", one.name)
 		}
 		c = append(c, one)
 	}

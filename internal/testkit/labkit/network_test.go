@@ -32,8 +32,7 @@ func TestWrongPortsCutSSHAndCorosync(t *testing.T) {
 		defer open.Close()
 
 		out := site.Must("pve1", edited("s/ports nic0/ports eno9/")+" 2>&1; echo $?; ifreload -a -s")
-		require.Contains(t, out, "error: vmbr0: bridge port eno9 does not exist")
-		require.Contains(t, out, "(missing ports)\n1")
+		require.Contains(t, out, "error: vmbr0: bridge port eno9 does not exist\n1")
 		_, err = dialer.Dial(t.Context(), host)
 		require.ErrorContains(t, err, "no route")
 		answered := make(chan error, 1)
