@@ -118,6 +118,17 @@ func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	return n.login(ctx, h)
 }
 
+// DialAnew implements engine.Redialer.
+func (n *network) DialAnew(ctx context.Context, h inventory.Host, address string) (transport.Conn, error) {
+	if reached, ok := n.site.Host(h.Name); ok {
+		h = reached
+	}
+	return n.dialer.DialAnew(ctx, h, address)
+}
+
+// Reconnect implements engine.Redialer.
+func (n *network) Reconnect(host, address string) { n.dialer.Reconnect(host, address) }
+
 func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	dial := func() (transport.Conn, error) {
 		conn, err := n.dialer.Dial(ctx, h)

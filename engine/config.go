@@ -18,6 +18,8 @@ type Config struct {
 	// Dial connects to a host. The engine asks once per host and run, closes what it got in Close, and puts its own
 	// decorators around it.
 	Dial func(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// Redial serves modules that change a host's network. Without it new connections come from Dial, and no host can move.
+	Redial Redialer
 	// Dials bounds how many hosts are dialled at once. Default 256.
 	Dials int
 	// Bus carries every event. The journal must be among its sinks for runs that can be resumed.

@@ -91,7 +91,9 @@ func (b *Bus) hand(ctx context.Context, e Event) (flush bool, err error) {
 // flushAfter says whether an event must be on disk before anything else happens. The end of a change or a step need
 // not: lost, it makes an outcome unknown, which is read from the host again, and the next announcement flushes it too.
 func flushAfter(body Body) bool {
-	switch body.(type) {
+	switch b := body.(type) {
+	case Note:
+		return b.Address != ""
 	case ChangeStarted, UndoRegistered, UndoDone, RunDone, Interrupted, StageDone, Paused, Continued, Rejected, HandedOver:
 		return true
 	default:

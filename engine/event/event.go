@@ -132,6 +132,8 @@ type (
 		Text string `json:"text"`
 		// Result marks what the task was run for: it is shown like the changes, not only to who asks for more.
 		Result bool `json:"result,omitempty"`
+		// Address is where the host may be from now on, since a change moves it.
+		Address string `json:"address,omitempty"`
 	}
 	// Warning is something that the user should know and that does not stop the run.
 	Warning struct {

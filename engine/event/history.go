@@ -86,6 +86,8 @@ type History struct {
 	Censuses []module.Census // which guests ran where, oldest first
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
+	// Addresses are those to which changes may have moved hosts, by host name.
+	Addresses map[string]string
 	// HandedOver is set if the latest process left the run to another.
 	HandedOver *HandedOver
 	// BeforeRestart are the imperative changes that were completed before the run restarted its own machine. It is empty
@@ -150,6 +152,13 @@ func (f *Folding) Add(e Event) {
 		h.Ended, h.Status, h.HandedOver = false, "", nil
 		clear(f.open) // what the attempt before left unknown was told when this one began
 		h.GoesOn = nil
+	case Note:
+		if b.Address != "" {
+			moved := map[string]string{}
+			maps.Copy(moved, h.Addresses)
+			moved[e.Host] = b.Address
+			h.Addresses = moved
+		}
 	case StepStarted:
 		h.Began = h.Began || !b.Planning
 		h.Looked = slices.Compact(slices.Sorted(slices.Values(append(h.Looked, b.Hosts...))))

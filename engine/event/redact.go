@@ -53,7 +53,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.For, b.Error = redact(b.For), redact(b.Error)
 		return b
 	case Note:
-		b.Text = redact(b.Text)
+		b.Text, b.Address = redact(b.Text), redact(b.Address)
 		return b
 	case Warning:
 		b.Text = redact(b.Text)

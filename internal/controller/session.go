@@ -96,6 +96,11 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{})}
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
+	if cfg.Redial, _ = s.net.(engine.Redialer); cfg.Redial != nil && past != nil {
+		for host, address := range past.Addresses {
+			cfg.Redial.Reconnect(host, address)
+		}
+	}
 	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
 	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
 	s.start(cfg, bus, signals)

@@ -27,12 +27,15 @@ type bastion struct {
 
 // through opens a network connection by way of jump hosts.
 func (d *Dialer) through(ctx context.Context, ep endpoint) (net.Conn, error) {
+	if ep.way.anew && ep.jump[len(ep.jump)-1].Cluster != "" {
+		return d.throughAnew(ctx, ep)
+	}
 	for repeated := false; ; repeated = true {
 		l, err := d.jump(ctx, ep.jump)
 		if err != nil {
 			return nil, err
 		}
-		c, err := l.client.DialContext(ctx, "tcp", ep.target())
+		c, err := l.client.DialContext(ctx, "tcp", ep.place())
 		if err == nil {
 			return c, nil
 		}

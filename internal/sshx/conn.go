@@ -17,6 +17,7 @@ import (
 type conn struct {
 	dialer *Dialer
 	host   inventory.Host
+	way    way
 	ended  context.Context // ends with Close, and takes an attempt to connect along
 	end    context.CancelFunc
 
@@ -33,6 +34,8 @@ type dial struct {
 	done chan struct{}
 	link *link
 	err  error
+
+	cancel context.CancelFunc
 }
 
 func newConn(d *Dialer, h inventory.Host) *conn {
@@ -80,14 +83,16 @@ func (c *conn) current() (*link, *dial, error) {
 	case c.dialing != nil:
 		return nil, c.dialing, nil
 	}
-	d, lost := &dial{done: make(chan struct{})}, c.link
+	ctx, cancel := context.WithCancel(c.ended)
+	d, lost := &dial{done: make(chan struct{}), cancel: cancel}, c.link
 	c.link, c.dialing = nil, d
 	c.dials.Go(func() {
 		defer close(d.done)
+		defer cancel()
 		if lost != nil {
 			lost.close()
 		}
-		d.link, d.err = c.dialer.link(c.ended, c.host)
+		d.link, d.err = c.dialer.follow(ctx, c.host, c.way)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.link, c.dialing = d.link, nil
@@ -100,6 +105,9 @@ func (c *conn) Close() error {
 	c.mu.Lock()
 	c.end()
 	c.mu.Unlock()
+	c.dialer.mu.Lock()
+	delete(c.dialer.conns, c)
+	c.dialer.mu.Unlock()
 	c.dials.Wait()
 	c.mu.Lock()
 	l := c.link

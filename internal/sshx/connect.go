@@ -76,11 +76,11 @@ func (d *Dialer) attempt(ctx context.Context, ep endpoint) (*link, error) {
 func (d *Dialer) open(ctx context.Context, ep endpoint) (net.Conn, error) {
 	switch {
 	case d.cfg.DialContext != nil:
-		return d.cfg.DialContext(ctx, "tcp", ep.target())
+		return d.cfg.DialContext(ctx, "tcp", ep.place())
 	case ep.proxy != "":
 		return startProxy(ctx, ep.proxy, d.cfg.Environ)
 	}
-	return (&net.Dialer{}).DialContext(ctx, "tcp", ep.target())
+	return (&net.Dialer{}).DialContext(ctx, "tcp", ep.place())
 }
 
 // handshake is one attempt from the first byte to the login.
@@ -303,7 +303,7 @@ func (d *Dialer) explainConnect(ctx context.Context, ep endpoint, err error) err
 		return make(phaseConnect, err, "fix the connection to the jump host first")
 	}
 	if errors.Is(context.Cause(ctx), errSlow) {
-		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.target(), errSlow, ep.timeout), "check whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
+		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.place(), errSlow, ep.timeout), "check whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -78,6 +78,8 @@ type Dialer struct {
 	mu       sync.Mutex
 	noted    []string
 	bastions map[string]*bastion
+	conns    map[*conn]bool    // those that are not closed
+	moved    map[string]string // addresses by host name: see Reconnect
 	closed   bool
 	ctx      context.Context // ends with the dialer: jump hosts outlive the call that dialled them
 	cancel   context.CancelFunc
@@ -97,6 +99,7 @@ func New(cfg Config) *Dialer {
 	}
 	d := &Dialer{
 		cfg: cfg, agents: agents{patience: agentPatience}, bastions: map[string]*bastion{},
+		conns: map[*conn]bool{}, moved: map[string]string{},
 		places: make(chan struct{}, cfg.Parallel), proxies: make(chan struct{}, min(cfg.Parallel, proxyLogins)),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
@@ -106,7 +109,15 @@ func New(cfg Config) *Dialer {
 
 // Dial connects to a host and logs in. The connection must be closed; Close of the Dialer does not do it.
 func (d *Dialer) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+	return d.dial(ctx, h, way{})
+}
+
+func (d *Dialer) dial(ctx context.Context, h inventory.Host, w way) (transport.Conn, error) {
 	c := newConn(d, h)
+	c.way = w
+	d.mu.Lock()
+	d.conns[c] = true
+	d.mu.Unlock()
 	if _, err := c.live(ctx); err != nil {
 		_ = c.Close() // it ends the attempt, and cannot fail
 		return nil, err
@@ -153,8 +164,8 @@ func (d *Dialer) trace(host, event string, since time.Time) {
 func hostName(h inventory.Host) string { return cmp.Or(h.Name, h.Address) }
 
 // link makes a live connection to a host.
-func (d *Dialer) link(ctx context.Context, h inventory.Host) (*link, error) {
-	ep, err := d.endpoint(ctx, h)
+func (d *Dialer) link(ctx context.Context, h inventory.Host, w way) (*link, error) {
+	ep, err := d.endpointBy(ctx, h, w)
 	if err == nil {
 		ep.jump, err = d.route(ctx, ep.jump)
 	}
@@ -171,6 +182,10 @@ func (d *Dialer) link(ctx context.Context, h inventory.Host) (*link, error) {
 
 // endpoint looks a host up in ssh_config and decides how it is reached.
 func (d *Dialer) endpoint(ctx context.Context, h inventory.Host) (endpoint, error) {
+	return d.endpointBy(ctx, h, way{address: d.movedTo(h.Name)})
+}
+
+func (d *Dialer) endpointBy(ctx context.Context, h inventory.Host, w way) (endpoint, error) {
 	if h.Address == "" {
 		return endpoint{}, errors.New("the host has no address")
 	}
@@ -181,7 +196,7 @@ func (d *Dialer) endpoint(ctx context.Context, h inventory.Host) (endpoint, erro
 	if isYes(config.first("proxyusefdpass")) {
 		d.note(config.line("proxyusefdpass").place + ": ProxyUseFdpass is not supported, so ProxyCommand has no effect")
 	}
-	return resolve(h, d.cfg, config)
+	return resolve(h, d.cfg, config, w)
 }
 
 // linkTo logs in, and again after a pause if a login that has worked before is refused: a node that joins a cluster

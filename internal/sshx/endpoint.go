@@ -19,6 +19,7 @@ import (
 type endpoint struct {
 	name      string // for people
 	address   string
+	way       way
 	port      int
 	keyName   string // what known_hosts calls it, if not its address
 	user      string
@@ -57,8 +58,13 @@ const (
 // target is the network address.
 func (ep endpoint) target() string { return net.JoinHostPort(ep.address, strconv.Itoa(ep.port)) }
 
+// place is where the connection goes: the target, unless the host has moved.
+func (ep endpoint) place() string {
+	return net.JoinHostPort(cmp.Or(ep.way.address, ep.address), strconv.Itoa(ep.port))
+}
+
 // resolve decides the endpoint of a host.
-func resolve(h inventory.Host, cfg Config, config hostConfig) (endpoint, error) {
+func resolve(h inventory.Host, cfg Config, config hostConfig, w way) (endpoint, error) {
 	port, err := strconv.Atoi(cmp.Or(config.first("port"), "22"))
 	if err != nil || port < 1 || port > 65535 {
 		return endpoint{}, fmt.Errorf("%s: invalid Port %q", config.line("port").place, config.first("port"))
@@ -66,6 +72,7 @@ func resolve(h inventory.Host, cfg Config, config hostConfig) (endpoint, error) 
 	ep := endpoint{
 		name:       cmp.Or(h.Name, h.Address),
 		address:    h.Address,
+		way:        w,
 		port:       cmp.Or(h.SSH.Port, port),
 		namedHost:  config.namedHost,
 		keyName:    strings.ToLower(config.first("hostkeyalias")),
@@ -99,6 +106,7 @@ func resolve(h inventory.Host, cfg Config, config hostConfig) (endpoint, error) 
 	if ep.jump, err = hops(h, cfg.Site, config.settings, t); err != nil || len(ep.jump) > 0 {
 		return ep, err
 	}
+	t.host = cmp.Or(w.address, t.host)
 	ep.proxy, err = proxyCommand(config.settings, t)
 	return ep, err
 }

@@ -155,6 +155,6 @@ func FuzzClientConfig(f *testing.F) {
 		if out, err := parseDump(text); err == nil {
 			r.settings = out.settings(r)
 		}
-		_, _ = resolve(inventory.Host{Name: "a", Address: "a"}, Config{}, hostConfig{settings: r.settings})
+		_, _ = resolve(inventory.Host{Name: "a", Address: "a"}, Config{}, hostConfig{settings: r.settings}, way{})
 	})
 }

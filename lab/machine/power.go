@@ -139,6 +139,7 @@ func (m *Machine) boot(ctx context.Context) {
 	m.bootedAt, m.upSince = m.clock.Elapsed(), m.opt.Wall()
 	m.mu.Unlock()
 	m.clearRun()
+	m.rereadUnitFiles()
 	for _, name := range m.units.enabled() {
 		if ctx.Err() != nil || !m.Up() { // it may be up again by another boot
 			return

@@ -22,12 +22,29 @@ func (m *Machine) loadUnitFiles() int {
 		if err != nil {
 			continue
 		}
-		if u, known := m.Unit(entry.Name); known && u.OnStart != nil {
+		u, known := m.Unit(entry.Name)
+		if known && u.OnStart != nil {
 			continue
 		}
 		m.AddUnit(m.unitFromFile(entry.Name, string(content)))
+		if added := m.units.find(entry.Name); !known && added != nil {
+			m.units.mu.Lock()
+			added.fromFile = true
+			m.units.mu.Unlock()
+		}
 	}
 	return 0
+}
+
+// rereadUnitFiles is what a boot does: it finds new unit files, and knows nothing of those that were removed.
+func (m *Machine) rereadUnitFiles() {
+	m.units.mu.Lock()
+	m.units.list = slices.DeleteFunc(m.units.list, func(u *unit) bool {
+		_, err := m.disk.Lstat("/etc/systemd/system/" + u.Name)
+		return u.fromFile && err != nil
+	})
+	m.units.mu.Unlock()
+	m.loadUnitFiles()
 }
 
 // unitFromFile reads the few settings that matter here.

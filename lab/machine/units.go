@@ -42,6 +42,8 @@ type unit struct {
 	process *process // of a transient unit
 	done    chan struct{}
 	collect bool
+	// fromFile says that it was made of a file in /etc/systemd/system.
+	fromFile bool
 }
 
 // canonicalUnit adds .service where a name has no type.

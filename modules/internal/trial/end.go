@@ -1,0 +1,88 @@
+package trial
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// askToRevert spares the guards that can be reached the wait for their deadline, also after an interrupt.
+func (r *run) askToRevert(ctx context.Context, why error) {
+	line, _, _ := strings.Cut(why.Error(), "\n")
+	_ = each(r.guarded(), func(n *node) error { // the others revert by themselves
+		_, err := n.send(context.WithoutCancel(ctx), verb(r.id, "revert", line))
+		return err
+	})
+}
+
+func (r *run) guarded() []*node {
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.started })
+}
+
+// conclude waits for the end of all guards, and reports what they did. A confirmation whose answer was lost may have counted.
+func (r *run) conclude(ctx context.Context, failure error) error {
+	err := r.until(ctx, "the guard has finished", r.Within+revertTime, func(ctx context.Context) error {
+		return each(r.guarded(), func(n *node) error {
+			if n.status.over() {
+				return nil
+			}
+			if err := n.look(ctx, r.id); err != nil || n.status.over() {
+				return err
+			}
+			return fmt.Errorf("%s: the guard is %s", n.name, n.status.State)
+		})
+	})
+	stays := r.confirmed || r.nodes[0].status.State == kept
+	r.reconnect(ctx, stays)
+	switch {
+	case stays && err != nil:
+		return fmt.Errorf("the %s change is confirmed, but a guard has not finished: %w", r.Name, err)
+	case stays:
+		return nil
+	case !r.begun || r.nodes[0].status.State == refused:
+		return module.Untouched(fmt.Errorf("the %s change was not made: %w", r.Name, failure))
+	case err == nil:
+		err = r.verifyRevert(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nLook on the node's console: sh %s/%s/guard status",
+			r.Name, failure, err, root, r.id)
+	}
+	return &module.RevertedError{Cause: fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)}
+}
+
+// reconnect replaces the run's own connections where the trial has broken them.
+func (r *run) reconnect(ctx context.Context, stays bool) {
+	_ = each(r.guarded(), func(n *node) error {
+		if !stays || n.moved == "" {
+			n.dials.Reconnect(n.name, "")
+			return nil
+		}
+		n.dials.Reconnect(n.name, n.moved)
+		if h, _ := r.t.Site().Host(n.name); h.Address != n.moved && ctx.Err() == nil {
+			r.t.Warn(n.name, fmt.Sprintf("%s is now at %s: update its address in the site before the next run", n.name, n.moved))
+		}
+		return nil
+	})
+}
+
+func (r *run) verifyRevert(ctx context.Context) error {
+	r.hangUp()
+	err := r.until(ctx, "the old state is back", revertTime, func(ctx context.Context) error {
+		return r.holds(ctx, r.Reverted, false)
+	})
+	return errors.Join(err, each(r.nodes, func(n *node) error {
+		_, _ = n.send(ctx, verb(r.id, "seen")) // at worst the next plan tells of the revert again
+		for _, file := range n.status.Edited {
+			r.t.Warn(n.name, "the revert replaced a file that somebody had edited meanwhile; that version is saved as "+file)
+		}
+		if n.status.State == failed {
+			return fmt.Errorf("%s: the old files are back, but putting them into effect failed: %s", n.name, strings.Join(n.status.Log, "; "))
+		}
+		return nil
+	}))
+}

@@ -1,0 +1,98 @@
+// Package trial makes a change that can lock pxrun out. A guard on each node makes the change, and reverts it unless pxrun
+// confirms it in time over a new connection. See docs/adr/0061-a-guard-on-the-node-reverts.md.
+package trial
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// DefaultWithin is how long a guard waits for the confirmation. The lease of a run outlasts it and the revert.
+const DefaultWithin = 60 * time.Second
+
+// File is a file that a trial replaces. A nil version means that there is no such file.
+type File struct {
+	Path string
+	// Old is what the plan has read. The change is not made if the file differs.
+	Old, New []byte
+}
+
+// Proof checks nodes over new connections, one for each node of the trial. It is repeated until it holds, its time is over, or
+// it returns a module.Fatal error.
+type Proof func(ctx context.Context, fresh map[string]transport.Conn) error
+
+// Trial is one guarded change.
+type Trial struct {
+	// Name is a word of lower-case letters: "network".
+	Name string
+	// Nodes get a guard. Files outside /etc/pve belong to one node. Those in /etc/pve are written by the first, and every
+	// node that applies them must be named.
+	Nodes []string
+	// Files are all in /etc/pve, or all outside.
+	Files []File
+	// Activate runs on each node once the files are new, with sh -e. The change must be in effect when it returns.
+	Activate string
+	// Rescue lets the cluster form again without the old files. For files of /etc/pve it runs only where votes are missing or
+	// /etc/pve cannot be written, and after a reboot. For others it runs before each revert.
+	Rescue string
+	// Restore puts the files that are there now into effect, and undoes Rescue. It must work whether or not Rescue has run.
+	Restore string
+	// Within is the time from the start to the confirmation; 0 means DefaultWithin.
+	Within time.Duration
+	// Address is where a node is reached after the change, if that moves.
+	Address map[string]string
+	// Prove must hold before the confirmation, and Reverted after a revert. Either may be nil.
+	Prove, Reverted Proof
+}
+
+// Run makes the change, proves it and confirms it. If the change was reverted and the old state is proved, the error is a
+// *module.RevertedError. If it was never made, it is a *module.UntouchedError.
+func Run(ctx context.Context, t module.Target, trial Trial) error {
+	trial.Within = cmp.Or(trial.Within, DefaultWithin)
+	if err := trial.check(); err != nil {
+		return module.Untouched(err)
+	}
+	r, err := newRun(t, trial)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	defer r.hangUp()
+	if err := r.prepare(ctx); err != nil {
+		return module.Untouched(err)
+	}
+	failure := r.try(ctx)
+	if failure != nil {
+		r.askToRevert(ctx, failure)
+	}
+	return r.conclude(ctx, failure)
+}
+
+var word = regexp.MustCompile(`^[a-z]+$`)
+
+func (t Trial) check() error {
+	switch {
+	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || len(t.Files) == 0:
+		return errors.New("a guarded change needs a name, a node and a file")
+	case !t.shared() && len(t.Nodes) > 1:
+		return fmt.Errorf("%s: nodes that do not share a file are changed one at a time", t.Files[0].Path)
+	}
+	for _, f := range t.Files {
+		if !path.IsAbs(f.Path) || inPmxcfs(f.Path) != t.shared() {
+			return fmt.Errorf("%s: the paths of a guarded change are absolute, and all in /etc/pve or all outside", f.Path)
+		}
+	}
+	return nil
+}
+
+func (t Trial) shared() bool { return inPmxcfs(t.Files[0].Path) }
+
+func inPmxcfs(file string) bool { return strings.HasPrefix(file, "/etc/pve/") }
