@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/certificate"
 	"github.com/pxrun/pxrun/modules/cluster"
+	"github.com/pxrun/pxrun/modules/firewall"
 	"github.com/pxrun/pxrun/modules/guest"
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
@@ -26,7 +27,7 @@ import (
 // All returns every built-in module. An import writes objects in this order, so a kind follows those that it refers to.
 func All() []module.Module {
 	return slices.Concat(
-		access.All(), notification.All(), storage.All(), provision.All(), node.All(), certificate.All(),
+		access.All(), notification.All(), storage.All(), provision.All(), node.All(), certificate.All(), firewall.All(),
 		apiobject.All(), ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(),
 		network.All(), scripts.All(), system.All(), upgrade.All(),
 	)

@@ -18,7 +18,7 @@ import (
 // otherFiles say what the files of /etc/pve hold that have no task. The first pattern that matches counts. "" stands
 // for a file that is imported, or that Proxmox VE keeps for itself. A file that is not listed is named by its path.
 var otherFiles = []struct{ patterns, holds string }{
-	{"firewall/* nodes/*/host.fw", "the firewall"},
+	{"firewall/* nodes/*/host.fw", ""},
 	{"priv/realm/*", "bind passwords of realms"},
 	{"priv/tfa.cfg", "second factors"},
 	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},

@@ -1,0 +1,60 @@
+package firewall
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pxrun/pxrun/engine/module"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/trial"
+)
+
+// load makes the daemon read the files now instead of within 10 s, and returns when the kernel has their rules. It also
+// starts a daemon that was stopped.
+const load = `pve-firewall restart
+n=0
+until pve-firewall status 2>/dev/null | grep -qx 'Status: [a-z]*/running'; do
+	n=$((n + 1))
+	if [ "$n" -ge 15 ]; then echo "pve-firewall has not loaded the rules (look: pve-firewall compile)"; exit 1; fi
+	sleep 1
+done`
+
+// try makes the change under a guard on each node that loads the file.
+func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
+	// A task of the same parallel block may have changed another scope since the plan.
+	now, err := look(ctx, t, w.args)
+	if err == nil && now.texts[w.at.path()] != w.texts[w.at.path()] {
+		err = errors.New("somebody else has changed " + w.at.path() + ": plan again")
+	}
+	if err == nil {
+		err = now.prove(want, t.Selected, func(string, string) {})
+	}
+	if err != nil {
+		return module.Untouched(err)
+	}
+	file := trial.File{Path: w.at.path()}
+	if old, exists := w.texts[file.Path]; exists {
+		file.Old = append([]byte{}, old...)
+	}
+	if text := want.String(); text != "" {
+		file.New = []byte(text)
+	}
+	before, err := trial.Baseline(ctx, t, w.affected()...)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	return trial.Run(ctx, t, trial.Trial{
+		Name: name, Nodes: w.affected(), Files: []trial.File{file},
+		Activate: load, Rescue: "pve-firewall stop", Restore: load, Prove: before.Prove, Reverted: before.Reverted,
+	})
+}
+
+// awaitTrials waits until no node has an open trial, whose files would not be final.
+func awaitTrials(ctx context.Context, t module.Target, nodes []string) error {
+	for _, node := range nodes {
+		if err := trial.Check(ctx, t, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}

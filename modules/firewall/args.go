@@ -1,0 +1,180 @@
+package firewall
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+type args struct {
+	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. Without node and guest it is that of the cluster." example:"cluster.lab.pve1"`
+	Guest        int                      `hcl:"guest,optional" min:"100" max:"999999999" doc:"The ID of the VM or container whose firewall the task declares."`
+	Enabled      bool                     `hcl:"enabled,optional" default:"true" doc:"Whether the firewall of the scope is on."`
+	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to put a rule first that opens what the nodes need of each other. Only for the cluster."`
+	PolicyIn     string                   `hcl:"policy_in,optional" oneof:"accept drop reject" doc:"What happens to incoming packets that no rule matches (default: drop). Not for a node."`
+	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not for a node."`
+	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Further options of the scope, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
+	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"The flows that need not be proved open, as a refusal names them." example:"[\"controller_web\"]"`
+	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not for a node."`
+	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules name as +NAME. Not for a node."`
+	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that any scope can use. Only for the cluster."`
+	Rules        []ruleBlock              `hcl:"rule,block" doc:"A rule. The first one that matches decides."`
+}
+
+type aliasBlock struct {
+	Name    string `hcl:"name,label" doc:"The name of the alias."`
+	CIDR    string `hcl:"cidr" doc:"The address or network." example:"\"198.51.100.0/24\""`
+	Comment string `hcl:"comment,optional" doc:"A comment."`
+}
+
+type setBlock struct {
+	Name    string   `hcl:"name,label" doc:"The name of the set."`
+	Entries []string `hcl:"entries,optional" doc:"Addresses, networks and aliases. A leading ! makes an exception, and # starts a comment." example:"[\"office\", \"!198.51.100.7 # printer\"]"`
+	Comment string   `hcl:"comment,optional" doc:"A comment."`
+}
+
+type groupBlock struct {
+	Name    string      `hcl:"name,label" doc:"The name of the group."`
+	Comment string      `hcl:"comment,optional" doc:"A comment."`
+	Rules   []ruleBlock `hcl:"rule,block" doc:"A rule of the group."`
+}
+
+type ruleBlock struct {
+	Action      string          `hcl:"action,optional" oneof:"accept drop reject" doc:"What happens to a packet that matches. Required unless group is set."`
+	Group       string          `hcl:"group,optional" doc:"The security group whose rules stand in this place."`
+	Direction   string          `hcl:"direction,optional" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies forward rules."`
+	Macro       string          `hcl:"macro,optional" doc:"A macro of Proxmox VE, which sets protocol and ports." example:"\"SSH\""`
+	Protocol    string          `hcl:"protocol,optional" doc:"The protocol." example:"\"tcp\""`
+	Ports       []config.Scalar `hcl:"ports,optional" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
+	SourcePorts []config.Scalar `hcl:"source_ports,optional" doc:"The source ports and ranges."`
+	ICMPType    string          `hcl:"icmp_type,optional" doc:"The ICMP type." example:"\"echo-request\""`
+	Source      string          `hcl:"source,optional" doc:"An alias, a +set, a range FIRST-LAST, or addresses and networks with commas between them." example:"\"+management\""`
+	Dest        string          `hcl:"dest,optional" doc:"The destination, written like source."`
+	Interface   string          `hcl:"interface,optional" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
+	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The level at which matches are logged."`
+	Comment     string          `hcl:"comment,optional" doc:"A comment."`
+	Enabled     bool            `hcl:"enabled,optional" default:"true" doc:"Whether the rule is in effect."`
+}
+
+// Validate checks what a rule of the file cannot express.
+func (r *ruleBlock) Validate() error {
+	for i, ports := range [][]config.Scalar{r.Ports, r.SourcePorts} {
+		if ports != nil && join(ports) == "" {
+			return schema.At([]string{"ports", "source_ports"}[i], errors.New("without a port the rule would match all: name one, or omit the argument"))
+		}
+	}
+	if r.Group != "" && r.Action+r.Direction != "" {
+		return schema.At("group", errors.New("a rule with a group takes only interface, comment and enabled"))
+	}
+	return nil
+}
+
+// Validate checks all that needs no other scope's file.
+func (a *args) Validate() error {
+	var errs []error
+	wrong := func(is bool, at, text string) {
+		if is {
+			errs = append(errs, schema.At(at, errors.New(text)))
+		}
+	}
+	scope := a.place().scope
+	wrong(a.Node != "" && a.Guest != 0, "guest", "a task has one scope: give node or guest, not both")
+	wrong(scope != fw.Cluster && a.AllowCluster, "allow_cluster", "allow_cluster belongs in the task of the cluster")
+	wrong(scope != fw.Cluster && len(a.Groups) > 0, "group[0].name", "groups are defined in the task of the cluster")
+	wrong(scope == fw.Node && len(a.Aliases)+len(a.Sets) > 0, "node", "a node has no aliases or IP sets: define them in the task of the cluster")
+	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set it in the task of the cluster")
+	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "no flow is proved for a guest: leave allow_closed out")
+	for _, name := range []string{"enable", "policy_in", "policy_out"} {
+		_, set := a.Options[name]
+		wrong(set, "options", name+" is not set in options: use the arguments enabled, policy_in and policy_out")
+	}
+	for _, name := range a.AllowClosed {
+		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is no flow: use %s", name, strings.Join(fw.FlowNames, ", ")))
+	}
+	for i, s := range a.Sets {
+		wrong(strings.EqualFold(s.Name, fw.Own), fmt.Sprintf("ip_set[%d].name", i), "allow_cluster uses this name: choose another")
+	}
+	for i, g := range a.Groups {
+		wrong(strings.EqualFold(g.Name, fw.Own), fmt.Sprintf("group[%d].name", i), "allow_cluster uses this name: choose another")
+	}
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	f := a.declared()
+	if a.AllowCluster { // rules may use its set
+		f.Sets = append(f.Sets, fw.Set{Name: fw.Own})
+	}
+	for _, fault := range f.Check(nil) {
+		errs = append(errs, schema.At(fault.At, fault.Err))
+	}
+	return errors.Join(errs...)
+}
+
+func (a *args) place() place {
+	switch {
+	case a.Guest != 0:
+		return place{fw.Guest, fmt.Sprint(a.Guest)}
+	case a.Node != "":
+		return place{fw.Node, string(a.Node)}
+	}
+	return clusterPlace
+}
+
+// declared is the file as the task spells it, without what allow_cluster adds.
+func (a *args) declared() fw.File {
+	f := fw.File{Scope: a.place().scope, Options: map[string]string{"enable": "0"}, Rules: rules(a.Rules)}
+	for name, value := range a.Options {
+		f.Options[name] = string(value)
+	}
+	if a.Enabled {
+		f.Options["enable"] = "1"
+	}
+	maps.Copy(f.Options, map[string]string{"policy_in": a.PolicyIn, "policy_out": a.PolicyOut})
+	maps.DeleteFunc(f.Options, func(_, value string) bool { return value == "" })
+	for _, alias := range a.Aliases {
+		f.Aliases = append(f.Aliases, fw.Alias(alias))
+	}
+	for _, s := range a.Sets {
+		set := fw.Set{Name: strings.ToLower(s.Name), Comment: s.Comment}
+		for _, entry := range s.Entries {
+			set.Entries = append(set.Entries, fw.ParseEntry(entry))
+		}
+		f.Sets = append(f.Sets, set)
+	}
+	for _, g := range a.Groups {
+		f.Groups = append(f.Groups, fw.Group{Name: strings.ToLower(g.Name), Comment: g.Comment, Rules: rules(g.Rules)})
+	}
+	return f
+}
+
+func rules(blocks []ruleBlock) (list []fw.Rule) {
+	for _, b := range blocks {
+		r := fw.Rule{
+			Direction: strings.ToUpper(cmp.Or(b.Direction, fw.In)), Action: strings.ToUpper(b.Action), Macro: b.Macro,
+			Interface: b.Interface, Source: strings.ToLower(b.Source), Dest: strings.ToLower(b.Dest), Protocol: strings.ToLower(b.Protocol),
+			DPort: join(b.Ports), SPort: join(b.SourcePorts), ICMPType: b.ICMPType,
+			Log: b.Log, Comment: b.Comment, Disabled: !b.Enabled,
+		}
+		if b.Group != "" {
+			r.Direction, r.Action = fw.Include, strings.ToLower(b.Group)
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+func join(ports []config.Scalar) string {
+	texts := make([]string, len(ports))
+	for i, p := range ports {
+		texts[i] = string(p)
+	}
+	return strings.Join(texts, ",")
+}

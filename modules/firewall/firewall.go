@@ -1,0 +1,264 @@
+// Package firewall has the module that declares the firewall of a cluster, a node or a guest.
+package firewall
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/trial"
+)
+
+//go:embed firewall.md
+var doc string
+
+const name = "firewall"
+
+type outputs struct {
+	Path string `hcl:"path" doc:"The file that holds the scope's firewall."`
+}
+
+type firewallModule struct{ module.Module }
+
+// All returns the modules of the package.
+func All() []module.Module {
+	return []module.Module{firewallModule{module.Define(module.Spec{
+		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, without locking anybody out", Doc: doc,
+		Scope: module.PerCluster, ExplicitFacts: true,
+	}, module.Funcs[args, outputs]{
+		Probes: probes, Plan: plan,
+		Read: func(_ context.Context, _ module.Target, a args) (outputs, error) {
+			return outputs{a.place().path()}, nil
+		},
+	})}}
+}
+
+// Declares implements module.Declarer.
+func (firewallModule) Declares(_ module.Target, all any) []string {
+	a, _ := all.(*args)
+	return []string{a.place().id()}
+}
+
+func probes(t module.Target, a args) []module.Probe {
+	list := members.Probes(t)
+	for i, p := range slices.Clone(list) {
+		if i == 0 {
+			list = append(list, module.Probe{Host: p.Host, Command: filesProbe(a.place(), a.place().patterns())})
+		}
+		if a.Guest == 0 {
+			list = append(list, module.Probe{Host: p.Host, Command: nodeProbe()}, module.Probe{Host: p.Host, Command: trial.Probe()})
+		}
+	}
+	return list
+}
+
+// world is a task and the cluster as the earlier tasks leave it.
+type world struct {
+	args
+	at    place
+	gate  string
+	view  *members.View
+	actor string
+	texts texts
+	// forecast is why this may not be the state that the task finds.
+	forecast string
+	// nodes and topology are not read for a guest.
+	nodes    []node
+	topology fw.Topology
+}
+
+// written is the intent of a change: the new text of a file.
+type written struct{ path, text string }
+
+func look(ctx context.Context, t module.Target, a args) (*world, error) {
+	w := &world{args: a, at: a.place(), gate: "set the firewall of " + a.place().String()}
+	var err error
+	if w.view, err = members.Recent(ctx, t, w.gate); err != nil {
+		return nil, err
+	}
+	w.actor, w.forecast = w.view.Actor([]string{string(a.Node)}), w.view.Coming
+	if a.Guest == 0 {
+		online := slices.DeleteFunc(slices.Clone(w.view.Nodes), func(n string) bool { return !w.view.Online(n) })
+		if err := awaitTrials(ctx, t, online); err != nil {
+			return nil, err
+		}
+	}
+	conn, err := t.Conn(ctx, w.actor)
+	if err != nil {
+		return nil, err
+	}
+	if w.texts, err = readFiles(ctx, w.actor, conn, w.at, w.at.patterns()); err != nil {
+		return nil, err
+	}
+	for _, p := range t.Planned() {
+		if file, ok := p.Intent.(written); ok {
+			if file.path == w.at.path() {
+				return nil, fmt.Errorf("an earlier task also declares the firewall of %s: a task owns its whole scope, so merge the two", w.at)
+			}
+			w.texts[file.path] = file.text
+		}
+	}
+	if a.Guest == 0 {
+		w.readNodes(ctx, t)
+	}
+	return w, nil
+}
+
+func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
+	w, err := look(ctx, t, a)
+	if err != nil {
+		return nil, err
+	}
+	open, err := w.foresee(t)
+	if err != nil {
+		return nil, err
+	}
+	have, want := w.texts.file(w.at).Normal().String(), w.wanted()
+	if err := w.checkNames(t, want); err != nil {
+		return nil, err
+	}
+	w.warn(t, want)
+	text := want.String()
+	if have == text && !open {
+		return nil, nil
+	}
+	c := module.Change{
+		ID: w.at.id(), Host: w.actor, Action: module.Update, Summary: w.gate, Predicted: w.forecast, Intent: written{w.at.path(), text},
+		Before: map[string]any{"content": have}, After: map[string]any{"content": text}, Setting: true,
+		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, text) },
+	}
+	if w.at.scope == fw.Guest {
+		return []module.Change{c}, nil
+	}
+	if !module.SituationOf(t).Comparing {
+		if err := w.prove(want, t.Selected, t.Warn); err != nil {
+			return nil, err
+		}
+	}
+	c.Setting, c.Slots = false, map[string]int{name: 1}
+	c.Apply = func(ctx context.Context, t module.Target) error { return w.try(ctx, t, want) }
+	return []module.Change{c}, nil
+}
+
+// foresee checks that the node or guest exists after the earlier tasks. open says that they may cause a difference which
+// cannot be seen yet.
+func (w *world) foresee(t module.Target) (open bool, err error) {
+	if w.at.scope == fw.Guest {
+		guests := members.ForeseeGuests(t)
+		if r := guests.Refuse(w.gate, w.Guest); r != nil {
+			return false, r
+		}
+		_, exists := w.guestConfig()
+		if why := guests.Forecast(w.Guest, exists); why != "" {
+			w.forecast = why
+			delete(w.texts, w.at.path())
+			return true, nil // a clone has the rules of its template
+		}
+		if !exists {
+			return false, w.missing("qm list; pct list")
+		}
+		return false, nil
+	}
+	if w.at.scope == fw.Node && !slices.Contains(w.view.Nodes, w.at.name) {
+		return false, w.missing("pvecm nodes")
+	}
+	if slices.Contains(module.SituationOf(t).Deferred, "network") ||
+		slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "network" }) {
+		w.forecast = cmp.Or(w.forecast, "an earlier task changes the network")
+		return w.AllowCluster && !module.SituationOf(t).Comparing, nil
+	}
+	return false, nil
+}
+
+func (w *world) missing(look string) error {
+	return &module.Refusal{
+		Gate: w.gate, Saw: "the cluster has no " + w.at.String(), Want: "one that exists, or that an earlier task adds", Look: look,
+		Fix: "correct the task, or put it after the task that adds the " + string(w.at.scope),
+	}
+}
+
+// wanted is the file that the task declares.
+func (w *world) wanted() fw.File {
+	f := w.declared()
+	if !w.AllowCluster {
+		return f.Normal()
+	}
+	var kept []netip.Addr
+	unread := slices.ContainsFunc(w.nodes, func(n node) bool { return n.err != nil })
+	if unread || slices.ContainsFunc(w.view.Nodes, func(name string) bool { return !w.view.Online(name) }) {
+		_, kept, _ = w.texts.file(w.at).WithoutOwn() // the addresses of a node that does not answer stay
+	}
+	return f.AllowCluster(w.topology, kept...).Normal()
+}
+
+// checkNames refuses rules that Proxmox VE would skip: those of the task, and those of other scopes that lose a name.
+func (w *world) checkNames(t module.Target, want fw.File) error {
+	cluster := w.texts.file(clusterPlace)
+	var refusals module.Refusals
+	add := func(p place, fault fw.Fault, fix string) {
+		refusals.Add(&module.Refusal{
+			Gate: w.gate, Saw: fmt.Sprintf("in the firewall of %s, %s", p, fault), Want: "rules that Proxmox VE does not skip",
+			Look: "cat " + clusterPlace.path(), Fix: fix,
+		})
+	}
+	switch {
+	case w.at != clusterPlace && slices.Contains(module.SituationOf(t).Deferred, name):
+		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change the cluster's firewall")
+	case w.at != clusterPlace:
+		for _, fault := range want.Check(&cluster) {
+			add(w.at, fault, "correct the name, or define it in an earlier firewall task of the cluster")
+		}
+	case !module.SituationOf(t).Comparing:
+		for _, p := range w.texts.places() {
+			file := w.texts.file(p)
+			before := file.Check(&cluster)
+			for _, fault := range file.Check(&want) {
+				if p != clusterPlace && !slices.ContainsFunc(before, func(f fw.Fault) bool { return f.At == fault.At }) {
+					add(p, fault, "keep the definition in this task until no rule uses it")
+				}
+			}
+		}
+	}
+	if len(refusals) > 0 {
+		return refusals
+	}
+	return nil
+}
+
+// warn tells of rules that have no effect.
+func (w *world) warn(t module.Target, want fw.File) {
+	if !want.Enabled() {
+		return
+	}
+	if w.at != clusterPlace && !w.texts.file(clusterPlace).Enabled() {
+		t.Warn(w.actor, fmt.Sprintf("the rules of %s have no effect while the firewall of the cluster is off", w.at))
+	}
+	config, _ := w.guestConfig()
+	if nics := unfiltered(config); len(nics) > 0 {
+		t.Warn(w.actor, fmt.Sprintf("the rules of %s do not apply to %s: enable the firewall on the NIC", w.at, strings.Join(nics, ", ")))
+	}
+	for _, n := range w.nodes {
+		if n.stopped {
+			t.Warn(n.Name, "pve-firewall does not run, so the node filters nothing")
+		}
+	}
+	if len(w.onNftables(want)) == 0 && slices.ContainsFunc(want.Rules, func(r fw.Rule) bool { return r.Direction == fw.Forward }) {
+		t.Warn(w.actor, "forward rules have no effect: only the nftables back end applies them")
+	}
+}
+
+func (w *world) guestConfig() (text string, exists bool) {
+	for file, text := range w.texts {
+		if w.at.scope == fw.Guest && strings.HasSuffix(file, "/"+w.at.name+".conf") {
+			return text, true
+		}
+	}
+	return "", false
+}
