@@ -165,10 +165,12 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 	if err != nil {
 		return nil, h.explain(ctx, err, keys, try)
 	}
+	key := "none"
 	if o := try.accepted(); o != nil {
-		h.dialer.keys.prefer(o.fingerprint())
+		key = o.fingerprint()
+		h.dialer.keys.prefer(key)
 	}
-	return &peer{conn, channels, requests}, nil
+	return &peer{conn: conn, channels: channels, requests: requests, key: key}, nil
 }
 
 // clientConfig prefers what is cheap: curve25519 and AES-GCM cost a fraction of the alternatives on both sides.

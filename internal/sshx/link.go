@@ -23,6 +23,8 @@ type link struct {
 	become  become
 	timeout time.Duration
 	pool    *pool
+	// announce tells the commands of shared shells the key and the user of the login, so that they can spare both.
+	announce string
 	// replaced is set if the login starts zsh in place of the requested command.
 	replaced atomic.Bool
 
@@ -39,6 +41,7 @@ func newLink(ep endpoint, peer *peer, wire *wireConn, every time.Duration, count
 	l := &link{
 		name: ep.name, client: &goph.Client{Client: &ssh.Client{Conn: peer.conn}}, wire: wire, become: newBecome(ep.become),
 		timeout: ep.timeout, pool: newPool(ep.sessions), dead: make(chan struct{}),
+		announce: "export PXRUN_LOGIN=" + quote(peer.key+" "+ep.user) + ";",
 	}
 	l.spawn(func() { l.tend(peer, every, count) })
 	return l
@@ -49,6 +52,7 @@ type peer struct {
 	conn     ssh.Conn
 	channels <-chan ssh.NewChannel
 	requests <-chan *ssh.Request
+	key      string // the fingerprint of the key that it accepted, or "none"
 }
 
 // tend refuses what the server asks for, sees to it that the server is alive, and notes the end of the connection.

@@ -76,7 +76,7 @@ func (s *shell) serve(ready string) {
 	if s.link.become.password {
 		word := newMarker() + ": "
 		s.ready.observe = s.link.become.answer(word, channel)
-		err = requestExec(channel, s.link.become.prefix(word)+"/bin/sh -c "+quote(shellAfterSudo(ready)))
+		err = requestExec(channel, s.link.become.prefix(word)+"/bin/sh -c "+quote(s.link.announce+shellAfterSudo(ready)))
 		defining.Go(s.define)
 	} else {
 		err = s.start(ready)
@@ -128,7 +128,7 @@ func (s *shell) start(ready string) error {
 	if err := requestExec(s.channel, s.link.become.prefix("")+"/bin/sh"); err != nil {
 		return err
 	}
-	_, err := io.WriteString(s.channel, leaveZsh(s.link.become.prefix(""))+shellStart(ready))
+	_, err := io.WriteString(s.channel, leaveZsh(s.link.become.prefix(""))+s.link.announce+shellStart(ready))
 	return err
 }
 
