@@ -93,16 +93,10 @@ func (s *Startup) efibootmgr(_ context.Context, p *machine.Proc) int {
 	return 0
 }
 
-func (s *Startup) mount(_ context.Context, p *machine.Proc) int {
+func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 	switch {
-	case len(p.Args()) == 0:
-		for line := range strings.Lines(s.read("/proc/mounts")) {
-			f := strings.Fields(line)
-			p.Printf("%s on %s type %s (%s)\n", f[0], f[1], f[2], f[3])
-		}
-		return 0
 	case p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}):
-		return p.Fail(32, "mounting is not simulated, except for %s by root", espMount)
+		return machine.Mount(ctx, p)
 	case !strings.Contains(s.read("/etc/fstab"), espMount):
 		return p.Fail(1, "%s: can't find in /etc/fstab.", espMount)
 	case s.mounted():
@@ -111,9 +105,9 @@ func (s *Startup) mount(_ context.Context, p *machine.Proc) int {
 	return exit(p, s.mountESP())
 }
 
-func (s *Startup) umount(_ context.Context, p *machine.Proc) int {
+func (s *Startup) umount(ctx context.Context, p *machine.Proc) int {
 	if p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}) {
-		return p.Fail(32, "unmounting is not simulated, except for %s by root", espMount)
+		return machine.Umount(ctx, p)
 	}
 	return exit(p, s.m.FS.Unmount(espMount))
 }

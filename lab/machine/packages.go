@@ -298,6 +298,7 @@ func (m *Machine) installPackages() {
 	for _, b := range offeredPackages {
 		s.offered[b.name] = []Package{{Name: b.name, Version: b.version, Section: "utils", Description: b.description, Origin: "Debian:13.2/stable", Programs: map[string]Program{b.name: versionProgram(b.name, b.version)}}}
 	}
+	s.offered["rsyslog"] = []Package{rsyslogPackage()}
 	for _, p := range m.opt.Packages {
 		s.installed[p.Name] = p
 		for name, program := range p.Programs {

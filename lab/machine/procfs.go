@@ -39,6 +39,9 @@ func newProcFS(m *Machine) *procFS {
 	p.add("/sys/kernel/ostype", line(func() string { return "Linux" }))
 	p.add("/sys/net/ipv4/ip_forward", line(func() string { return "0" }))
 	p.add("/sys/fs/file-max", line(func() string { return "9223372036854775807" }))
+	for key, value := range tunables {
+		p.add("/sys/"+key, line(func() string { return value }))
+	}
 	p.add("/uptime", line(func() string {
 		up := m.ShownUptime().Seconds()
 		return fmt.Sprintf("%.2f %.2f", up, up*float64(m.opt.CPUs)*0.97)

@@ -272,14 +272,3 @@ func runMountpoint(_ context.Context, p *Proc) int {
 	}
 	return boolStatus(is) * 32
 }
-
-func runMount(_ context.Context, p *Proc) int {
-	if len(p.Argv) > 1 {
-		return p.Fail(32, "only root can use \"--options\" option (mounting is not simulated)")
-	}
-	for line := range strings.Lines(string(p.Machine.mountTable())) {
-		f := strings.Fields(line)
-		p.Printf("%s on %s type %s (%s)\n", f[0], f[1], f[2], f[3])
-	}
-	return 0
-}

@@ -15,7 +15,7 @@ import (
 
 // listPrograms show what files there are.
 func listPrograms() map[string]Program {
-	return map[string]Program{"ls": runLs, "stat": runStat, "df": runDf, "du": runDu, "find": runFind, "findmnt": runFindmnt, "mountpoint": runMountpoint, "mount": runMount, "file": runFile}
+	return map[string]Program{"ls": runLs, "stat": runStat, "df": runDf, "du": runDu, "find": runFind, "findmnt": runFindmnt, "mountpoint": runMountpoint, "mount": Mount, "file": runFile}
 }
 
 // modeText is the first column of ls -l.

@@ -17,7 +17,8 @@ func systemPrograms() map[string]Program {
 		"getent": runGetent, "uptime": runUptime, "free": runFree, "lsblk": runLsblk, "arch": runUname, "which": runWhich, "tty": runTty, "locale": runLocale,
 		"logger": runLogger, "/usr/sbin/sysctl": runSysctl, "/usr/sbin/modprobe": runQuiet, "/usr/sbin/ldconfig": runQuiet, "clear": runQuiet, "dmesg": runQuiet, "lsmod": runLsmod,
 		"/usr/sbin/update-initramfs": runQuiet, "/usr/sbin/update-grub": runQuiet, "getconf": runGetconf, "who": runQuiet, "w": runQuiet, "last": runQuiet,
-		"/usr/sbin/useradd": runUseradd, "/usr/sbin/usermod": runQuiet, "/usr/sbin/groupadd": runGroupadd, "/usr/sbin/chpasswd": runChpasswd, "printenv": runPrintenv,
+		"/usr/sbin/useradd": runUseradd, "/usr/sbin/usermod": runUsermod, "/usr/sbin/groupadd": runGroupadd, "/usr/sbin/chpasswd": runChpasswd, "printenv": runPrintenv,
+		"/usr/sbin/userdel": runUserdel, "/usr/sbin/visudo": runVisudo, "/usr/sbin/nologin": runNologin, "umount": Umount,
 	}
 }
 

@@ -28,3 +28,12 @@ func (p *Proc) sysctlSettings(files []string, system bool) (settings []string, o
 	}
 	return settings, true
 }
+
+// tunables are the kernel settings that are most often changed, with their values on Debian.
+var tunables = map[string]string{
+	"vm/swappiness": "60", "vm/max_map_count": "1048576", "vm/overcommit_memory": "0", "vm/nr_hugepages": "0",
+	"vm/dirty_ratio": "20", "vm/dirty_background_ratio": "10", "vm/min_free_kbytes": "67584", "vm/vfs_cache_pressure": "100",
+	"kernel/panic": "0", "kernel/pid_max": "4194304", "fs/aio-max-nr": "65536", "fs/inotify/max_user_instances": "128",
+	"net/core/somaxconn": "4096", "net/core/rmem_max": "212992", "net/core/wmem_max": "212992",
+	"net/ipv4/tcp_rmem": "4096\t131072\t6291456", "net/ipv4/tcp_wmem": "4096\t16384\t4194304", "net/ipv6/conf/all/forwarding": "0",
+}

@@ -1,0 +1,69 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/vfs"
+)
+
+// scratchFS is what mount mounts: an empty file system in memory.
+type scratchFS struct {
+	*vfs.Mem
+	source, kind, options string
+}
+
+// MountInfo describes it for /proc/mounts.
+func (f *scratchFS) MountInfo() (source, kind, options string) { return f.source, f.kind, f.options }
+
+// Mount is mount(8). It lists mounts, or mounts a tmpfs or an empty share with -t.
+func Mount(_ context.Context, p *Proc) int {
+	if len(p.Args()) == 0 {
+		for line := range strings.Lines(string(p.Machine.mountTable())) {
+			f := strings.Fields(line)
+			p.Printf("%s on %s type %s (%s)\n", f[0], f[1], f[2], f[3])
+		}
+		return 0
+	}
+	opts, rest, ok := p.getopt("t:o:", "types=t", "options=o")
+	if !ok || len(rest) != 2 || !slices.Contains([]string{"tmpfs", "nfs", "nfs4", "cifs"}, opts.last("t")) {
+		return p.Fail(32, "mounting is not simulated, except with -t tmpfs, nfs or cifs")
+	}
+	if p.UID != 0 {
+		return p.Fail(32, "%s: must be superuser to use mount.", rest[1])
+	}
+	at, err := p.view.Realpath(rest[1], false)
+	if err != nil {
+		return p.Fail(32, "%s: mount point does not exist.", rest[1])
+	}
+	f := &scratchFS{vfs.NewMem(p.Machine.Now), rest[0], opts.last("t"), cmp.Or(opts.last("o"), "rw")}
+	if err := p.Machine.FS.Mount(at, f); err != nil {
+		return p.Fail(32, "%s: %s.", at, Reason(err))
+	}
+	return 0
+}
+
+// Umount is umount(8), for what Mount has mounted.
+func Umount(_ context.Context, p *Proc) int {
+	_, rest, ok := p.getopt("")
+	if !ok || len(rest) != 1 {
+		return 1
+	}
+	at := vfs.Clean(p.Dir, rest[0])
+	mounted := p.Machine.FS.Mounted(at)
+	if mounted == nil {
+		return p.Fail(32, "%s: not mounted.", at)
+	}
+	if _, ours := mounted.(*scratchFS); !ours || p.UID != 0 {
+		return p.Fail(32, "unmounting is not simulated, except by root for what mount has mounted")
+	}
+	if slices.ContainsFunc(p.Machine.FS.Mounts(), func(other string) bool { return strings.HasPrefix(other, at+"/") }) {
+		return p.Fail(32, "%s: target is busy.", at)
+	}
+	if err := p.Machine.FS.Unmount(at); err != nil {
+		return p.Fail(32, "%s: %s.", at, Reason(err))
+	}
+	return 0
+}
