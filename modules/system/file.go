@@ -114,10 +114,11 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, err
 	}
 	host := t.Host().Name
+	warnOfLockout(t, a.Path)
 	return []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, map[string]string{"state": a.State}},
-		Before: before, After: after,
+		Before: before, After: after, Intent: a.intent(want),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}, nil
 }
@@ -148,7 +149,8 @@ func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, err
 var protectedFiles = []struct{ pattern, why, fix string }{
 	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and a change of it splits the node off", "change the cluster with cluster_create, node_join and the modules for links"},
 	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/priv/(authkey\.key|authorized_keys|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
+	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on it", "manage root's keys with the module account"},
+	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
 	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", ""},
 	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},
 }
@@ -169,4 +171,40 @@ func refuseFile(host string, a fileArgs) error {
 		}
 	}
 	return nil
+}
+
+var (
+	networkFile  = regexp.MustCompile(`^/etc/network/interfaces(\.new|\.d/.+)?$`)
+	firewallFile = regexp.MustCompile(`^/etc/pve/(firewall/[^/]+|(nodes/[^/]+|local)/host)\.fw$`)
+)
+
+// warnOfLockout names the module that changes a file with a way back, where there is one.
+func warnOfLockout(t module.Target, p string) {
+	var better string
+	switch {
+	case networkFile.MatchString(p):
+		better = "network"
+	case firewallFile.MatchString(p):
+		better = "firewall"
+	default:
+		return
+	}
+	t.Warn(t.Host().Name, fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
+		"The module %s checks the change, and reverts it if the node is cut off", p, better))
+}
+
+// intent tells later edits of the same file what they will find; nil if that is not known.
+func (a fileArgs) intent(want content) any {
+	e := edit{path: a.Path, secret: want.secret}
+	switch {
+	case a.State == "absent":
+		e.change, e.own = func(string) (string, error) { return "", nil }, true
+	case a.State != "file" || want.local != "":
+		return nil
+	case want.given:
+		e.change = func(string) (string, error) { return string(want.text), nil }
+	default:
+		e.change = func(text string) (string, error) { return text, nil }
+	}
+	return e
 }

@@ -155,7 +155,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 // mayAppear says which earlier change could bring the unit.
 func (a serviceArgs) mayAppear(t module.Target) string {
 	for _, p := range t.Planned() {
-		if p.Host == t.Host().Name && slices.Contains([]string{"package", "file", "template", "command", "script", "repository"}, p.Module) {
+		if p.Host == t.Host().Name && slices.Contains([]string{"package", "file", "template", "command", "script", "repository", "syslog"}, p.Module) {
 			return "the unit does not exist yet; an earlier task may create it: " + p.Summary
 		}
 	}

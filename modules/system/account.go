@@ -1,0 +1,165 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+)
+
+//go:embed account.md
+var accountDoc string
+
+type accountArgs struct {
+	Name        string   `hcl:"name" doc:"The Linux user." example:"ann"`
+	Groups      []string `hcl:"groups,optional" doc:"All its supplementary groups, which must exist; left alone when not given."`
+	Shell       string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash."`
+	SSHKeys     []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
+	RevokedKeys []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
+	OtherKeys   string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
+	Sudo        *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
+	Ensure      string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
+	RemoveHome  bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
+}
+
+var accountName = regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,31}$`)
+
+// Validate checks what the tags can't say.
+func (a accountArgs) Validate() error {
+	var errs problems
+	errs.add(!accountName.MatchString(a.Name), "name", "write up to 32 lower-case letters, digits and . _ -, beginning with a letter")
+	for i, group := range a.Groups {
+		errs.add(!userName.MatchString(group), fmt.Sprintf("groups[%d]", i), "it is not a valid group name")
+	}
+	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "it must be an absolute path")
+	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `it belongs to ensure = "absent"`)
+	seen := map[string]bool{}
+	for n, line := range slices.Concat(a.SSHKeys, a.RevokedKeys) {
+		at := fmt.Sprintf("ssh_keys[%d]", n)
+		if n >= len(a.SSHKeys) {
+			at = fmt.Sprintf("revoked_keys[%d]", n-len(a.SSHKeys))
+		}
+		key, ok := parseKey(line)
+		errs.add(!ok, at, `it must be one public key, such as "ssh-ed25519 AAAA… ann@laptop"`)
+		errs.add(ok && seen[key.fingerprint], at, "this key is listed twice")
+		seen[key.fingerprint] = true
+	}
+	return errors.Join(errs...)
+}
+
+func newAccount() module.Module {
+	return module.Define(module.Spec{
+		Name: "account", Summary: "Keep a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
+	}, module.Funcs[accountArgs, struct{}]{
+		Probes: func(t module.Target, a accountArgs) []module.Probe { return probesOf(t, a.reads()...) },
+		Plan:   planAccount,
+	})
+}
+
+func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
+	s, err := readAccount(ctx, t, a)
+	if err != nil {
+		return nil, err
+	}
+	host := t.Host().Name
+	if r := a.refuse(s); r != nil {
+		r.Host, r.Gate, r.Look = host, "change the account "+a.Name, "id "+a.Name
+		return nil, r
+	}
+	sudo, err := a.planSudo(ctx, t, s)
+	if err != nil {
+		return nil, err
+	}
+	if a.Ensure == "absent" {
+		return append(sudo, a.removal(host, s)...), nil
+	}
+	coming := ""
+	if missing := s.facts["missing"]; missing != "" {
+		if coming = mayBring(t, missing); coming == "" {
+			return nil, &module.Refusal{
+				Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
+				Fix: "correct the name, or create it with an earlier task",
+			}
+		}
+	}
+	keys, err := a.planKeys(t, s)
+	return slices.Concat(forecast(a.planUser(host, s), coming), keys, sudo), err
+}
+
+// planUser creates the user, or corrects its shell and groups.
+func (a accountArgs) planUser(host string, s accountState) []module.Change {
+	before, after := map[string]any{}, map[string]any{}
+	c := module.Change{ID: host + "/account", Host: host, Summary: "change the account " + a.Name, Action: module.Update, Intent: edit{}}
+	argv, shell := []string{"usermod"}, a.Shell
+	if !s.exists {
+		argv, shell = []string{"useradd", "-m"}, cmp.Or(shell, "/bin/bash")
+	}
+	if shell != "" && shell != s.shell {
+		before["shell"], after["shell"], argv = s.shell, shell, append(argv, "-s", shell)
+	}
+	if groups := s.supplementary(a.Groups); a.Groups != nil && !slices.Equal(groups, s.groups) {
+		before["groups"], after["groups"], argv = s.groups, groups, append(argv, "-G", strings.Join(groups, ","))
+	}
+	if len(after) == 0 {
+		return nil
+	}
+	if c.Before, c.After = before, after; !s.exists {
+		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, nil
+	}
+	c.Facts = []any{a.Name}
+	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
+	return []module.Change{c}
+}
+
+func (a accountArgs) removal(host string, s accountState) []module.Change {
+	if !s.exists {
+		return nil
+	}
+	c := module.Change{
+		ID: host + "/account", Host: host, Summary: fmt.Sprintf("remove the account %s, and keep %s", a.Name, s.home),
+		Action: module.Delete, Risk: module.RiskDisruptive, Facts: []any{a.Name, s.home, a.RemoveHome},
+	}
+	argv := []string{"userdel", a.Name}
+	if a.RemoveHome {
+		c.Summary, c.Risk = fmt.Sprintf("remove the account %s, and delete %s", a.Name, s.home), module.RiskDestructive
+		argv = []string{"userdel", "-r", a.Name}
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, argv...) }
+	return []module.Change{c}
+}
+
+// sudoFile has no dot in its name: sudo would skip it.
+func (a accountArgs) sudoFile() string {
+	return "/etc/sudoers.d/pxrun-" + strings.ReplaceAll(a.Name, ".", "+")
+}
+
+func (a accountArgs) planSudo(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
+	if a.Sudo == nil && a.Ensure != "absent" {
+		return nil, nil
+	}
+	rule := ""
+	e := edit{
+		path: a.sudoFile(), summary: "remove " + a.sudoFile(), own: true, mode: 0o440, validate: `visudo -c -f "$1"`,
+		change: func(string) (string, error) { return rule, nil },
+	}
+	if a.Ensure == "absent" || !*a.Sudo {
+		return e.plan(t, s.sudo)
+	}
+	rule, e.summary = a.Name+" ALL=(ALL:ALL) NOPASSWD: ALL\n", "write "+a.sudoFile()
+	changes, err := e.plan(t, s.sudo)
+	installing := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
+		return p.Module == "account" && p.ID == t.Host().Name+"/install"
+	})
+	if err != nil || s.facts["visudo"] != "" || installing {
+		return changes, err
+	}
+	install, err := apt.Plan(ctx, t, t.Host().Name, apt.Request{Names: []string{"sudo"}, State: apt.Present, UpdateCache: true})
+	return append(install, changes...), err
+}

@@ -1,0 +1,153 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// accountState is what a host knows of a user.
+type accountState struct {
+	exists      bool
+	uid         int
+	home, shell string
+	primary     string
+	groups      []string // supplementary, sorted
+	// login says that pxrun logs in as this user, or that its user is unknown. loginKey is "" if its key is unknown.
+	login      bool
+	loginKey   string
+	facts      map[string]string // see readUser
+	sudo, keys textFile
+}
+
+// readUser prints facts about the user $1, the shell $2 and the groups that follow. The connection sets PXRUN_LOGIN.
+const readUser = `# read an account
+echo "login $PXRUN_LOGIN"
+echo "visudo $(command -v visudo)"
+if [ "$1" = root ]; then echo nodes $(ls /etc/pve/nodes 2>/dev/null); fi
+entry=$(getent passwd "$1") || [ $? -eq 2 ] || { echo "getent passwd failed" >&2; exit 1; }
+if [ -n "$entry" ]; then
+	echo "passwd $entry"; echo "primary $(id -gn "$1")"; echo "groups $(id -Gn "$1")"
+fi
+if [ -n "$2" ] && [ ! -x "$2" ]; then echo "missing the shell $2"; fi
+user=$1
+shift 2
+for g in "$@"; do [ "$g" = "$user" ] || getent group "$g" >/dev/null || echo "missing the group $g"; done
+`
+
+// usualHome is where the keys are looked for in the first round trip.
+func (a accountArgs) usualHome() string {
+	if a.Name == "root" {
+		return "/root"
+	}
+	return "/home/" + a.Name
+}
+
+func keysFile(home string) string { return path.Join(home, ".ssh/authorized_keys") }
+
+func (a accountArgs) hasKeys() bool {
+	return a.Ensure != "absent" && (len(a.SSHKeys)+len(a.RevokedKeys) > 0 || a.OtherKeys == "remove")
+}
+
+func (a accountArgs) reads() []transport.Command {
+	cs := []transport.Command{
+		{Script: readUser, Argv: append([]string{a.Name, a.Shell}, a.Groups...), Timeout: probeLimit},
+		textProbe(a.sudoFile()),
+	}
+	if a.hasKeys() {
+		cs = append(cs, textProbe(keysFile(a.usualHome())))
+	}
+	return cs
+}
+
+func readAccount(ctx context.Context, t module.Target, a accountArgs) (accountState, error) {
+	reads := a.reads()
+	results, err := lookAll(ctx, t, reads)
+	if err != nil {
+		return accountState{}, err
+	}
+	s, err := a.parseAccount(results[0].Out())
+	if err = errors.Join(results[0].Err(reads[0]), err); err != nil {
+		return s, err
+	}
+	if s.sudo, err = parseText(a.sudoFile(), results[1]); err != nil || !a.hasKeys() {
+		return s, err
+	}
+	if s.home == a.usualHome() {
+		s.keys, err = parseText(keysFile(s.home), results[2])
+	} else {
+		s.keys, err = readText(ctx, t, keysFile(s.home), textProbe(keysFile(s.home)))
+	}
+	return s, err
+}
+
+func (a accountArgs) parseAccount(out string) (accountState, error) {
+	s := accountState{facts: parseFacts(out), home: a.usualHome(), primary: a.Name}
+	key, user, _ := strings.Cut(s.facts["login"], " ")
+	s.login, s.loginKey = user == a.Name || user == "", key
+	if s.facts["passwd"] == "" {
+		return s, nil
+	}
+	f := strings.Split(s.facts["passwd"], ":")
+	if len(f) != 7 {
+		return s, fmt.Errorf("the entry of %s in the user database is not understood", a.Name)
+	}
+	uid, err := strconv.Atoi(f[2])
+	s.exists, s.uid, s.home, s.shell, s.primary = true, uid, f[5], f[6], s.facts["primary"]
+	s.groups = s.supplementary(strings.Fields(s.facts["groups"]))
+	return s, err
+}
+
+// supplementary sorts groups and leaves out the primary one.
+func (s accountState) supplementary(groups []string) []string {
+	sorted := slices.Compact(slices.Sorted(slices.Values(groups)))
+	return append([]string{}, slices.DeleteFunc(sorted, func(g string) bool { return g == s.primary })...)
+}
+
+// firstUserID is where Debian's accounts of people begin.
+const firstUserID = 1000
+
+// refuse keeps the accounts that the host and pxrun need.
+func (a accountArgs) refuse(s accountState) *module.Refusal {
+	switch {
+	case !s.exists:
+		return nil
+	case a.Ensure == "absent" && s.uid < firstUserID:
+		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
+	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
+		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "leave out shell"}
+	case !s.login || s.uid == 0:
+		return nil
+	}
+	if loss := a.loss(s); loss != "" {
+		return &module.Refusal{
+			Saw: "pxrun logs in with this account, and the task would " + loss, Fix: "log in as another user for this change",
+		}
+	}
+	return nil
+}
+
+// loss says what the task takes from the account that a login or sudo may rest on.
+func (a accountArgs) loss(s accountState) string {
+	switch {
+	case a.Ensure == "absent":
+		return "remove it"
+	case a.Shell != "" && a.Shell != s.shell && !slices.Contains([]string{"bash", "sh", "dash"}, path.Base(a.Shell)):
+		return "change its shell"
+	case a.Sudo != nil && !*a.Sudo && s.sudo.exists:
+		return "remove its sudo rule"
+	}
+	for _, group := range s.groups {
+		if a.Groups != nil && !slices.Contains(a.Groups, group) {
+			return "take it out of the group " + group
+		}
+	}
+	return ""
+}

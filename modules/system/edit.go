@@ -1,0 +1,195 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// edit changes a part of a text file. It is kept as a function of the text, so that it can be made on whatever earlier
+// tasks and other nodes leave. It is the Intent of its change; the zero value is that of a change that touches no file.
+type edit struct {
+	path    string
+	summary string
+	change  func(text string) (string, error)
+	// own says that the file is pxrun's: its directory is created, and the file is removed when nothing is left in it.
+	own      bool
+	secret   bool
+	mode     fs.FileMode
+	user     string // who writes, if not root: a user's links must not lead root's write elsewhere
+	validate string // a shell command that judges the new text in the file $1
+	// before and after run around the write.
+	before, after []string
+}
+
+// plan returns the change, if the file needs one.
+func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
+	have, earlier := have.afterPlanned(t)
+	text, err := e.settled(have.text)
+	if err != nil || text == have.text {
+		return nil, err
+	}
+	host := t.Host().Name
+	e.secret = e.secret || slices.ContainsFunc(earlier, func(other edit) bool { return other.secret })
+	for _, other := range earlier {
+		if again, err := other.change(text); err != nil || again != text {
+			t.Warn(host, fmt.Sprintf("this task and an earlier one undo each other in %s, so every run changes the file", e.path))
+			break
+		}
+	}
+	warnOfLockout(t, have.path)
+	intent := e
+	intent.path = have.path
+	c := module.Change{
+		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
+		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply,
+	}
+	if c.Before, c.After = changedLines(have.text, text); e.secret {
+		c.Before, c.After = nil, secret.Masked
+	}
+	return []module.Change{c}, nil
+}
+
+// settled makes the edit, and proves that making it again changes nothing.
+func (e edit) settled(text string) (string, error) {
+	once, err := e.change(text)
+	if err != nil {
+		return "", err
+	}
+	if twice, err := e.change(once); err != nil || twice != once {
+		return "", fmt.Errorf("%s would be changed again by every run: the task does not recognize what it writes", e.path)
+	}
+	return once, nil
+}
+
+// validateText runs the command $1 on a private copy of standard input.
+const validateText = `# validate the new content
+t=$(mktemp) || exit
+trap 'rm -f "$t"' EXIT
+cat >"$t" && sh -c "$1" sh "$t" 2>&1
+`
+
+// writeOwnFile replaces $1 by the $2 bytes of standard input, for the user alone.
+const writeOwnFile = `# write a user's file
+set -e
+umask 077
+mkdir -p "$(dirname "$1")"
+t=$(mktemp "$1.XXXXXX")
+trap 'rm -f "$t"' EXIT
+cat >"$t"
+[ "$(wc -c <"$t")" -eq "$2" ]
+mv -f "$t" "$1"
+`
+
+// apply reads the file again while the change holds its slot: another task or node may have written it since the plan.
+func (e edit) apply(ctx context.Context, t module.Target) error {
+	fresh := e.as(textProbe(e.path))
+	fresh.Mutates = true // never answered from what was fetched before
+	have, err := readText(ctx, t, e.path, fresh)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	text, err := e.change(have.text)
+	if err != nil || text == have.text {
+		return module.Untouched(err)
+	}
+	if err := e.check(ctx, t, text); err != nil {
+		return module.Untouched(err)
+	}
+	if err := mutate(ctx, t, e.before...); err != nil {
+		return err
+	}
+	if err := e.write(ctx, t, have, text); err != nil {
+		return fmt.Errorf("write %s: %w", e.path, err)
+	}
+	return mutate(ctx, t, e.after...)
+}
+
+func (e edit) check(ctx context.Context, t module.Target, text string) error {
+	if e.validate == "" || e.own && text == "" {
+		return nil
+	}
+	r, err := look(ctx, t, transport.Command{Script: validateText, Argv: []string{e.validate}, Stdin: []byte(text), Mutates: true})
+	if err != nil || r.Exit == 0 {
+		return err
+	}
+	return fmt.Errorf("%s is unchanged, because its new content failed validation with exit %d: %s",
+		e.path, r.Exit, strings.TrimSpace(string(r.Stdout)+string(r.Stderr)))
+}
+
+func (e edit) write(ctx context.Context, t module.Target, have textFile, text string) error {
+	switch {
+	case e.own && text == "":
+		return mutate(ctx, t, "rm", "-f", "--", e.path)
+	case e.user != "":
+		argv := []string{have.path, fmt.Sprint(len(text))}
+		_, err := run(ctx, t, e.as(transport.Command{Script: writeOwnFile, Argv: argv, Stdin: []byte(text), Mutates: true}))
+		return err
+	case e.own && !have.exists:
+		if err := mutate(ctx, t, "mkdir", "-p", "--", path.Dir(have.path)); err != nil {
+			return err
+		}
+	}
+	file := fileArgs{Path: have.path, Mode: e.mode}
+	return fileWork{replace: !have.exists}.put(ctx, t, file, textContent([]byte(text), e.secret))
+}
+
+// as makes a script run as the edit's user.
+func (e edit) as(c transport.Command) transport.Command {
+	if e.user != "" {
+		c.Argv, c.Script = slices.Concat([]string{"runuser", "-u", e.user, "--", "sh", "-c", c.Script, "sh"}, c.Argv), ""
+	}
+	return c
+}
+
+// mutate runs a program that changes the host, if one is given.
+func mutate(ctx context.Context, t module.Target, argv ...string) error {
+	if len(argv) == 0 {
+		return nil
+	}
+	_, err := run(ctx, t, transport.Command{Argv: argv, Mutates: true})
+	return err
+}
+
+// mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
+func mayBring(t module.Target, missing string) string {
+	for _, p := range t.Planned() {
+		if _, known := p.Intent.(edit); p.Host == t.Host().Name && !known {
+			return "an earlier task may create " + missing
+		}
+	}
+	return ""
+}
+
+// forecast marks changes as predicted, if there is a reason.
+func forecast(changes []module.Change, why string) []module.Change {
+	for i := range changes {
+		if why != "" {
+			changes[i].Predicted = why
+		}
+	}
+	return changes
+}
+
+// plainPath reports whether a path is absolute, clean and not / itself.
+func plainPath(p string) bool {
+	return path.IsAbs(p) && p != "/" && path.Clean(p) == p && !strings.ContainsAny(p, "\r\n\x00")
+}
+
+// problems collects what is wrong with arguments.
+type problems []error
+
+func (p *problems) add(wrong bool, at, text string) {
+	if wrong {
+		*p = append(*p, schema.At(at, errors.New(text)))
+	}
+}

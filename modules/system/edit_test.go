@@ -1,0 +1,158 @@
+package system
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/stretchr/testify/require"
+)
+
+func TestLineEdits(t *testing.T) {
+	const block = "# BEGIN pxrun m\nx\ny\n# END pxrun m\n"
+	set := lineArgs{Line: secret.Plain("k=1"), Match: "^#?k="}
+	marked := lineArgs{Block: secret.Plain("x\ny\n"), Marker: "m"}
+	for name, tt := range map[string]struct {
+		args                lineArgs
+		before, after, fail string
+	}{
+		"empty file":          {args: set, after: "k=1\n"},
+		"only a newline":      {args: set, before: "\n", after: "\nk=1\n"},
+		"replaced in place":   {args: set, before: "a\n#k=0\nb\n", after: "a\nk=1\nb\n"},
+		"there twice":         {args: set, before: "k=1\nk=1\n", after: "k=1\nk=1\n"},
+		"no last newline":     {args: set, before: "a", after: "a\nk=1"},
+		"CRLF":                {args: set, before: "a\r\n", after: "a\r\nk=1\r\n"},
+		"mixed line ends":     {args: set, before: "a\nk=0\r\nb\n", after: "a\nk=1\r\nb\n"},
+		"ambiguous":           {args: set, before: "k=1\na\nk=2\n", fail: "lines 1 and 3"},
+		"line does not match": {args: lineArgs{Line: secret.Plain("on"), Match: "^off$"}, before: "off\n", after: "on\n"},
+		"inserted before":     {args: lineArgs{Line: secret.Plain("x"), Before: "^M"}, before: "a\nM 1\nM 2\n", after: "a\nx\nM 1\nM 2\n"},
+		"all removed":         {args: lineArgs{Match: "^k", Ensure: "absent"}, before: "k1\n\nk2\nb", after: "\nb"},
+		"new block":           {args: marked, before: "a\n", after: "a\n" + block},
+		"changed block":       {args: marked, before: "# BEGIN pxrun m\nz\n# END pxrun m\nb\n", after: block + "b\n"},
+		"removed block":       {args: lineArgs{Marker: "m", Ensure: "absent"}, before: "a\n" + block + "b\n", after: "a\nb\n"},
+		"half a block":        {args: marked, before: "# BEGIN pxrun m\nz\n", fail: "not one pair"},
+		"never settles":       {args: lineArgs{Block: secret.Plain(block), Marker: "m"}, fail: "changed again by every run"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got, err := tt.args.edit("pve1").settled(tt.before)
+			if tt.fail != "" {
+				require.ErrorContains(t, err, tt.fail)
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, tt.after, got)
+		})
+	}
+}
+
+func TestOnlyChangedLinesAreShown(t *testing.T) {
+	gone, come := changedLines("a=1\npassword\nb=1", "a=2\npassword\nb=1\nc\n")
+	require.Equal(t, []any{"a=1\n", "a=2\nc\n"}, []any{gone, come})
+}
+
+func TestOnlyLaterSysctlFilesOverride(t *testing.T) {
+	files := laterFiles("\x00/etc/sysctl.d/99-a.conf\nx\x00/etc/sysctl.d/zzz.conf\n\x00/usr/lib/sysctl.d/zzz.conf\nx")
+	require.Equal(t, []textFile{{path: "/etc/sysctl.d/zzz.conf", exists: true}}, files)
+	a := sysctlArgs{Values: map[string]string{"net.conf.b/20.x": "1 2"}}
+	for text, want := range map[string]string{
+		"net.conf.b/20.x=1\t2": "", "#net.conf.b/20.x=3": "", "a.b=1\n -net/conf/b.20/x = 3\n": "3",
+	} {
+		_, value := a.overridden(text)
+		require.Equal(t, want, value, text)
+	}
+}
+
+func testKey(letter string) string {
+	return "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" + strings.Repeat(letter, 42)
+}
+
+func TestKeyEdits(t *testing.T) {
+	login, other, node := testKey("B"), testKey("C"), testKey("D")+" root@pve2"
+	key, ok := parseKey(login)
+	require.True(t, ok)
+	s := accountState{login: true, loginKey: key.fingerprint, keys: textFile{path: clusterKeys}, facts: map[string]string{"nodes": "pve1 pve2"}}
+	limited := `command="echo ssh-x y",no-pty ` + other
+	for name, tt := range map[string]struct {
+		args          accountArgs
+		before, after []string
+		refused       string
+	}{
+		"added":            {args: accountArgs{SSHKeys: []string{other + "\n"}}, before: []string{"#" + other}, after: []string{"#" + other, other}},
+		"comment kept":     {args: accountArgs{SSHKeys: []string{other + " b"}}, before: []string{other + " a"}, after: []string{other + " a"}},
+		"options replaced": {args: accountArgs{SSHKeys: []string{limited}}, before: []string{other}, after: []string{limited}},
+		"revoked":          {args: accountArgs{RevokedKeys: []string{other}}, before: []string{limited, login, other}, after: []string{login}},
+		"others removed":   {args: accountArgs{SSHKeys: []string{login}, OtherKeys: "remove"}, before: []string{other, login}, after: []string{login}},
+		"login removed":    {args: accountArgs{OtherKeys: "remove"}, before: []string{login}, refused: "pxrun's login"},
+		"login restricted": {args: accountArgs{SSHKeys: []string{"restrict " + login}}, before: []string{login}, refused: "pxrun's login"},
+		"authority":        {args: accountArgs{OtherKeys: "remove"}, before: []string{"cert-authority " + other}, refused: "pxrun's login"},
+		"node":             {args: accountArgs{RevokedKeys: []string{testKey("D")}}, before: []string{node}, refused: "that node logs in"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			after := tt.args.editKeys(tt.before)
+			if r := refuseKeys(s, tt.before, after); r != nil || tt.refused != "" {
+				require.NotEmpty(t, tt.refused, r)
+				require.NotNil(t, r)
+				require.Contains(t, r.Saw, tt.refused)
+				return
+			}
+			require.Equal(t, tt.after, after)
+		})
+	}
+}
+
+func TestTheLoginAccountKeepsWhatItNeeds(t *testing.T) {
+	s := accountState{exists: true, uid: 1000, login: true, shell: "/bin/bash", groups: []string{"sudo"}, sudo: textFile{exists: true}}
+	for want, a := range map[string]accountArgs{
+		"remove it": {Ensure: "absent"}, "its shell": {Shell: "/usr/sbin/nologin"}, "group sudo": {Groups: []string{}}, "sudo rule": {Sudo: new(false)},
+	} {
+		require.ErrorContains(t, a.refuse(s), want)
+		another := s
+		another.login = false
+		require.Nil(t, a.refuse(another))
+	}
+	require.Nil(t, accountArgs{Groups: []string{"adm", "sudo"}}.refuse(s))
+}
+
+func TestFstabEntries(t *testing.T) {
+	a := mountArgs{Path: "/mnt/a b", Source: "nas:/x", Type: "nfs", Options: []string{"ro"}}
+	const entry = `nas:/x /mnt/a\040b nfs ro,nofail,_netdev 0 0` + "\n"
+	const aligned = `nas:/x   /mnt/a\040b   nfs   ro,nofail,_netdev` + "\n"
+	for before, after := range map[string]string{
+		"#" + entry: "#" + entry + entry, aligned: aligned, `old /mnt/a\040b/ xfs rw` + "\nb /b xfs rw\n": entry + "b /b xfs rw\n",
+	} {
+		got, err := byLines(a.editTable)(before)
+		require.NoError(t, err)
+		require.Equal(t, after, got)
+	}
+}
+
+func TestMountRefusals(t *testing.T) {
+	listed := textFile{text: "nas:/x /mnt/pve/a nfs rw\n"}
+	for _, tt := range []struct {
+		ensure, facts, storages, want string
+		state                         mountState
+	}{
+		{},
+		{facts: "holds images", want: "would hide images"},
+		{facts: "real /srv", want: "symbolic link"},
+		{state: mountState{source: "nas:/x/"}},
+		{state: mountState{source: "/dev/sdb"}, want: "/dev/sdb is mounted there"},
+		{storages: "nfs: a\n\tserver nas\n", want: "mounts the storage a"},
+		{storages: "dir: d\n\tpath /mnt/pve/a\n"},
+		{ensure: "absent", storages: "dir: d\n\tpath /mnt/pve/a/d\n", state: mountState{table: listed}, want: "storage d keeps"},
+		{ensure: "absent", storages: "dir: d\n\tpath /mnt/pve/ab\n", state: mountState{table: listed, source: "x"}},
+		{ensure: "absent", state: mountState{source: "x"}, want: "not in /etc/fstab"},
+		{ensure: "absent", state: mountState{table: listed, source: "x", below: "/mnt/pve/a/b"}, want: "mounted below"},
+		{ensure: "absent", facts: "users  7 8", state: mountState{table: listed, source: "x"}, want: "processes 7 8"},
+	} {
+		tt.state.facts, tt.state.storages = parseFacts("real /mnt/pve/a\n"+tt.facts), storage.ParseStorages([]byte(tt.storages))
+		r := mountArgs{Path: "/mnt/pve/a", Source: "nas:/x", Type: "nfs", Ensure: tt.ensure}.refuse(tt.state)
+		if tt.want == "" {
+			require.Nil(t, r, "%+v", tt)
+			continue
+		}
+		require.NotNil(t, r, tt.want)
+		require.Contains(t, r.Saw, tt.want)
+	}
+}

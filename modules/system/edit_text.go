@@ -1,0 +1,144 @@
+package system
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// textFile is a file as an edit finds it.
+type textFile struct {
+	path   string // with links resolved
+	exists bool
+	text   string
+}
+
+const readTextFile = `# read a text file
+p=$(readlink -m -- "$1") || exit
+printf '%s\n' "$p"
+case $p in /etc/pve/*) mountpoint -q /etc/pve || { echo "/etc/pve is not mounted" >&2; exit 1; };; esac
+if [ -f "$p" ]; then stat -c %h "$p" && cat "$p"
+elif [ -e "$p" ]; then echo "it is not a regular file" >&2; exit 1
+else echo 0; fi
+`
+
+// probeLimit bounds reads that a hung pmxcfs or file server would hold up.
+const probeLimit = 20 * time.Second
+
+func textProbe(path string) transport.Command {
+	return transport.Command{Script: readTextFile, Argv: []string{path}, Timeout: probeLimit}
+}
+
+func readText(ctx context.Context, t module.Target, path string, c transport.Command) (textFile, error) {
+	r, err := look(ctx, t, c)
+	if err != nil {
+		return textFile{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	return parseText(path, r)
+}
+
+// parseText reads what readTextFile prints: the real path, the number of hard links, and the content.
+func parseText(path string, r transport.Result) (textFile, error) {
+	parts := strings.SplitN(string(r.Stdout), "\n", 3)
+	switch {
+	case r.Exit != 0 || len(parts) != 3:
+		return textFile{}, fmt.Errorf("read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
+	case r.Dropped > 0 || strings.ContainsRune(parts[2], 0):
+		return textFile{}, fmt.Errorf("%s is not a text of less than 1 MiB: replace it as a whole with the module file", path)
+	case parts[1] != "0" && parts[1] != "1":
+		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
+	}
+	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2]}, nil
+}
+
+// afterPlanned is the file as the earlier tasks of the plan will leave it, and their edits of it.
+func (f textFile) afterPlanned(t module.Target) (textFile, []edit) {
+	var earlier []edit
+	for _, p := range t.Planned() {
+		e, ok := p.Intent.(edit)
+		if !ok || e.path != f.path || p.Host != t.Host().Name && !onPmxcfs(f.path) {
+			continue
+		}
+		if text, err := e.change(f.text); err == nil { // else that task fails, and this one does not run
+			f.text, f.exists, earlier = text, text != "" || !e.own, append(earlier, e)
+		}
+	}
+	return f, earlier
+}
+
+// slot is held by whoever edits the file. All nodes share that of a file in /etc/pve.
+func (f textFile) slot(host string) string {
+	if onPmxcfs(f.path) {
+		return "file " + f.path
+	}
+	return "file " + host + ":" + f.path
+}
+
+// byLines makes an edit of a function on lines. The kind of line end and a missing last newline are kept.
+// In a file with mixed line ends, lines keep their carriage return.
+func byLines(change func(lines []string) ([]string, error)) func(string) (string, error) {
+	return func(text string) (string, error) {
+		end := "\n"
+		if n := strings.Count(text, "\r\n"); n > 0 && n == strings.Count(text, "\n") {
+			end = "\r\n"
+		}
+		body, closed := strings.CutSuffix(text, end)
+		var lines []string
+		if text != "" {
+			lines = strings.Split(body, end)
+		}
+		lines, err := change(lines)
+		if err != nil || len(lines) == 0 {
+			return "", err
+		}
+		if closed || text == "" {
+			return strings.Join(lines, end) + end, nil
+		}
+		return strings.Join(lines, end), nil
+	}
+}
+
+// keepLine puts a line in the place of the first one that is ours, or at the end, and drops the others that are ours.
+// With "" it drops them all.
+func keepLine(lines []string, ours func(string) bool, line string) []string {
+	at := slices.IndexFunc(lines, ours)
+	if lines = slices.DeleteFunc(lines, ours); line == "" {
+		return lines
+	}
+	if at < 0 {
+		at = len(lines)
+	}
+	return slices.Insert(lines, at, line)
+}
+
+// changedLines are the lines that go and those that come. The rest of a file is not shown: it may hold secrets.
+func changedLines(before, after string) (gone, come any) {
+	gone, come = linesOnlyIn(before, after), linesOnlyIn(after, before)
+	if gone == nil && come == nil {
+		come = "(the same lines in another order)"
+	}
+	return gone, come
+}
+
+func linesOnlyIn(text, other string) any {
+	count := map[string]int{}
+	for line := range strings.Lines(other) {
+		count[strings.TrimRight(line, "\r\n")]++
+	}
+	var only strings.Builder
+	for line := range strings.Lines(text) {
+		line = strings.TrimRight(line, "\r\n")
+		if count[line]--; count[line] < 0 {
+			only.WriteString(line + "\n")
+		}
+	}
+	if only.Len() == 0 {
+		return nil
+	}
+	return only.String()
+}

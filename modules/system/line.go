@@ -1,0 +1,169 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
+)
+
+//go:embed line.md
+var lineDoc string
+
+type lineArgs struct {
+	Path      string      `hcl:"path" doc:"The absolute path of the file. A symbolic link is followed."`
+	Line      secret.Text `hcl:"line,optional" doc:"The exact line; may be secret."`
+	Match     string      `hcl:"match,optional" doc:"A regular expression for the line to replace, or for the lines to remove."`
+	Block     secret.Text `hcl:"block,optional" doc:"Lines to keep between two marker comments; may be secret."`
+	Marker    string      `hcl:"marker,optional" doc:"The name of the block, unique in the file."`
+	Before    string      `hcl:"insert_before,optional" doc:"A regular expression. New text goes before the first line that matches, else at the end."`
+	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block must be there." default:"present" oneof:"present absent"`
+	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
+	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+}
+
+// Validate checks what the tags can't say.
+func (a lineArgs) Validate() error {
+	var errs problems
+	errs.add(!plainPath(a.Path), "path", "it must be an absolute path below /, without . and .. and extra slashes")
+	for _, re := range [][2]string{{"match", a.Match}, {"insert_before", a.Before}} {
+		if _, err := regexp.Compile(re[1]); err != nil {
+			errs.add(true, re[0], err.Error())
+		}
+	}
+	present, block := a.Ensure != "absent", a.Marker != "" || a.Block.Given()
+	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "give either line and match, or block and marker")
+	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
+		"marker", "a block needs a name of one line, without spaces around it")
+	errs.add(block && present && a.Block.Empty(), "block", "it is required, and must not be empty")
+	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "give a line, or a block with its marker")
+	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "it must be one line, without a newline; use block for several")
+	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "it must contain %s, the file to check")
+	return errors.Join(errs...)
+}
+
+func newLine() module.Module {
+	return module.Define(module.Spec{
+		Name: "line", Summary: "Keep a line or a marked block in a text file, or out of it", Doc: lineDoc, ExplicitFacts: true,
+	}, module.Funcs[lineArgs, struct{}]{
+		Probes: func(t module.Target, a lineArgs) []module.Probe { return probesOf(t, textProbe(a.Path)) },
+		Plan:   planLine,
+	})
+}
+
+func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change, error) {
+	host := t.Host().Name
+	have, err := readText(ctx, t, a.Path, textProbe(a.Path))
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(refuseFile(host, fileArgs{Path: a.Path}), refuseFile(host, fileArgs{Path: have.path})); err != nil {
+		return nil, err
+	}
+	e := a.edit(host)
+	coming := ""
+	if then, _ := have.afterPlanned(t); !then.exists {
+		if coming = mayBring(t, a.Path); coming == "" && !a.Create && a.Ensure != "absent" {
+			return nil, &module.Refusal{
+				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
+				Fix: "correct the path", Override: "create = true",
+			}
+		}
+	}
+	changes, err := e.plan(t, have)
+	if err == nil && len(changes) == 0 && coming != "" {
+		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
+	}
+	return forecast(changes, coming), err
+}
+
+var placeholder = strings.NewReplacer(`'%s'`, `"$1"`, `"%s"`, `"$1"`, `%s`, `"$1"`)
+
+func (a lineArgs) edit(host string) edit {
+	what, change := "a line", a.editLine
+	if a.Marker != "" {
+		what, change = "a block", a.editBlock
+	}
+	summary := "set " + what + " in " + a.Path
+	if a.Ensure == "absent" {
+		summary = "remove " + what + " from " + a.Path
+	}
+	return edit{
+		path: a.Path, summary: summary, secret: a.Line.Sensitive() || a.Block.Sensitive(), validate: placeholder.Replace(a.Validator),
+		change: byLines(func(lines []string) ([]string, error) {
+			lines, r := change(lines)
+			if r != nil {
+				r.Host, r.Gate = host, summary
+				return nil, r
+			}
+			return lines, nil
+		}),
+	}
+}
+
+// find gives the indexes of the lines that equal a text or match an expression. Either may be "".
+func find(lines []string, text, expression string) (at []int) {
+	re := regexp.MustCompile(expression)
+	for i, line := range lines {
+		if line = strings.TrimSuffix(line, "\r"); text != "" && line == text || expression != "" && re.MatchString(line) {
+			at = append(at, i)
+		}
+	}
+	return at
+}
+
+func (a lineArgs) editLine(lines []string) ([]string, *module.Refusal) {
+	line := a.Line.Reveal()
+	found := find(lines, line, a.Match)
+	switch {
+	case a.Ensure == "absent":
+		for _, i := range slices.Backward(found) {
+			lines = slices.Delete(lines, i, i+1)
+		}
+	case len(found) == 0:
+		lines = a.insert(lines, line)
+	case len(found) == len(find(lines, line, "")):
+	case len(found) == 1:
+		if strings.HasSuffix(lines[found[0]], "\r") {
+			line += "\r"
+		}
+		lines[found[0]] = line
+	default:
+		return nil, &module.Refusal{
+			Saw: fmt.Sprintf("%d lines match, among them lines %d and %d", len(found), found[0]+1, found[1]+1), Want: "at most one",
+			Fix: "narrow the regular expression, or remove the other lines with an earlier task",
+		}
+	}
+	return lines, nil
+}
+
+func (a lineArgs) editBlock(lines []string) ([]string, *module.Refusal) {
+	begin, end := "# BEGIN pxrun "+a.Marker, "# END pxrun "+a.Marker
+	var block []string
+	if a.Ensure != "absent" {
+		body := strings.TrimSuffix(strings.ReplaceAll(a.Block.Reveal(), "\r\n", "\n"), "\n")
+		block = strings.Split(begin+"\n"+body+"\n"+end, "\n")
+	}
+	from, to := find(lines, begin, ""), find(lines, end, "")
+	switch {
+	case len(from)+len(to) == 0:
+		return a.insert(lines, block...), nil
+	case len(from) == 1 && len(to) == 1 && from[0] < to[0]:
+		return slices.Replace(lines, from[0], to[0]+1, block...), nil
+	}
+	return nil, &module.Refusal{
+		Saw: "the markers of the block are not one pair", Want: fmt.Sprintf("%q, and later %q", begin, end),
+		Fix: "correct the markers in the file",
+	}
+}
+
+func (a lineArgs) insert(lines []string, added ...string) []string {
+	return slices.Insert(lines, append(find(lines, "", a.Before), len(lines))[0], added...)
+}

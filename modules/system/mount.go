@@ -1,0 +1,161 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+//go:embed mount.md
+var mountDoc string
+
+const fstab = "/etc/fstab"
+
+type mountArgs struct {
+	Path    string   `hcl:"path" doc:"The mount point. It is created if it is missing."`
+	Source  string   `hcl:"source,optional" doc:"What is mounted: UUID=…, LABEL=…, a device or a share." example:"192.0.2.40:/export/iso"`
+	Type    string   `hcl:"type,optional" doc:"The type of the file system." example:"nfs"`
+	Options []string `hcl:"options,optional" doc:"The mount options. The task adds nofail, and _netdev for network file systems."`
+	Ensure  string   `hcl:"ensure,optional" doc:"Whether it is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
+}
+
+var (
+	systemMount = regexp.MustCompile(`^/((boot|etc|proc|sys|var/lib/(pve-cluster|ceph))(/.*)?|dev|run|root|usr|var|var/lib)$`)
+	networkType = regexp.MustCompile(`^(nfs4?|cifs|smb3|ceph|glusterfs|davfs|ocfs2|gfs2|fuse\.(sshfs|ceph|glusterfs|s3fs|rclone))$`)
+	mountType   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
+	mountOption = regexp.MustCompile(`^[^\s,]+$`)
+	mountSource = regexp.MustCompile(`^[^\s#"-][^\r\n"]*$`)
+	passOption  = regexp.MustCompile(`^(pass|password2?|secret)=`)
+)
+
+// Validate checks what the tags can't say.
+func (a mountArgs) Validate() error {
+	var errs problems
+	errs.add(!plainPath(a.Path), "path", "it must be an absolute path below /, without . and .. and extra slashes")
+	present := a.Ensure != "absent"
+	errs.add(systemMount.MatchString(a.Path), "path", "the host needs this directory to boot or run, so the task does not manage it")
+	errs.add(present && !mountSource.MatchString(a.Source), "source", "give a device or a share, without quotes inside")
+	errs.add(present && (!mountType.MatchString(a.Type) || a.Type == "swap"), "type", "give the type of a file system, such as xfs or nfs")
+	for i, option := range a.Options {
+		at := fmt.Sprintf("options[%d]", i)
+		errs.add(!mountOption.MatchString(option), at, "give one option in each element, without spaces")
+		errs.add(passOption.MatchString(option), at, "every user can read /etc/fstab: name a file with credentials= or secretfile=")
+	}
+	return errors.Join(errs...)
+}
+
+func newMount() module.Module {
+	return module.Define(module.Spec{
+		Name: "mount", Summary: "Keep a file system mounted and listed in /etc/fstab", Doc: mountDoc, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
+	}, module.Funcs[mountArgs, struct{}]{
+		Probes: func(t module.Target, a mountArgs) []module.Probe { return probesOf(t, a.reads()...) },
+		Plan:   planMount,
+	})
+}
+
+func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Change, error) {
+	s, err := readMount(ctx, t, a)
+	if err != nil {
+		return nil, err
+	}
+	host := t.Host().Name
+	for _, p := range t.Planned() {
+		if p.Module == "mount" && p.ID == host+"/unmount "+a.Path {
+			s.source, s.kind = "", ""
+		}
+	}
+	if r := a.refuse(s); r != nil {
+		r.Host, r.Look = host, "findmnt -R "+a.Path
+		return nil, r
+	}
+	listed, err := edit{
+		path: fstab, summary: "update " + fstab, change: byLines(a.editTable), after: []string{"systemctl", "daemon-reload"},
+	}.plan(t, s.table)
+	if err != nil {
+		return nil, err
+	}
+	c := module.Change{Host: host, Action: module.Update}
+	switch mounted := s.source != ""; {
+	case a.Ensure == "absent" && mounted:
+		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
+		c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "umount", a.Path) }
+	case a.Ensure != "absent" && !mounted:
+		c.ID, c.Summary, c.Action, c.Apply = host+"/mount "+a.Path, "mount "+a.Path, module.Create, a.mount
+		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
+	default:
+		if mounted && len(listed) > 0 {
+			t.Warn(host, a.Path+" stays mounted as it is. Changed options take effect when it is mounted again")
+		}
+		return listed, nil
+	}
+	return append([]module.Change{c}, listed...), nil // what cannot be mounted never reaches the file
+}
+
+// optionsNow leaves out nofail, with which mount reports success for a missing device.
+func (a mountArgs) optionsNow() string {
+	return cmp.Or(strings.Join(slices.DeleteFunc(slices.Clone(a.Options), func(o string) bool { return o == "nofail" }), ","), "defaults")
+}
+
+func (a mountArgs) mount(ctx context.Context, t module.Target) error {
+	const script = `# mount a file system
+made=
+if [ ! -d "$1" ]; then mkdir -p "$1" || exit; made=yes; fi
+said=$(mount -t "$3" -o "$4" "$2" "$1" 2>&1) && exit
+if [ -n "$made" ]; then rmdir "$1"; fi
+printf '%s' "$said" | tr -s '\n ' ' ' >&2
+exit 1
+`
+	_, err := run(ctx, t, transport.Command{
+		Script: script, Argv: []string{a.Path, a.Source, a.Type, a.optionsNow()}, Mutates: true, Timeout: limit(ctx, 2*settleLimit),
+	})
+	return err
+}
+
+var (
+	escapeField   = strings.NewReplacer(" ", `\040`, "\t", `\011`, `\`, `\134`)
+	unescapeField = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`)
+)
+
+// entry is the first four fields of the line in /etc/fstab.
+func (a mountArgs) entry() []string {
+	options := slices.Clone(a.Options)
+	if !slices.Contains(options, "nofail") {
+		options = append(options, "nofail")
+	}
+	if networkType.MatchString(a.Type) && !slices.Contains(options, "_netdev") {
+		options = append(options, "_netdev")
+	}
+	return []string{escapeField.Replace(a.Source), escapeField.Replace(a.Path), a.Type, strings.Join(options, ",")}
+}
+
+// lists reports whether a line of /etc/fstab is about the path.
+func (a mountArgs) lists(line string) bool {
+	f := strings.Fields(line)
+	return len(f) > 1 && !strings.HasPrefix(f[0], "#") && strings.TrimRight(unescapeField.Replace(f[1]), "/") == a.Path
+}
+
+func (a mountArgs) editTable(lines []string) ([]string, error) {
+	if a.Ensure == "absent" {
+		return keepLine(lines, a.lists, ""), nil
+	}
+	entry, checked := a.entry(), " 0 0"
+	if strings.HasPrefix(a.Type, "ext") {
+		checked = " 0 2"
+	}
+	line := strings.Join(entry, " ") + checked
+	for _, old := range lines {
+		if f := strings.Fields(old); len(f) >= len(entry) && slices.Equal(f[:len(entry)], entry) {
+			line = old
+		}
+	}
+	return keepLine(lines, a.lists, line), nil
+}

@@ -1,0 +1,163 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// mountState is what a host has at a mount point.
+type mountState struct {
+	table        textFile
+	source, kind string            // of what is mounted there; "" if nothing is
+	below        string            // a mount point further down
+	facts        map[string]string // see readMountPoint
+	storages     []config.Section
+}
+
+// readMountPoint prints facts about the path $1 and the source $2. With $3 = absent it asks who uses the mount.
+const readMountPoint = `# inspect a mount point
+echo "real $(readlink -m -- "$1")"
+if ! mountpoint -q "$1"; then
+	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
+elif [ "$3" = absent ]; then
+	echo "users $(fuser -m "$1" 2>/dev/null)"
+else
+	device=$2
+	case $2 in UUID=* | LABEL=* | PARTUUID=* | PARTLABEL=*) device=$(findfs "$2");; esac
+	mounted=$(findmnt -n -o SOURCE -M "$1" | tail -n 1)
+	if [ -f "$device" ]; then device=$(losetup -n -O NAME -j "$device" | head -n 1); fi
+	case $device in /*) if [ "$device" -ef "$1" ] || [ "$device" -ef "${mounted%%\[*}" ]; then echo "same yes"; fi;; esac
+fi
+`
+
+// readStorages fails on a node whose /etc/pve is not mounted: its storages are unknown.
+const readStorages = `# read the storages
+if [ -e /etc/pve/storage.cfg ]; then cat /etc/pve/storage.cfg
+elif [ -d /etc/pve ] && ! mountpoint -q /etc/pve; then echo "/etc/pve is not mounted" >&2; exit 1; fi
+`
+
+func (a mountArgs) reads() []transport.Command {
+	return []transport.Command{
+		textProbe(fstab), {Argv: []string{"cat", "/proc/mounts"}}, {Script: readStorages, Timeout: probeLimit},
+		{Script: readMountPoint, Argv: []string{a.Path, a.Source, a.Ensure}, Timeout: probeLimit},
+	}
+}
+
+func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, error) {
+	reads := a.reads()
+	results, err := lookAll(ctx, t, reads)
+	if err != nil {
+		return mountState{}, fmt.Errorf("inspect %s: %w", a.Path, err)
+	}
+	s := mountState{facts: parseFacts(results[3].Out()), storages: storage.ParseStorages(results[2].Stdout)}
+	for line := range strings.Lines(results[1].Out()) {
+		f := strings.Fields(line)
+		if len(f) < 3 {
+			continue
+		}
+		if at := unescapeField.Replace(f[1]); at == a.Path && f[2] != "autofs" {
+			s.source, s.kind = unescapeField.Replace(f[0]), f[2]
+		} else if strings.HasPrefix(at, a.Path+"/") {
+			s.below = at
+		}
+	}
+	s.table, err = parseText(fstab, results[0])
+	return s, errors.Join(err, results[1].Err(reads[1]), results[2].Err(reads[2]), results[3].Err(reads[3]))
+}
+
+// parseFacts reads lines of a name and a value.
+func parseFacts(out string) map[string]string {
+	facts := map[string]string{}
+	for line := range strings.Lines(out) {
+		name, value, _ := strings.Cut(line, " ")
+		facts[name] = strings.TrimSpace(value)
+	}
+	return facts
+}
+
+func (a mountArgs) refuse(s mountState) *module.Refusal {
+	r, verb := a.refuseMount(s), "mount "
+	if a.Ensure == "absent" {
+		r, verb = a.refuseUnmount(s), "unmount "
+	}
+	if s.facts["real"] != a.Path {
+		r = &module.Refusal{Saw: "it leads through a symbolic link to " + s.facts["real"], Fix: "write that path"}
+	}
+	if r != nil {
+		r.Gate = verb + a.Path
+	}
+	return r
+}
+
+// storagePath is where a storage keeps its files; "" if it has none.
+func storagePath(s config.Section) string {
+	if p := cmp.Or(s.Values["path"], s.Values["mountpoint"]); p != "" {
+		return path.Clean(p)
+	}
+	if mountsItself(s) {
+		return "/mnt/pve/" + s.ID
+	}
+	return ""
+}
+
+func mountsItself(s config.Section) bool {
+	return slices.Contains([]string{"nfs", "cifs", "cephfs", "glusterfs"}, s.Type)
+}
+
+func (a mountArgs) refuseMount(s mountState) *module.Refusal {
+	for _, one := range s.storages {
+		if mountsItself(one) && storagePath(one) == a.Path {
+			return &module.Refusal{Saw: "Proxmox VE mounts the storage " + one.ID + " there", Fix: "choose another path"}
+		}
+	}
+	switch {
+	case s.source == "" && s.facts["holds"] != "":
+		return &module.Refusal{
+			Saw: "the mount would hide " + s.facts["holds"], Want: "an empty directory", Fix: "move the files away, or choose another path",
+		}
+	case s.source != "" && !a.isMounted(s):
+		return &module.Refusal{Saw: s.source + " is mounted there", Want: a.Source, Fix: "unmount it first, or choose another path"}
+	}
+	return nil
+}
+
+// isMounted reports whether what is mounted is the task's source. The kernel does not keep the source of some types as written.
+func (a mountArgs) isMounted(s mountState) bool {
+	if a.Type == "ceph" || a.Type == "tmpfs" || strings.HasPrefix(a.Type, "fuse") {
+		return s.kind == a.Type
+	}
+	return s.facts["same"] != "" || strings.TrimRight(s.source, "/") == strings.TrimRight(a.Source, "/")
+}
+
+func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
+	listed := slices.ContainsFunc(strings.Split(s.table.text, "\n"), a.lists)
+	if s.source == "" && !listed {
+		return nil
+	}
+	for _, one := range s.storages {
+		if strings.HasPrefix(storagePath(one)+"/", a.Path+"/") {
+			return &module.Refusal{Saw: "the storage " + one.ID + " keeps its files there", Fix: "remove the storage in an earlier run"}
+		}
+	}
+	switch {
+	case s.source == "":
+		return nil
+	case !listed:
+		return &module.Refusal{Saw: "it is not in /etc/fstab, so something else has mounted it", Fix: "unmount it where it was mounted"}
+	case s.below != "":
+		return &module.Refusal{Saw: s.below + " is mounted below it", Fix: "unmount that in an earlier run"}
+	case s.facts["users"] != "":
+		return &module.Refusal{Saw: "it is in use by the processes " + words(s.facts["users"]), Fix: "stop them first"}
+	}
+	return nil
+}

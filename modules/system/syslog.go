@@ -1,0 +1,111 @@
+package system
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+)
+
+//go:embed syslog.md
+var syslogDoc string
+
+const syslogFile = "/etc/rsyslog.d/90-pxrun.conf"
+
+type syslogArgs struct {
+	Server   string `hcl:"server,optional" doc:"The address or name of the syslog server." example:"192.0.2.50"`
+	Port     int    `hcl:"port,optional" doc:"Its port." default:"514" min:"1" max:"65535"`
+	Protocol string `hcl:"protocol,optional" doc:"How messages are sent." default:"udp" oneof:"udp tcp"`
+	Severity string `hcl:"severity,optional" doc:"The lowest severity that is sent." default:"info" oneof:"debug info notice warning err crit alert emerg"`
+	Ensure   string `hcl:"ensure,optional" doc:"Whether messages are forwarded." default:"present" oneof:"present absent"`
+}
+
+var serverName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+
+// Validate checks what the tags can't say.
+func (a syslogArgs) Validate() error {
+	address, err := netip.ParseAddr(a.Server)
+	if err == nil && address.Zone() == "" || serverName.MatchString(a.Server) || a.Server == "" && a.Ensure == "absent" {
+		return nil
+	}
+	return schema.At("server", errors.New("give an address or a name, without a port"))
+}
+
+func rsyslogPackage() apt.Request {
+	return apt.Request{Names: []string{"rsyslog"}, State: apt.Present, UpdateCache: true}
+}
+
+func rsyslogService() serviceArgs {
+	return serviceArgs{Name: "rsyslog", State: "started", Enabled: new(true)}
+}
+
+func newSyslog() module.Module {
+	return module.Define(module.Spec{
+		Name: "syslog", Summary: "Forward a host's log to a syslog server", Doc: syslogDoc, ExplicitFacts: true,
+	}, module.Funcs[syslogArgs, struct{}]{
+		Probes: func(t module.Target, a syslogArgs) []module.Probe {
+			if a.Ensure == "absent" {
+				return probesOf(t, textProbe(syslogFile), rsyslogService().show())
+			}
+			return probesOf(t, textProbe(syslogFile), rsyslogService().show(), rsyslogPackage().Probe())
+		},
+		Plan: planSyslog,
+	})
+}
+
+// config has a queue of its own that drops messages when it is full, so that a dead server never blocks logging.
+func (a syslogArgs) config(string) (string, error) {
+	if a.Ensure == "absent" {
+		return "", nil
+	}
+	return fmt.Sprintf(`# Written by pxrun.
+*.%s action(type="omfwd" target=%q port="%d" protocol=%q
+  action.resumeRetryCount="-1" queue.type="LinkedList" queue.size="10000" queue.timeoutEnqueue="0")
+`, a.Severity, a.Server, a.Port, a.Protocol), nil
+}
+
+func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Change, error) {
+	have, err := readText(ctx, t, syslogFile, textProbe(syslogFile))
+	if err != nil {
+		return nil, err
+	}
+	host, service := t.Host().Name, rsyslogService()
+	unit, _, err := readUnit(ctx, t, service)
+	if err != nil {
+		return nil, err
+	}
+	e := edit{path: syslogFile, summary: "stop forwarding the log", change: a.config, own: true, validate: `rsyslogd -N1 -f "$1"`}
+	if a.Ensure == "absent" {
+		if unit.active == "active" {
+			e.after = []string{"systemctl", "restart", service.unit()}
+		}
+		return e.plan(t, have)
+	}
+	changes, err := apt.Plan(ctx, t, host, rsyslogPackage())
+	if err != nil {
+		return nil, err
+	}
+	if len(changes) > 0 {
+		unit = unitState{active: "inactive", file: "enabled"}
+	}
+	// It is stopped before the write, so that an interrupted run cannot leave it running with the old file unnoticed.
+	// Each message would start it again through the socket.
+	e.summary, e.before = "stop rsyslog and configure forwarding", []string{"sh", "-c", stopRsyslog}
+	written, err := e.plan(t, have)
+	if err != nil {
+		return nil, err
+	}
+	if len(written) > 0 {
+		unit.active = "inactive"
+	}
+	started, err := service.decide(host, unit)
+	return append(append(changes, written...), started...), err
+}
+
+const stopRsyslog = "systemctl stop syslog.socket 2>/dev/null; systemctl stop rsyslog.service"
