@@ -46,7 +46,7 @@ func backends(doc *runbooks.Document) []storage.Backend {
 		if problems.HasErrors() {
 			continue
 		}
-		for _, task := range storageTasks(rb.Steps) {
+		for _, task := range tasksOf("storage", rb.Steps) {
 			for _, scope := range scopesOf(task) {
 				args, unknown, problems := task.Args(scope)
 				if problems.HasErrors() || unknown != nil {
@@ -67,18 +67,18 @@ func backends(doc *runbooks.Document) []storage.Backend {
 	return out
 }
 
-func storageTasks(steps []engine.Step) []*engine.Task {
+func tasksOf(module string, steps []engine.Step) []*engine.Task {
 	var out []*engine.Task
 	for _, step := range steps {
 		switch s := step.(type) {
 		case *engine.Task:
-			if s.Module != nil && s.Module.Spec().Name == "storage" {
+			if s.Module != nil && s.Module.Spec().Name == module {
 				out = append(out, s)
 			}
 		case *engine.Parallel:
-			out = append(out, storageTasks(s.Steps)...)
+			out = append(out, tasksOf(module, s.Steps)...)
 		case *engine.Rolling:
-			out = append(out, storageTasks(s.Steps)...)
+			out = append(out, tasksOf(module, s.Steps)...)
 		}
 	}
 	return out

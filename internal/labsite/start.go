@@ -31,12 +31,12 @@ type Options struct {
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
 func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	return start(ctx, "inventory", siteSpec(doc, o))
+	return start(ctx, "inventory", siteSpec(doc, o, true))
 }
 
 // Formed starts a lab in which one cluster of the site is in service.
 func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s Setup, o Options) (*lab.Lab, error) {
-	g, err := grow(siteSpec(doc, o), doc.Site, c, s, o.Release)
+	g, err := grow(siteSpec(doc, o, false), doc.Site, c, s, o.Release)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 
 // Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
 func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	spec, clusters, err := sampleSpec(siteSpec(doc, o), doc.Site, o)
+	spec, clusters, err := sampleSpec(siteSpec(doc, o, false), doc.Site, o)
 	if err != nil {
 		return nil, err
 	}
@@ -78,10 +78,11 @@ func Copy(
 	return made, c.notes, nil
 }
 
-// siteSpec describes the hosts of a site, with what its storage tasks need.
-func siteSpec(doc *runbooks.Document, o Options) lab.Spec {
+// siteSpec describes the hosts of a site, with what its storage and network tasks need.
+func siteSpec(doc *runbooks.Document, o Options, fresh bool) lab.Spec {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
+	addNICs(&spec, doc, fresh)
 	for i := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates
 	}
