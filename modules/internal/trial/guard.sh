@@ -45,7 +45,7 @@ are_new() { each same new; }
 
 writable() { touch "$ballot.$node" && rm -f "$ballot.$node"; }
 uses_ha() { [ -e /etc/pve/ha/resources.cfg ]; }
-count() { corosync-quorumtool -s | sed -n 's/^Total votes: *\([0-9]*\).*/\1/p' >votes; }
+count() { corosync-quorumtool -s 2>/dev/null | sed -n 's/^Total votes: *\([0-9]*\).*/\1/p' >votes; }
 # well: the cluster has all the votes that it had, and /etc/pve takes writes, which is what HA needs.
 well() {
 	[ -n "$had" ] || return 0
@@ -138,6 +138,7 @@ finish_shared() {
 		end kept
 	fi
 	because "another node began the revert"
+	[ -z "$first" ] || [ -e written ] || [ -n "$rescued" ] || end refused
 	if restore; then end reverted; else end failed; fi
 }
 

@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc/iter"
 )
 
 // A connection that the change has cut gives no error, only silence.
 const (
-	answerTime = 4 * time.Second
+	answerTime = 3 * time.Second
 	loginTime  = 10 * time.Second
 )
 
@@ -30,20 +33,34 @@ type node struct {
 	status  Status         // as last heard
 }
 
-// login replaces the node's new connection. An empty address is the one before the change.
-func (n *node) login(ctx context.Context, address string) error {
+// login replaces the node's new connection by one to whichever address answers first. An empty address is the one before
+// the change.
+func (n *node) login(ctx context.Context, addresses ...string) error {
 	n.hangUp()
 	ctx, cancel := context.WithTimeout(ctx, loginTime)
 	defer cancel()
-	conn, err := n.dials.DialAnew(ctx, n.name, address)
+	var first sync.Mutex
+	errs := iter.Mapper[string, error]{MaxGoroutines: len(addresses)}.Map(addresses, func(address *string) error {
+		conn, err := n.dials.DialAnew(ctx, n.name, *address)
+		if err != nil {
+			return err
+		}
+		first.Lock()
+		defer first.Unlock()
+		if n.fresh != nil {
+			return conn.Close()
+		}
+		n.fresh, n.at = conn, *address
+		cancel()
+		return nil
+	})
 	switch {
-	case err == nil:
-		n.fresh, n.at = conn, address
+	case n.fresh != nil:
 		return nil
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s does not answer a new SSH connection", n.name)
 	}
-	return fmt.Errorf("no new SSH connection: %w", err)
+	return fmt.Errorf("no new SSH connection: %w", errs[0])
 }
 
 func (n *node) hangUp() {
@@ -58,7 +75,9 @@ func (n *node) send(ctx context.Context, c transport.Command) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	conn := n.fresh
-	if conn == nil {
+	if conn != nil { // closing is quicker than ending a command on a connection that hangs
+		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	} else {
 		var err error
 		if conn, err = n.t.Conn(ctx, n.name); err != nil {
 			return nil, err
@@ -73,16 +92,14 @@ func (n *node) send(ctx context.Context, c transport.Command) ([]byte, error) {
 
 // look reads the guard's status in any way that works, and logs in again if need be. It proves nothing about the change.
 func (n *node) look(ctx context.Context, id string) error {
-	addresses := []string{""}
-	if n.moved != "" {
-		addresses = []string{n.moved, ""}
+	if n.fresh == nil && n.moved != "" { // the run's own connection is about to hang
+		if err := n.login(ctx, n.moved, ""); err != nil {
+			return err
+		}
 	}
 	out, err := n.send(ctx, verb(id, "status"))
-	for _, address := range addresses {
-		if _, ran := errors.AsType[*transport.ExitError](err); err == nil || ran {
-			break
-		}
-		if err = n.login(ctx, address); err == nil {
+	if _, ran := errors.AsType[*transport.ExitError](err); err != nil && !ran {
+		if err = n.login(ctx, slices.Compact([]string{n.moved, ""})...); err == nil {
 			out, err = n.send(ctx, verb(id, "status"))
 		}
 	}
