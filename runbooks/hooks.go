@@ -89,12 +89,15 @@ func (bu *builder) hooksDone() {
 	}
 }
 
-// warnOfSkippedHooks tells a site that guards its rolling upgrades with hooks that its major upgrade or maintenance has none.
+// drainingRunbooks take nodes out of service as the rolling upgrade does.
+var drainingRunbooks = []string{"major_upgrade", "maintenance", "rolling_reboot"}
+
+// warnOfSkippedHooks tells a site that guards its rolling upgrades with hooks that another such runbook has none.
 func (bu *builder) warnOfSkippedHooks() {
 	first := func(runbook string) int {
 		return slices.IndexFunc(bu.l.decls.hooks, func(b *hcl.Block) bool { return b.Labels[0] == runbook })
 	}
-	if i := first("rolling_upgrade"); i >= 0 && (bu.hooksOf == "major_upgrade" || bu.hooksOf == "maintenance") && first(bu.hooksOf) < 0 {
+	if i := first("rolling_upgrade"); i >= 0 && slices.Contains(drainingRunbooks, bu.hooksOf) && first(bu.hooksOf) < 0 {
 		b := bu.l.decls.hooks[i]
 		bu.l.report(diag.Warning("Hooks of another runbook", fmt.Sprintf(`The hooks of "rolling_upgrade" do not run in %[1]q, which has none. Declare those that it needs as hook %[1]q.`, bu.hooksOf), b.LabelRanges[0]))
 	}

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +21,11 @@ func upkeepHead(r health.Report) []string {
 	}
 	t := u.Totals()
 	var due []string
+	pinned := map[string][]string{}
 	for _, n := range u.Nodes {
+		if n.Pin != "" {
+			pinned[n.Pin] = append(pinned[n.Pin], n.Node)
+		}
 		if n.Reboot != nil && n.Reboot.Due {
 			due = append(due, n.Node)
 		}
@@ -30,6 +35,9 @@ func upkeepHead(r health.Report) []string {
 		reboots += " (" + hostList(due, 5) + ")"
 	}
 	lines := []string{"Updates: " + updateTotals(t), "Reboots due: " + reboots}
+	for _, kernel := range slices.Sorted(maps.Keys(pinned)) {
+		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+hostList(pinned[kernel], 5)+")")
+	}
 	if b := u.Backups; b.Error != "" {
 		lines = append(lines, "Backups: unknown, "+Clean(b.Error))
 	} else if r.Guests.Total > 0 {

@@ -27,6 +27,8 @@ type Loader struct {
 	hang  string
 	sound string
 	late  bool
+	// arguments are those in the menu, as of the last update-grub or refresh.
+	arguments string
 }
 
 // Files of proxmox-boot-tool.
@@ -40,7 +42,7 @@ const (
 // InstallLoader gives a node its boot loader: GRUB on the root file system, or with esp on an EFI system partition, where
 // nothing counts before a refresh.
 func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
-	l := &Loader{m: m}
+	l := &Loader{m: m, arguments: defaultArguments}
 	err := m.FS.MkdirAll("/etc/kernel", 0o755)
 	if esp {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))
@@ -183,7 +185,7 @@ func (l *Loader) refresh() {
 }
 
 // program is proxmox-boot-tool.
-func (l *Loader) program(_ context.Context, p *machine.Proc) int {
+func (l *Loader) program(ctx context.Context, p *machine.Proc) int {
 	args := p.Argv[1:]
 	at := func(i int) string {
 		if i < len(args) {
@@ -193,7 +195,7 @@ func (l *Loader) program(_ context.Context, p *machine.Proc) int {
 	}
 	switch at(0) {
 	case "refresh":
-		return l.refreshCommand(p)
+		return l.refreshCommand(ctx, p)
 	case "status":
 		return l.status(p)
 	case "kernel", "kernels":
@@ -203,7 +205,7 @@ func (l *Loader) program(_ context.Context, p *machine.Proc) int {
 	return 1
 }
 
-func (l *Loader) refreshCommand(p *machine.Proc) int {
+func (l *Loader) refreshCommand(ctx context.Context, p *machine.Proc) int {
 	fmt.Fprintln(p.Stdout, "Running hook script 'proxmox-auto-removal'..")
 	fmt.Fprintln(p.Stdout, "Running hook script 'zz-proxmox-boot'..")
 	if !l.esp() {
@@ -215,7 +217,7 @@ func (l *Loader) refreshCommand(p *machine.Proc) int {
 		fmt.Fprintln(p.Stderr, "\tCopying kernel "+k)
 	}
 	l.refresh()
-	return 0
+	return l.readArguments(ctx, p)
 }
 
 func (l *Loader) status(p *machine.Proc) int {

@@ -97,7 +97,7 @@ func (s *Startup) grubInstall(_ context.Context, p *machine.Proc) int {
 func (s *Startup) writeMenu() error {
 	var b strings.Builder
 	for _, k := range slices.Backward(s.loader.listed()) {
-		fmt.Fprintf(&b, "menuentry 'Proxmox VE, with Linux %s' {\n\tlinux\t/boot/vmlinuz-%[1]s root=/dev/mapper/pve-root ro quiet\n", k)
+		fmt.Fprintf(&b, "menuentry 'Proxmox VE, with Linux %s' {\n\tlinux\t%s\n", k, s.loader.commandLine(k))
 		if s.loader.exists("/boot/initrd.img-" + k) {
 			fmt.Fprintf(&b, "\tinitrd\t/boot/initrd.img-%s\n", k)
 		}
@@ -106,7 +106,12 @@ func (s *Startup) writeMenu() error {
 	return s.write("/boot/grub/grub.cfg", b.String())
 }
 
-func (s *Startup) updateGrub(_ context.Context, p *machine.Proc) int {
+func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {
+	if !s.loader.esp() { // the menu on an ESP needs a refresh
+		if code := s.loader.readArguments(ctx, p); code != 0 {
+			return code
+		}
+	}
 	s.loader.updateGrub(p)
 	return exit(p, s.writeMenu())
 }

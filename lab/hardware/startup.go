@@ -30,6 +30,7 @@ type Startup struct {
 	cards          []string // present names, by slot
 	drivers        []string // DKMS modules
 	running        config   // of the network
+	earlyConfig    string   // the copy of modprobe.d in the initramfs
 
 	around   Surroundings
 	cables   []map[int][]netip.Prefix // by slot, as NIC.Networks
@@ -53,12 +54,12 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 	} {
 		m.Register(name, program)
 	}
-	return s, errors.Join(s.installGrub(ctx), s.installCards())
+	return s, errors.Join(s.installGrub(ctx), s.installCards(), s.installKernel())
 }
 
 // Boot starts a kernel. An error is why the node never answers, as its console would show it.
 func (s *Startup) Boot(kernel string) error {
-	if err := errors.Join(s.startLoader(), s.mountAll(), s.commitNetwork()); err != nil {
+	if err := errors.Join(s.startLoader(), s.startKernel(kernel), s.mountAll(), s.commitNetwork()); err != nil {
 		return err
 	}
 	unit, _ := s.m.Unit("networking.service")
@@ -160,6 +161,10 @@ func (s *Startup) updateInitramfs(_ context.Context, p *machine.Proc) int {
 	} else if args[i+1] != "all" {
 		kernels = args[i+1 : i+2]
 	}
+	config := s.readAll("/etc/modprobe.d")
+	s.mu.Lock()
+	s.earlyConfig = config
+	s.mu.Unlock()
 	var err error
 	for _, k := range kernels {
 		p.Println("update-initramfs: Generating /boot/initrd.img-" + k)

@@ -26,7 +26,7 @@ import (
 )
 
 // All returns the modules of this family.
-func All() []module.Module { return []module.Module{nodeOptions()} }
+func All() []module.Module { return []module.Module{nodeOptions(), kernelSettings()} }
 
 //go:embed node_options.md
 var nodeOptionsDoc string

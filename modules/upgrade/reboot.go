@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -202,12 +203,17 @@ func withHost(host string, err error) error {
 	return err
 }
 
-// coming is why the packages of a host are going to be others than now; "" if they are not.
+const comingSettings = "an earlier task changes kernel settings"
+
+// coming is why the packages or kernel settings of a host are going to be others than now; "" if they are not.
 func coming(t module.Target, host string) string {
 	for _, p := range t.Planned() {
 		if installsPackages(p) && p.Host == host {
 			return "an earlier task installs packages; whether they require a restart is decided afterwards"
 		}
+	}
+	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return changesKernel(p) && p.Host == host }) {
+		return comingSettings
 	}
 	return ""
 }
@@ -259,6 +265,9 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 			Look: "journalctl -b -1 -e; proxmox-boot-tool kernel list", Fix: "find out why it did not boot; then remove the pin with pxrun release, so that the next boot uses the newest kernel",
 		}
 	}
+	if args.Decided[missedSettings] != "" {
+		s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), missed)
+	}
 	needed, reasons := s.Reboot(args.Mode)
 	restarted := s.sent != nil && run != "" && s.sent.Run == run && s.sent.BootID != s.BootID
 	switch {
@@ -267,6 +276,8 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 			Saw:  fmt.Sprintf("this run has restarted it, and it came back on kernel %s instead of %s", s.Running, s.sent.Expect),
 			Want: "kernel " + s.sent.Expect, Look: "uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status", Fix: bootLoaderHelp,
 		}
+	case restarted && slices.ContainsFunc(s.Settings, missed):
+		return decision{}, refuseMissed(s)
 	case restarted && args.Mode == packages.RebootAlways:
 		needed = len(s.Reasons()) > 0
 	}
@@ -309,6 +320,9 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		}
 		if d.predicted != "" {
 			c.Summary, c.Before, c.After = "restart "+host+" if the installed packages require it", nil, nil
+			if d.predicted == comingSettings {
+				c.Summary = "restart " + host + " for its new kernel settings"
+			}
 			if len(d.reasons) > 0 {
 				c.Summary = "restart " + host + ": " + strings.Join(d.reasons, "; ")
 			}

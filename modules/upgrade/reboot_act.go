@@ -24,7 +24,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() {
+	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.newSettingsSince() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
 	}
 	o := gateOptionsOf(ctx, t, host, args)

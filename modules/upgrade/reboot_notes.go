@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -36,7 +37,7 @@ type pinNote struct {
 const (
 	notesDir = "/var/lib/pxrun"
 	sentFile = pve.RestartNote
-	pinsFile = notesDir + "/kernel-pin"
+	pinsFile = kernel.FallbackNote
 )
 
 // notesProbe prints both notes, each under its own heading.

@@ -32,3 +32,24 @@ func withShared(text []byte) []byte {
 		return out
 	})
 }
+
+// stepsLine is a line such as `steps_without "rolling_upgrade" "upgrade" {}`. Source replaces it with the steps of the named
+// runbook, less the tasks of those modules.
+var stepsLine = regexp.MustCompile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
+
+func withSteps(text []byte) []byte {
+	return stepsLine.ReplaceAllFunc(text, func(line []byte) []byte {
+		labels := stepsLine.FindSubmatch(line)
+		origin, err := files.ReadFile(string(labels[1]) + ".hcl")
+		first := bytes.Index(origin, []byte("\n  task "))
+		if err != nil || first < 0 {
+			return line
+		}
+		steps := bytes.TrimSuffix(origin[first+1:], []byte("}\n"))
+		modules := strings.ReplaceAll(string(labels[2]), " ", "|")
+		for _, indent := range []string{"  ", "    "} {
+			steps = regexp.MustCompile(`(?ms)^`+indent+`task "(`+modules+`)" .*?^`+indent+`\}\n\n?`).ReplaceAll(steps, nil)
+		}
+		return steps
+	})
+}

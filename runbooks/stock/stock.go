@@ -28,7 +28,7 @@ func Names() []string {
 // Source is the text of a built-in runbook.
 func Source(name string) ([]byte, bool) {
 	text, err := files.ReadFile(name + ".hcl")
-	return withShared(text), err == nil
+	return withSteps(withShared(text)), err == nil
 }
 
 var description = regexp.MustCompile(`(?m)^  description = "([^"]*)"$`)

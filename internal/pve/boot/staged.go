@@ -70,6 +70,10 @@ func (n network) sdn(commits bool) (f findings) {
 
 // proveSystem finds what would stop the boot, or lock pxrun out after it.
 func (s State) proveSystem() (f findings) {
+	if s.SettingsUnfinished {
+		f.add(major.Decision, "boot:unfinished", "a change of the kernel settings has not reached the boot loader or the initramfs",
+			"apply the kernel task again")
+	}
 	for _, entry := range s.system["absent"] {
 		at, device, _ := strings.Cut(entry, " ")
 		f.add(major.Decision, "fstab:"+at,

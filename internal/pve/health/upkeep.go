@@ -31,6 +31,8 @@ type NodeUpkeep struct {
 	Node    string   `json:"node"`
 	Updates *Updates `json:"updates"`
 	Reboot  *Reboot  `json:"reboot"`
+	// Pin is the kernel that every boot uses; "" if none is pinned.
+	Pin string `json:"pin,omitempty"`
 }
 
 // Reboot is the decision that an upgrade would make, without needrestart.
@@ -59,7 +61,8 @@ func judgeUpkeep(s Snapshot, cache UpdateCache) *Upkeep {
 	u := &Upkeep{}
 	for _, n := range s.Nodes {
 		u.subscription(n) // the updates depend on it
-		u.Nodes = append(u.Nodes, NodeUpkeep{Node: n.Host, Updates: u.updates(n, cache), Reboot: u.reboot(n)})
+		kernels, err := packages.ParseBoot(n.answers)
+		u.Nodes = append(u.Nodes, NodeUpkeep{Node: n.Host, Updates: u.updates(n, cache), Reboot: u.reboot(n, kernels, err), Pin: kernels.Pin})
 		u.certificates(n)
 	}
 	if s.shared >= 0 {
@@ -84,8 +87,7 @@ func (u *Upkeep) unreadable(n Node, check, what string, err error, look string) 
 	}
 }
 
-func (u *Upkeep) reboot(n Node) *Reboot {
-	kernels, err := packages.ParseBoot(n.answers)
+func (u *Upkeep) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 	if err == nil {
 		u.nextBoot(n, kernels)
 	}
@@ -99,6 +101,8 @@ func (u *Upkeep) reboot(n Node) *Reboot {
 	due, reasons := kernels.Reboot(packages.RebootAuto)
 	if half := n.unfinished(); half.String() != "" {
 		u.warn(n.Host, "packages", half.String(), major.UnfinishedLook, half.Remedy())
+	} else if slices.ContainsFunc(reasons, func(r packages.Reason) bool { return r.Code == "settings" }) {
+		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", "pxrun apply rolling_reboot")
 	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", upgradeRemedy)
 	}

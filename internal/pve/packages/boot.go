@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -22,6 +23,10 @@ type Boot struct {
 	OneShotPin, Pin string
 	// BootID is that of the running system.
 	BootID string
+	// Settings are the boot arguments and settings of modules that pxrun has changed, and that are not in effect.
+	// SettingsUnfinished says that such a change has not reached the boot loader or the initramfs.
+	Settings           []kernel.Difference
+	SettingsUnfinished bool
 	// Since are packages, of those that matter only at the next start, that were installed after the last one.
 	Since []string
 	// Stale are daemons that still use libraries which have been replaced.
@@ -65,6 +70,7 @@ func BootReads() []frame.Read {
 		{Name: "boot_since", Seconds: 5, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c 'for n in ` + strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true'`},
 		{Name: "boot_flag", Seconds: 5, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
+		kernel.NotedRead(),
 		{Name: "boot_needrestart", Seconds: 60, Command: `sh -c 'if command -v needrestart >/dev/null; then exec needrestart -b -r l; fi'`},
 	}
 }
@@ -118,7 +124,9 @@ func ParseBoot(frames map[string]frame.Answer) (Boot, error) {
 	if a := frames["boot_needrestart"]; a.RC == 0 {
 		b.Needrestart = ParseNeedrestart(string(a.Text))
 	}
-	return b, nil
+	settings, err := kernel.Parse(frames[kernel.NotedRead().Name])
+	b.Settings, b.SettingsUnfinished = settings.Differences(), settings.Unfinished()
+	return b, err
 }
 
 // kernelsOf reads the versions from a list of files with one beginning: the kernels of Proxmox if there are any, else all.

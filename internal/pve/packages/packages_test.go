@@ -227,10 +227,10 @@ func answers(change map[string]frame.Answer) map[string]frame.Answer {
 		"df": ok("at /\n/dev/x 9 1 8 1% /\n"), "busy": ok("  812 unattended-upgr /usr/bin/python3 /usr/bin/unattended-upgrade\n"), "unattended": ok("APT::Periodic::Unattended-Upgrade \"1\";\ninstalled\n"),
 		"offered": ok("/etc/issue.dpkg-dist\n"), "jobs": ok("pxrun-0123456789ab run1 running -1 0 upgrade\n"),
 		"boot_kernel": ok("6.17.2-1-pve\n11111111-2222-4333-8444-555555555555\n"), "boot_pins": ok("proxmox-boot-pin 6.17.2-1-pve\nnext-boot-pin 6.17.4-1-pve\n"),
-		"boot_files": ok("/boot/initrd.img-6.17.2-1-pve\n/boot/vmlinuz-6.17.10-1-pve\n/boot/vmlinuz-6.17.2-1-pve\n/boot/vmlinuz-6.12.0-amd64\n"),
-		"boot_since": ok("btime 1000\n1001 /var/lib/dpkg/info/intel-microcode.list\n999 /var/lib/dpkg/info/amd64-microcode.list\n"),
-		"boot_maps":  ok("corosync /usr/lib/x86_64-linux-gnu/libc.so.6\ncorosync /usr/lib/x86_64-linux-gnu/libc.so.6\npmxcfs /usr/lib/x86_64-linux-gnu/libqb.so.100\n"),
-		"boot_flag":  ok("required\nlinux-base\nlinux-base\n"), "boot_needrestart": ok("NEEDRESTART-VER: 3.6\nNEEDRESTART-KSTA: 3\nNEEDRESTART-UCSTA: 1\nNEEDRESTART-SVC: cron.service\n"),
+		"boot_files":    ok("/boot/initrd.img-6.17.2-1-pve\n/boot/vmlinuz-6.17.10-1-pve\n/boot/vmlinuz-6.17.2-1-pve\n/boot/vmlinuz-6.12.0-amd64\n"),
+		"boot_since":    ok("btime 1000\n1001 /var/lib/dpkg/info/intel-microcode.list\n999 /var/lib/dpkg/info/amd64-microcode.list\n"),
+		"boot_maps":     ok("corosync /usr/lib/x86_64-linux-gnu/libc.so.6\ncorosync /usr/lib/x86_64-linux-gnu/libc.so.6\npmxcfs /usr/lib/x86_64-linux-gnu/libqb.so.100\n"),
+		"boot_settings": ok(""), "boot_flag": ok("required\nlinux-base\nlinux-base\n"), "boot_needrestart": ok("NEEDRESTART-VER: 3.6\nNEEDRESTART-KSTA: 3\nNEEDRESTART-UCSTA: 1\nNEEDRESTART-SVC: cron.service\n"),
 	}
 	for k, v := range change {
 		frames[k] = v

@@ -15,7 +15,7 @@ const (
 
 // Reason is why a host should be restarted.
 type Reason struct {
-	// Code is kernel, microcode or libraries; flag for what others say, which alone decides nothing.
+	// Code is kernel, settings, microcode or libraries; flag for what others say, which alone decides nothing.
 	Code string `json:"code"`
 	Text string `json:"text"`
 }
@@ -26,6 +26,15 @@ func (b Boot) Reasons() []Reason {
 	add := func(code, format string, args ...any) { out = append(out, Reason{code, fmt.Sprintf(format, args...)}) }
 	if next := b.Next(); next != "" && next != b.Running {
 		add("kernel", "it runs kernel %s, and the next start takes %s%s", b.Running, next, b.because())
+	}
+	var due []string
+	for _, d := range b.Settings {
+		if !d.AtOnce {
+			due = append(due, d.Setting.String())
+		}
+	}
+	if len(due) > 0 {
+		add("settings", "kernel settings are not in effect: %s", strings.Join(due, ", "))
 	}
 	switch {
 	case len(b.Since) > 0:

@@ -1,0 +1,116 @@
+package kernel
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// These characters mean nothing to the shell within quotes, to GRUB or to modprobe.
+var (
+	plainArgument = regexp.MustCompile(`^\w[\w.-]*(=[\w.,:=/@+%!^~*-]*)?$`)
+	plainValue    = regexp.MustCompile(`^[\w.,:;=/@+%!^~*-]*$`)
+	plainName     = regexp.MustCompile(`^\w+$`)
+	plainOption   = regexp.MustCompile(`^\w+\.\w[\w.]*$`)
+)
+
+// Check reports whether a setting can be declared with a value.
+func (k Setting) Check(value string) error {
+	switch {
+	case k.Kind == Argument && slices.Contains(protected, k.Name):
+		return fmt.Errorf("%q starts the root file system, and pxrun leaves it alone", cmp.Or(value, k.Name))
+	case k.Kind == Argument:
+		for a := range strings.SplitSeq(cmp.Or(value, k.Name), " ") {
+			if !plainArgument.MatchString(a) || ArgumentOf(a) != k {
+				return fmt.Errorf("%q is not one boot argument: write KEY or KEY=VALUE, without spaces, quotes, $ or ;", cmp.Or(value, k.Name))
+			}
+		}
+	case k.Kind == Option && !plainOption.MatchString(k.Name):
+		return fmt.Errorf("%q is not the name of a module and one of its parameters", k.Name)
+	case (k.Kind == Load || k.Kind == Blacklist) && !plainName.MatchString(k.Name):
+		return fmt.Errorf("%q is not the name of a module", k.Name)
+	case !plainValue.MatchString(value):
+		return fmt.Errorf("%s: %q must be one word without quotes", k, value)
+	}
+	return nil
+}
+
+// Refusal is why a node's settings cannot be changed.
+type Refusal struct{ Saw, Fix string }
+
+// readable refuses a node on which some settings cannot even be compared.
+func (s State) readable(want Values) *Refusal {
+	switch arguments := slices.ContainsFunc(want.Sorted(), func(k Setting) bool { return k.Kind == Argument }); {
+	case !arguments || s.argumentsKnown():
+		return nil
+	case s.loader() == grub:
+		return &Refusal{"the shell cannot evaluate /etc/default/grub or a file in grub.d", "correct them until update-grub succeeds"}
+	case s.loader() == systemdBoot:
+		return &Refusal{"the first line of " + cmdlineFile + " has no root=", "copy /proc/cmdline into it, without initrd=…"}
+	}
+	return &otherLoader
+}
+
+var otherLoader = Refusal{
+	"the node was started neither by its own GRUB nor by systemd-boot through proxmox-boot-tool",
+	"configure its boot loader by hand, and leave this node out of the task",
+}
+
+// refuse judges a value that is to be set. after is all that will be configured.
+func (s State) refuse(k Setting, after Values) *Refusal {
+	switch name := k.Module(); {
+	case k.Kind == Pin:
+		return s.refusePin(after[k])
+	case k.Kind == Argument || after[k] == "":
+	case k.Kind != Load && s.builtIn(name):
+		return &Refusal{name + " is built into the kernel, so modprobe.d has no effect on it", "use a boot argument: " + name + ".PARAMETER=VALUE"}
+	case k.Kind == Blacklist && s.drives(name) != "":
+		return &Refusal{name + " drives the connected NIC " + s.drives(name), "take it out of blacklist, or take that NIC down first"}
+	case k.Kind != Blacklist && !s.loaded(name) && !slices.Contains(s.facts["module"], name):
+		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo tells an alias's module"}
+	case k == ARCMax || k == ARCMin:
+		return s.refuseARC(after)
+	}
+	return nil
+}
+
+func (s State) refusePin(version string) *Refusal {
+	switch {
+	case s.loader() == unknownLoader:
+		return &otherLoader
+	case s.has("once"):
+		return &Refusal{
+			"a kernel is pinned for one boot, or a reboot with fallback_kernel has not ended",
+			"finish that run with pxrun resume or pxrun release; or run proxmox-boot-tool kernel unpin --next-boot",
+		}
+	case version != "" && !slices.Contains(s.facts["kernel"], version):
+		return &Refusal{
+			"kernel " + version + " is not installed with its initramfs",
+			"install it first, or pin one of " + strings.Join(s.facts["kernel"], ", "),
+		}
+	}
+	return nil
+}
+
+// refuseARC finds the limits that ZFS would silently ignore.
+func (s State) refuseARC(after Values) *Refusal {
+	const mib, leastMin, leastMax = 1 << 20, 32 << 20, 64 << 20
+	most, least := number(after[ARCMax]), number(after[ARCMin])
+	if least == 0 {
+		least = max(s.memory()/32, leastMin, number(s.parameters[ARCMin.Name]))
+	}
+	switch {
+	case least < leastMin || most != 0 && most < leastMax:
+		return &Refusal{"ZFS ignores a zfs_arc_min below 32 MiB and a zfs_arc_max below 64 MiB", "set a higher limit"}
+	case max(most, least) >= s.memory():
+		return &Refusal{fmt.Sprintf("the limit of the ZFS cache is not below the node's memory of %d MiB", s.memory()/mib), "set a lower limit"}
+	case most != 0 && most <= least:
+		return &Refusal{
+			fmt.Sprintf("ZFS ignores a zfs_arc_max of %d MiB, which is not above zfs_arc_min of %d MiB", most/mib, least/mib),
+			"set a lower zfs_arc_min, or a higher zfs_arc_max",
+		}
+	}
+	return nil
+}

@@ -1,0 +1,170 @@
+// Package kernel compares what a node's files say about boot arguments and kernel modules with what runs, and edits those
+// files. It makes no calls.
+package kernel
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
+
+const (
+	// FallbackNote exists while a reboot with a fallback kernel holds the pins.
+	FallbackNote = "/var/lib/pxrun/kernel-pin"
+
+	grubFile    = "/etc/default/grub"
+	cmdlineFile = "/etc/kernel/cmdline"
+	modprobeDir = "/etc/modprobe.d/"
+	loadDir     = "/etc/modules-load.d/"
+)
+
+// script takes the names of further modules to look at. It evaluates GRUB's files as update-grub does. modules.conf is a
+// link to /etc/modules. The echo of dash would garble the backslashes in systemd-boot's command line.
+const script = `printf 'cmdline %s\n' "$(cat /proc/cmdline)"
+echo "boot $(cat /proc/sys/kernel/random/boot_id)"
+grep '^MemTotal:' /proc/meminfo
+if [ -s /etc/kernel/proxmox-boot-uuids ]; then echo esp; fi
+if [ -f /boot/grub/grub.cfg ]; then echo menu; fi
+if [ -e ` + FallbackNote + ` ] || [ -s /etc/kernel/next-boot-pin ]; then echo once; fi
+if [ -s /etc/kernel/proxmox-boot-pin ]; then echo "pin $(head -n 1 /etc/kernel/proxmox-boot-pin)"; fi
+for f in /boot/vmlinuz-*; do if [ -s "/boot/initrd.img-${f#*-}" ]; then echo "kernel ${f#*-}"; fi; done
+echo "running $(uname -r)"
+(for f in /etc/default/grub /etc/default/grub.d/*.cfg; do if [ -f "$f" ]; then . "$f" >/dev/null 2>&1; fi; done
+printf 'grub %s\n' "$(printf '%s' "$GRUB_CMDLINE_LINUX $GRUB_CMDLINE_LINUX_DEFAULT" | tr '\n' ' ')")
+for f in ` + noteFile + ` /etc/default/grub /etc/default/grub.d/*.cfg /etc/kernel/cmdline /etc/modprobe.d/*.conf \
+	/etc/modules /etc/modules-load.d/*.conf; do
+	[ -f "$f" ] || continue
+	if [ "$f" = /etc/modules-load.d/modules.conf ] && [ -L "$f" ]; then continue; fi
+	echo "file $f"; sed 's/^/|/' "$f" || exit; echo
+done
+echo loaded $(ls /sys/module 2>/dev/null)
+sed 's|.*/|builtin |' "/lib/modules/$(uname -r)/modules.builtin" 2>/dev/null
+for m in zfs "$@" $(cat /etc/modprobe.d/*.conf 2>/dev/null | awk '$1 == "options" { print $2 }' | tr '-' _ | sort -u); do
+	grep -asH '' "/sys/module/$m/parameters/"*
+done
+for m in "$@"; do echo "module $(modinfo -F name "$m" 2>/dev/null)"; done
+for d in /sys/class/net/*; do
+	if [ -L "$d/device/driver/module" ] && [ "$(cat "$d/operstate")" = up ]; then
+		echo "driver ${d##*/} $(readlink "$d/device/driver/module")"
+	fi
+done
+exit 0`
+
+// Read is the read that Parse takes. It also looks at some modules that the files may not name yet.
+func Read(modules ...string) frame.Read {
+	words := append([]string{"sh", "-c", script, "sh"}, modules...)
+	return frame.Read{Name: "boot_settings", Seconds: 20, Command: shellescape.QuoteCommand(words)}
+}
+
+// NotedRead is Read for a node on which pxrun has set something. On any other it prints nothing.
+func NotedRead() frame.Read {
+	r := Read()
+	r.Command = "sh -c " + shellescape.Quote("[ -e "+noteFile+" ] || exit 0\n"+script)
+	return r
+}
+
+// File is a file with its content.
+type File struct{ Path, Text string }
+
+// State is what a node has configured, and what it runs.
+type State struct {
+	// facts are the values of the lines "key value".
+	facts map[string][]string
+	// files are in the order in which their programs read them.
+	files []File
+	// parameters are those that loaded modules show, by "module.name".
+	parameters map[string]string
+	note       note
+}
+
+// Parse reads the answer to Read or NotedRead.
+func Parse(a frame.Answer) (State, error) {
+	s := State{facts: map[string][]string{}, parameters: map[string]string{}}
+	if a.RC != 0 {
+		said := strings.TrimSpace(string(a.Text))
+		return s, fmt.Errorf("reading the kernel settings failed (exit %d): %s", a.RC, said[strings.LastIndexByte(said, '\n')+1:])
+	}
+	for line := range strings.SplitSeq(string(a.Text), "\n") {
+		switch key, value, _ := strings.Cut(line, " "); {
+		case strings.HasPrefix(line, "|") && len(s.files) > 0:
+			s.files[len(s.files)-1].Text += line[1:] + "\n"
+		case strings.HasPrefix(line, "/sys/module/"):
+			name, value, _ := strings.Cut(strings.TrimPrefix(line, "/sys/module/"), ":")
+			s.parameters[strings.Replace(name, "/parameters/", ".", 1)] = value
+		case key == "file":
+			s.files = append(s.files, File{Path: value})
+		case key == "builtin":
+			s.facts[key] = append(s.facts[key], Canonical(strings.TrimSuffix(value, ".ko")))
+		default:
+			s.facts[key] = append(s.facts[key], strings.TrimSpace(value))
+		}
+	}
+	s.note = parseNote(s.text(noteFile))
+	return s, nil
+}
+
+// Canonical is the name of a module or parameter as the kernel has it, for which - and _ are the same.
+func Canonical(name string) string { return strings.ReplaceAll(name, "-", "_") }
+
+func (s State) has(key string) bool { return len(s.facts[key]) > 0 }
+
+func (s State) fact(key string) string { return strings.Join(s.facts[key], " ") }
+
+func (s State) text(name string) string {
+	if i := slices.IndexFunc(s.files, func(f File) bool { return f.Path == name }); i >= 0 {
+		return s.files[i].Text
+	}
+	return ""
+}
+
+func (s State) builtIn(module string) bool { return slices.Contains(s.facts["builtin"], module) }
+
+func (s State) loaded(module string) bool {
+	return s.builtIn(module) || slices.Contains(strings.Fields(s.fact("loaded")), module)
+}
+
+// drives returns a connected NIC that a module drives; "" if there is none.
+func (s State) drives(module string) string {
+	for _, line := range s.facts["driver"] {
+		if nic, link, _ := strings.Cut(line, " "); path.Base(link) == module {
+			return nic
+		}
+	}
+	return ""
+}
+
+// memory is in bytes; 0 if it is unknown.
+func (s State) memory() int64 { return number(strings.TrimSuffix(s.fact("MemTotal:"), " kB")) << 10 }
+
+// number is 0 for what is none.
+func number(text string) int64 {
+	n, err := strconv.ParseInt(text, 0, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+type loader int
+
+const (
+	unknownLoader loader = iota
+	grub
+	systemdBoot
+)
+
+// loader tells the loader in use by what it has passed to the running kernel. Another one may be installed too.
+func (s State) loader() loader {
+	switch line := s.fact("cmdline"); {
+	case strings.HasPrefix(line, "BOOT_IMAGE=") && (s.has("esp") || s.has("menu")):
+		return grub
+	case strings.Contains(line, `initrd=\EFI\proxmox\`) && s.has("esp"):
+		return systemdBoot
+	}
+	return unknownLoader
+}

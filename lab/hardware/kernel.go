@@ -1,0 +1,134 @@
+package hardware
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/machine"
+)
+
+const (
+	defaultArguments = "quiet"
+	sysModule        = "/sys/module/"
+)
+
+// modules are those of the kernel, with the defaults of the parameters that they show.
+var modules = map[string]map[string]string{
+	"zfs": {"zfs_arc_max": "0", "zfs_arc_min": "0"}, "kvm": {"ignore_msrs": "N"}, "vfio": nil, "vfio_iommu_type1": nil, "vfio_pci": nil,
+	"nouveau": nil, "softdog": nil, "ipmi_watchdog": nil, "bonding": nil, "8021q": nil, "br_netfilter": nil, "dm_multipath": nil,
+	"dm_thin_pool": nil, "iscsi_tcp": nil,
+}
+
+// earlyModules are loaded by the initramfs, with its own copy of modprobe.d.
+var earlyModules = []string{"zfs", "kvm"}
+
+func (s *Startup) installKernel() error {
+	s.m.Register("/usr/sbin/modprobe", s.modprobe)
+	s.m.Register("/usr/sbin/modinfo", modinfo)
+	return errors.Join(s.write("/etc/default/grub", "GRUB_DEFAULT=0\nGRUB_CMDLINE_LINUX_DEFAULT=\"quiet\"\nGRUB_CMDLINE_LINUX=\"\"\n"), s.startModules())
+}
+
+// readArguments takes the boot arguments from GRUB's files, which are shell scripts, into the menu.
+func (l *Loader) readArguments(ctx context.Context, p *machine.Proc) int {
+	const script = `for f in /etc/default/grub /etc/default/grub.d/*.cfg; do if [ -f "$f" ]; then . "$f"; fi; done
+echo $GRUB_CMDLINE_LINUX $GRUB_CMDLINE_LINUX_DEFAULT`
+	var out strings.Builder
+	code := l.m.Exec(ctx, machine.Proc{Argv: []string{"/bin/sh", "-c", script}, Env: p.Env, Stdin: strings.NewReader(""), Stdout: &out, Stderr: p.Stderr})
+	if code == 0 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.arguments = strings.TrimSpace(out.String())
+	}
+	return code
+}
+
+func (l *Loader) commandLine(kernel string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.TrimSpace("/boot/vmlinuz-" + kernel + " root=/dev/mapper/pve-root ro " + l.arguments)
+}
+
+// startKernel starts with the arguments of the menu, and the modules of the initramfs and of the lists.
+func (s *Startup) startKernel(kernel string) error {
+	line := []byte("BOOT_IMAGE=" + s.loader.commandLine(kernel) + "\n")
+	s.m.ProcFile("/cmdline", func() []byte { return line })
+	return s.startModules()
+}
+
+func (s *Startup) startModules() (err error) {
+	for name := range modules {
+		err = errors.Join(err, s.m.FS.RemoveAll(sysModule+name))
+	}
+	s.mu.Lock()
+	early := s.earlyConfig
+	s.mu.Unlock()
+	for _, name := range earlyModules {
+		if !strings.Contains(early, "blacklist "+name+"\n") {
+			err = errors.Join(err, s.load(name, early))
+		}
+	}
+	config := s.readAll("/etc/modprobe.d")
+	for line := range strings.Lines(s.read("/etc/modules") + "\n" + s.readAll("/etc/modules-load.d")) {
+		if name := strings.TrimSpace(line); !strings.Contains(config, "blacklist "+name+"\n") {
+			_ = s.load(name, config) // the boot goes on without a module that does not exist
+		}
+	}
+	return err
+}
+
+// readAll joins the configuration files of a folder.
+func (s *Startup) readAll(dir string) (text string) {
+	list, _ := s.m.FS.ReadDir(dir) // it need not exist
+	for _, entry := range list {
+		if strings.HasSuffix(entry.Name, ".conf") {
+			text += s.read(path.Join(dir, entry.Name)) + "\n"
+		}
+	}
+	return text
+}
+
+func (s *Startup) load(name, config string) error {
+	name = strings.ReplaceAll(name, "-", "_")
+	defaults, exists := modules[name]
+	switch {
+	case !exists:
+		return errors.New("Module " + name + " not found")
+	case s.loader.exists(sysModule + name):
+		return nil
+	}
+	err := s.m.FS.MkdirAll(sysModule+name, 0o755)
+	for parameter, value := range defaults {
+		for line := range strings.Lines(config) {
+			if _, rest, set := strings.Cut(line, " "+parameter+"="); set && strings.HasPrefix(line, "options "+name+" ") {
+				value, _, _ = strings.Cut(strings.TrimSpace(rest), " ")
+			}
+		}
+		if defaults[parameter] == "N" {
+			value = strings.NewReplacer("1", "Y", "0", "N").Replace(value)
+		}
+		err = errors.Join(err, s.write(sysModule+name+"/parameters/"+parameter, value+"\n"))
+	}
+	return err
+}
+
+func (s *Startup) modprobe(_ context.Context, p *machine.Proc) int {
+	if len(p.Args()) != 1 {
+		return p.Fail(1, "not simulated: anything but the name of one module")
+	}
+	return exit(p, s.load(p.Args()[0], s.readAll("/etc/modprobe.d")))
+}
+
+func modinfo(_ context.Context, p *machine.Proc) int {
+	name, simulated := strings.CutPrefix(strings.Join(p.Args(), " "), "-F name ")
+	if !simulated {
+		return p.Fail(1, "not simulated: anything but -F name")
+	}
+	name = strings.ReplaceAll(name, "-", "_")
+	if _, exists := modules[name]; !exists {
+		return p.Fail(1, "ERROR: Module %s not found.", name)
+	}
+	p.Println(name)
+	return 0
+}

@@ -1,0 +1,235 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+//go:embed kernel.md
+var kernelDoc string
+
+type kernelArgs struct {
+	Arguments []string `hcl:"arguments,optional" doc:"Boot arguments to set. They replace all others with the same key." example:"[\"iommu=pt\"]"`
+	Remove    []string `hcl:"remove_arguments,optional" doc:"Boot arguments to remove: KEY for all with that key, KEY=VALUE for one." example:"[\"quiet\"]"`
+	Load      []string `hcl:"load,optional" doc:"Modules to load now and at every boot." example:"[\"vfio_pci\"]"`
+	Blacklist []string `hcl:"blacklist,optional" doc:"Modules that must not be loaded automatically." example:"[\"nouveau\"]"`
+	Reset     []string `hcl:"reset_modules,optional" doc:"Modules to take off both the load lists and the blacklists."`
+	ARCMax    string   `hcl:"zfs_arc_max,optional" doc:"The largest size of the ZFS cache." example:"\"16GiB\""`
+	ARCMin    string   `hcl:"zfs_arc_min,optional" doc:"The size below which the ZFS cache does not shrink." example:"\"1GiB\""`
+	Pin       *string  `hcl:"pin,optional" doc:"The installed kernel that every boot uses. An empty string removes the pin." example:"\"6.14.11-4-pve\""`
+
+	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Options by module and name. An empty string removes one." example:"{ kvm = { ignore_msrs = 1 } }"`
+}
+
+// Validate checks what needs no node.
+func (a *kernelArgs) Validate() error {
+	_, err := a.want()
+	return err
+}
+
+// declaration collects the settings of a task, and what is wrong with them.
+type declaration struct {
+	kernel.Want
+	errs []error
+}
+
+func (d *declaration) set(argument string, k kernel.Setting, value string) {
+	err := k.Check(value)
+	if old, twice := d.Values[k]; err == nil && twice && old != value {
+		err = fmt.Errorf("%s contradicts another argument of the task", cmp.Or(k.Name, k.Kind))
+	}
+	d.Values[k], d.errs = value, append(d.errs, schema.At(argument, err))
+}
+
+func (d *declaration) arguments(set, remove []string) {
+	for name, list := range map[string][]string{"arguments": set, "remove_arguments": remove} {
+		if i := slices.IndexFunc(list, func(a string) bool { return len(strings.Fields(a)) != 1 }); i >= 0 {
+			d.errs = append(d.errs, schema.At(name, fmt.Errorf("%q is not one boot argument: give each its own string", list[i])))
+			return
+		}
+	}
+	values := kernel.ArgumentValues(set)
+	for _, k := range values.Sorted() {
+		d.set("arguments", k, values[k])
+	}
+	for _, argument := range remove {
+		k := kernel.ArgumentOf(argument)
+		if !strings.Contains(argument, "=") || slices.Contains(set, argument) {
+			d.set("remove_arguments", k, "")
+			continue
+		}
+		d.Without, d.errs = append(d.Without, argument), append(d.errs, schema.At("remove_arguments", k.Check(argument)))
+	}
+}
+
+func (d *declaration) modules(argument string, names []string, load, blacklist string) {
+	for _, name := range names {
+		d.set(argument, kernel.Setting{Kind: kernel.Load, Name: kernel.Canonical(name)}, load)
+		if d.errs[len(d.errs)-1] == nil {
+			d.set(argument, kernel.Setting{Kind: kernel.Blacklist, Name: kernel.Canonical(name)}, blacklist)
+		}
+	}
+}
+
+func (d *declaration) size(argument string, k kernel.Setting, text string) {
+	switch n, err := input.Size(text); {
+	case text == "":
+	case err != nil:
+		d.errs = append(d.errs, schema.At(argument, err))
+	case n == 0:
+		d.errs = append(d.errs, schema.At(argument, fmt.Errorf(`0 is no limit; to remove it, write module_options = { zfs = { %s = "" } }`, argument)))
+	default:
+		d.set(argument, k, strconv.FormatInt(n, 10))
+	}
+}
+
+func (a *kernelArgs) want() (kernel.Want, error) {
+	d := declaration{Want: kernel.Want{Values: kernel.Values{}}}
+	d.arguments(a.Arguments, a.Remove)
+	d.modules("load", a.Load, kernel.On, "")
+	d.modules("blacklist", a.Blacklist, "", kernel.On)
+	d.modules("reset_modules", a.Reset, "", "")
+	for _, name := range slices.Sorted(maps.Keys(a.Options)) {
+		for _, option := range slices.Sorted(maps.Keys(a.Options[name])) {
+			k := kernel.Setting{Kind: kernel.Option, Name: kernel.Canonical(name + "." + option)}
+			d.set("module_options", k, string(a.Options[name][option]))
+		}
+	}
+	d.size("zfs_arc_max", kernel.ARCMax, a.ARCMax)
+	d.size("zfs_arc_min", kernel.ARCMin, a.ARCMin)
+	if a.Pin != nil {
+		d.set("pin", kernel.Setting{Kind: kernel.Pin}, *a.Pin)
+	}
+	return d.Want, errors.Join(d.errs...)
+}
+
+// kernelModule can also list a node's settings.
+type kernelModule struct{ module.Module }
+
+func kernelSettings() module.Module {
+	return kernelModule{module.Define(module.Spec{
+		Name: "kernel", Summary: "Set boot arguments, kernel modules, the ZFS cache limit and a kernel pin", Doc: kernelDoc,
+		ExplicitFacts: true,
+	}, module.Funcs[kernelArgs, struct{}]{
+		Probes: func(t module.Target, a kernelArgs) []module.Probe {
+			want, _ := a.want() // Plan reports the error
+			return []module.Probe{{Host: t.Host().Name, Command: kernelProbe(want)}}
+		},
+		Plan: planKernel,
+	})}
+}
+
+func kernelProbe(want kernel.Want) transport.Command {
+	var modules []string
+	for k := range want.Values {
+		if name := k.Module(); name != "" {
+			modules = append(modules, name)
+		}
+	}
+	slices.Sort(modules)
+	return transport.Command{Script: frame.Script(kernel.Read(slices.Compact(modules)...)), Timeout: time.Minute}
+}
+
+func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {
+	r, err := conn.Run(ctx, kernelProbe(want))
+	if err != nil {
+		return kernel.State{}, fmt.Errorf("read the kernel settings: %w", err)
+	}
+	answers, err := frame.Parse(r.Stdout)
+	if err != nil {
+		return kernel.State{}, fmt.Errorf("read the kernel settings: %w", err)
+	}
+	return kernel.Parse(answers[kernel.Read().Name])
+}
+
+func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Change, error) {
+	host := t.Host().Name
+	want, err := a.want()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	s, err := readKernel(ctx, conn, want)
+	if err != nil {
+		return nil, err
+	}
+	p, refusal := s.Plan(want)
+	switch {
+	case refusal != nil:
+		return nil, &module.Refusal{Host: host, Gate: "kernel settings of " + host, Saw: refusal.Saw, Fix: refusal.Fix}
+	case !p.Empty():
+		return []module.Change{kernelChange(host, p)}, nil
+	case len(p.Reboot) > 0:
+		t.Warn(host, "a reboot is due for "+names(p.Reboot)+": pxrun apply rolling_reboot")
+	}
+	return nil, nil
+}
+
+func names(settings []kernel.Setting) string {
+	texts := make([]string, len(settings))
+	for i, k := range settings {
+		texts[i] = k.String()
+	}
+	return strings.Join(texts, ", ")
+}
+
+func shown(values kernel.Values) map[string]any {
+	fields := map[string]any{}
+	for k, value := range values {
+		if value != "" {
+			fields[k.String()] = value
+		}
+	}
+	return fields
+}
+
+func kernelChange(host string, p kernel.Plan) module.Change {
+	c := module.Change{
+		ID: host + "/kernel", Host: host, Action: module.Update, Before: shown(p.Before), After: shown(p.After),
+		Summary: "change " + names(p.After.Sorted()),
+		Apply: func(ctx context.Context, t module.Target) error {
+			conn, err := t.Conn(ctx, host)
+			if err != nil {
+				return err
+			}
+			command := transport.Command{Script: p.Script(), Mutates: true, Timeout: 20 * time.Minute}
+			r, err := conn.Run(ctx, command)
+			if err == nil && r.Exit != 0 {
+				err = fmt.Errorf("exit %d: %s", r.Exit, strings.TrimSpace(string(r.Stderr)))
+			}
+			if err != nil {
+				return fmt.Errorf("change the kernel settings: %w\n  next: apply the task again before the node reboots", err)
+			}
+			return nil
+		},
+	}
+	if len(p.After) == 0 {
+		c.Summary = "finish an interrupted change of the kernel settings"
+	}
+	if len(p.Updates) > 0 {
+		c.Summary += "; run " + strings.Join(p.Updates, " and ")
+	}
+	if len(p.Reboot) > 0 {
+		c.Intent, c.Impact.Warnings = kernel.NeedsReboot{}, []string{"needs a reboot: " + names(p.Reboot)}
+	}
+	return c
+}

@@ -1,0 +1,28 @@
+# Reboots the nodes of a cluster that need it, one at a time. It is the rolling upgrade without packages.
+
+runbook "rolling_reboot" {
+  description = "Reboot the nodes that need it one at a time: drain, reboot, verify, release"
+
+  argument "reboot" {
+    type        = string
+    default     = "auto"
+    description = "Which nodes to reboot: auto for those that need it, or always"
+  }
+  arguments "rolling_upgrade" "fallback_kernel" {}
+
+  # Which guests may stop, and how.
+  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+
+  # Order and pace.
+  arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
+  arguments "rolling_upgrade" "pause pause_timeout window stop_after on_node_failure" {}
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
+  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop" {}
+
+  # Time limits for each phase of a node.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
+
+  steps_without "rolling_upgrade" "packages_download upgrade_check upgrade" {}
+}
