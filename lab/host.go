@@ -226,6 +226,7 @@ func (h *host) software(release cluster.Release) error {
 		if h.disks, err = disk.New(h.machine, h.spec.Disks); err != nil {
 			return err
 		}
+		packages = append(packages, h.disks.MultipathPackage())
 		if err := l.ceph.Attach(node, h.disks); err != nil {
 			return err
 		}
@@ -249,7 +250,7 @@ func (h *host) software(release cluster.Release) error {
 		}
 		l.storage.Attach(node, storage.NodeOptions{
 			Pools: h.spec.Pools, Groups: h.spec.Groups,
-			Fault: h.fileFault,
+			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools,
 		})
 	}
 	if err := l.storage.Serve(l.ctx, h.machine, h.spec.Exports); err != nil {

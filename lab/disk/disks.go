@@ -24,6 +24,8 @@ type Disks struct {
 	mu    sync.Mutex
 	disks []*device
 	vgs   map[string]*group
+	pools map[string][]vdev // the imported ZFS pools
+	paths multipathd
 }
 
 // block is anything with a size that something can lie on: a disk, a partition or a logical volume.
@@ -68,8 +70,10 @@ type volume struct {
 	pv     *block
 	dm     int // of the device mapper
 	// opened is what dm-crypt makes of a volume that is encrypted: a mapping of a name of its own.
-	opened *volume
-	mapped string // of a mapping: its name
+	opened    *volume
+	mapped    string // of a mapping: its name
+	thin      bool   // a thin pool
+	multipath bool   // a mapping of multipath
 }
 
 // New gives a machine its disks: one with the system, and those of the specs, in order.
@@ -78,7 +82,7 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 	if !ok {
 		return nil, errors.New("the machine has no /dev")
 	}
-	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}}
+	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}, pools: map[string][]vdev{}}
 	taken := map[string]bool{"sda": true}
 	for _, s := range specs {
 		taken[s.Device] = true
@@ -154,9 +158,7 @@ func (d *Disks) fill(one *device) {
 	case "lvm":
 		_ = d.createGroup(d.freeGroup("data"), &one.block) // the name is free, the disk empty
 	case "zfs":
-		d.label(one)
-		d.addPart(one, one.size-9*mib, "zfs_member", "Solaris /usr & Apple ZFS").label = "tank"
-		d.addPart(one, 8*mib, "", "Solaris reserved 1")
+		d.labelZFS(one, "tank")
 	case "ext4", "xfs":
 		one.fs, one.uuid = one.spec.Content, d.newUUID()
 	case "mounted":
@@ -427,6 +429,9 @@ func (d *Disks) unlink() {
 }
 
 func (one *device) wwn() string {
+	if one.spec.LUN != "" {
+		return "0x" + one.spec.LUN[1:]
+	}
 	sum := uint64(14695981039346656037)
 	for _, c := range []byte(cmp.Or(one.spec.Serial, one.name)) {
 		sum = (sum ^ uint64(c)) * 1099511628211

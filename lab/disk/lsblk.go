@@ -47,6 +47,11 @@ func (d *Disks) tree() []*row {
 				}
 			}
 		}
+		if slices.Contains(d.paths.maps, one.spec.LUN) {
+			v := &volume{block: block{name: one.spec.LUN, size: one.size}, mapped: one.spec.LUN, multipath: true}
+			v.dm = firstMap + slices.Index(d.paths.maps, one.spec.LUN)
+			r.children = append(r.children, &row{b: &v.block, volume: v, number: len(out), parent: one.name})
+		}
 		out = append(out, r)
 	}
 	return out
@@ -68,6 +73,8 @@ func (d *Disks) everything() []*row {
 
 func (r *row) kind() string {
 	switch {
+	case r.volume != nil && r.volume.multipath:
+		return "mpath"
 	case r.volume != nil && r.volume.mapped != "":
 		return "crypt"
 	case r.volume != nil:
@@ -147,6 +154,9 @@ func (r *row) column(name string) any {
 	case "VENDOR":
 		return ofDisk(spec.Vendor)
 	case "TRAN":
+		if spec.LUN != "" {
+			return ofDisk("iscsi")
+		}
 		return ofDisk(map[bool]string{true: "nvme", false: "sata"}[spec.nvme()])
 	case "WWN":
 		if r.on == nil {

@@ -139,6 +139,9 @@ func (d *Disks) lvmRows(kind string, size func(int64) string) []map[string]strin
 			if v.mount != "" || v.holder != "" || v.fs == "ceph_bluestore" {
 				attr = "-wi-ao----"
 			}
+			if v.thin {
+				attr = "twi-a-tz--"
+			}
 			rows = append(rows, merged(map[string]string{
 				"lv_name": v.lv, "lv_uuid": v.uuid, "lv_path": "/dev/" + v.name, "lv_full_name": v.name, "lv_size": size(v.size), "lv_attr": attr, "lv_tags": strings.Join(tags, ","),
 				"devices": fmt.Sprintf("/dev/%s(0)", v.pv.name), "lv_active": "active", "autoactivation": "enabled", "lv_autoactivation": "enabled", "pool_lv": "", "origin": "", "data_percent": "", "metadata_percent": "",
@@ -269,7 +272,7 @@ func (d *Disks) vgcreate(_ context.Context, p *machine.Proc) int {
 
 // lvcreate makes a logical volume: -L in KiB, MiB, GiB or bytes, -l 100%FREE.
 func (d *Disks) lvcreate(_ context.Context, p *machine.Proc) int {
-	o, rest, _ := options(p.Args(), "n:L:l:W:a:Z:", "name", "size", "extents", "addtag", "wipesignatures", "setautoactivation")
+	o, rest, _ := options(p.Args(), "n:L:l:W:a:Z:", "name", "size", "extents", "addtag", "wipesignatures", "setautoactivation", "type")
 	if len(rest) < 1 {
 		return complain(p, "No command with matching syntax recognised.")
 	}
@@ -279,7 +282,10 @@ func (d *Disks) lvcreate(_ context.Context, p *machine.Proc) int {
 		_, size = g.size()
 	}
 	name := o.get("n", "name")
-	_, err := d.createVolume(rest[0], name, size, nil)
+	v, err := d.createVolume(rest[0], name, size, nil)
+	if err == nil {
+		v.thin = o.get("type") == "thin-pool"
+	}
 	d.mu.Unlock()
 	if err != nil {
 		return complain(p, "%v", err)

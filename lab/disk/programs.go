@@ -17,7 +17,7 @@ func (d *Disks) register() {
 		"/usr/sbin/pvs": d.report, "/usr/sbin/vgs": d.report, "/usr/sbin/lvs": d.report,
 		"/usr/sbin/pvcreate": d.pvcreate, "/usr/sbin/vgcreate": d.vgcreate, "/usr/sbin/lvcreate": d.lvcreate,
 		"/usr/sbin/pvremove": d.lvmRemove, "/usr/sbin/vgremove": d.lvmRemove, "/usr/sbin/lvremove": d.lvmRemove, "/usr/sbin/lvchange": d.lvchange, "/usr/sbin/vgchange": quiet,
-		"/usr/bin/udevadm": quiet, "/usr/sbin/partprobe": quiet,
+		"/usr/bin/udevadm": quiet, "/usr/sbin/partprobe": quiet, "/usr/sbin/dmsetup": d.dmsetup,
 	} {
 		d.m.Register(path, program)
 	}

@@ -187,6 +187,7 @@ func (d *Disks) Swap(name string, other Spec) (undo func(), err error) {
 
 // AddPaths puts the paths of disks into pvesh.
 func (d *Disks) AddPaths(api *pvetool.API, tasks *pvetool.Tasks, node string) {
+	d.addPoolPaths(api, tasks, node)
 	boolean := pvetool.Option{Kind: pvetool.Bool}
 	api.Handle(pvetool.Route{
 		Verb: "get", Path: "/nodes/" + node + "/disks/list", Options: map[string]pvetool.Option{"include-partitions": boolean, "skipsmart": boolean, "type": {}},

@@ -23,6 +23,8 @@ type Spec struct {
 	Vendor string `json:"vendor,omitempty"`
 	// Rotational is a disk that turns.
 	Rotational bool `json:"rotational,omitempty"`
+	// LUN makes the disk a path to the iSCSI LUN with this WWID. Several disks may be paths to one LUN.
+	LUN string `json:"lun,omitempty"`
 	// Content is what lies on it: one of Contents; "" is nothing.
 	Content string `json:"content,omitempty"`
 }

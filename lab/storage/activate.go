@@ -214,7 +214,7 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 		if s.Type == "lvmthin" {
 			free = total / 10 * 9 // a thin pool takes nearly all of its group and has given little of it away
 		}
-		if s.Type == "lvmthin" && slices.Contains(n.groups, s.Values["vgname"]) && !slices.Contains(n.groups, s.Values["vgname"]+"/"+s.Values["thinpool"]) {
+		if s.Type == "lvmthin" && slices.Contains(n.volumeGroups(), s.Values["vgname"]) && !slices.Contains(n.volumeGroups(), s.Values["vgname"]+"/"+s.Values["thinpool"]) {
 			return usage{}, fmt.Errorf("no such logical volume %s/%s", s.Values["vgname"], s.Values["thinpool"])
 		}
 		return usage{total, total - free}, nil

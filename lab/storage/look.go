@@ -174,19 +174,19 @@ func (n *Node) scan(ctx context.Context, p *machine.Proc, args []string) int {
 	case "nfs", "cifs", "iscsi", "pbs":
 		err = n.scanServer(ctx, p, what[0], what[1])
 	case "lvm":
-		for _, g := range n.groups {
+		for _, g := range n.volumeGroups() {
 			if !strings.Contains(g, "/") {
 				p.Println(g)
 			}
 		}
 	case "lvmthin":
-		for _, g := range n.groups {
+		for _, g := range n.volumeGroups() {
 			if group, thin, ok := strings.Cut(g, "/"); ok && group == what[1] {
 				p.Println(thin)
 			}
 		}
 	case "zfs":
-		for _, pool := range n.pools {
+		for _, pool := range n.datasets() {
 			p.Println(pool)
 		}
 	default:

@@ -21,6 +21,10 @@ type NodeOptions struct {
 	Pools, Groups []string
 	// GroupSpace answers for volume groups that are not listed here. nil knows none.
 	GroupSpace func(name string) (total, free int64, ok bool)
+	// DiskPools lists the ZFS pools that were created on disks, each with the indented devices of zpool status. DiskGroups lists
+	// such thin pools, in the form of Groups. nil knows none.
+	DiskPools  func() map[string][]string
+	DiskGroups func() []string
 	// Fault adds a fault of the node's files and returns what takes it away.
 	Fault func(vfs.Fault) (undo func() error)
 }
@@ -35,6 +39,9 @@ type Node struct {
 	groups []string
 	space  func(name string) (total, free int64, ok bool)
 	fault  func(vfs.Fault) (undo func() error) // of NodeOptions
+
+	diskPools  func() map[string][]string
+	diskGroups func() []string
 
 	// Guarded by World.mu.
 	mounts   map[string]*export      // by mount point
@@ -66,7 +73,7 @@ type row struct {
 func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
-		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{},
+		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n
@@ -211,14 +218,35 @@ func (n *Node) unmountAll() {
 	}
 }
 
+// layouts are the pools that were created on disks.
+func (n *Node) layouts() map[string][]string {
+	if n.diskPools == nil {
+		return nil
+	}
+	return n.diskPools()
+}
+
+// datasets are all ZFS pools and data sets.
+func (n *Node) datasets() []string {
+	return slices.Concat(n.pools, slices.Sorted(maps.Keys(n.layouts())))
+}
+
+// volumeGroups are all volume groups and thin pools.
+func (n *Node) volumeGroups() []string {
+	if n.diskGroups == nil {
+		return n.groups
+	}
+	return slices.Concat(n.groups, n.diskGroups())
+}
+
 // dataset reports whether a ZFS pool or data set is there.
 func (n *Node) dataset(name string) bool {
-	return slices.ContainsFunc(n.pools, func(p string) bool { return p == name || strings.HasPrefix(p, name+"/") })
+	return slices.ContainsFunc(n.datasets(), func(p string) bool { return p == name || strings.HasPrefix(p, name+"/") })
 }
 
 // groupSpace is the size of a volume group.
 func (n *Node) groupSpace(name string) (total, free int64, ok bool) {
-	if slices.Contains(n.groups, name) {
+	if slices.Contains(n.volumeGroups(), name) {
 		return 400 << 30, 300 << 30, true
 	}
 	if n.space != nil {

@@ -27,7 +27,7 @@ func (w *World) PoolTrouble(node, pool, what string) (undo func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := w.nodes[node]
-	if n == nil || !slices.ContainsFunc(n.pools, func(dataset string) bool { return poolOf(dataset) == pool }) {
+	if n == nil || !slices.ContainsFunc(n.datasets(), func(dataset string) bool { return poolOf(dataset) == pool }) {
 		return nil, fmt.Errorf("%s has no ZFS pool %q", node, pool)
 	}
 	if !slices.Contains(PoolTroubles, what) {
@@ -54,7 +54,7 @@ func (n *Node) ails(pool string) string {
 // poolNames are the node's pools, each once.
 func (n *Node) poolNames() []string {
 	var names []string
-	for _, dataset := range n.pools {
+	for _, dataset := range n.datasets() {
 		if name := poolOf(dataset); !slices.Contains(names, name) {
 			names = append(names, name)
 		}
@@ -181,7 +181,7 @@ func (n *Node) listPools(p *machine.Proc, o poolFlags, pools []string) int {
 	return 0
 }
 
-// poolStatus is what zpool status prints of a pool: a mirror of two disks.
+// poolStatus is what zpool status prints of a pool. One that was not created on disks is a mirror of two.
 func (n *Node) poolStatus(p *machine.Proc, pool string) {
 	state, scan, why, errors := "ONLINE", "scrub repaired 0B in 00:10:12 with 0 errors on "+p.Machine.Now().Add(-72*time.Hour).Format(time.ANSIC), "", "No known data errors"
 	disks := [][4]string{{"ata-LAB-SSD_" + pool + "1-part3", "ONLINE", "0"}, {"ata-LAB-SSD_" + pool + "2-part3", "ONLINE", "0"}}
@@ -209,9 +209,15 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 		p.Printf("\t%-36s%-9s%5s %5s %5s%s\n", name, state, "0", "0", sums, note)
 	}
 	row(pool, state, "0", "")
-	row("  mirror-0", state, "0", "")
-	for _, d := range disks {
-		row("    "+d[0], d[1], d[2], d[3])
+	if layout, ok := n.layouts()[pool]; ok {
+		for _, device := range layout {
+			row(device, "ONLINE", "0", "")
+		}
+	} else {
+		row("  mirror-0", state, "0", "")
+		for _, d := range disks {
+			row("    "+d[0], d[1], d[2], d[3])
+		}
 	}
 	p.Printf("\nerrors: %s\n", errors)
 }
@@ -239,7 +245,7 @@ func (n *Node) zfs(_ context.Context, p *machine.Proc) int {
 // names are the pools and data sets with those above them.
 func (n *Node) names() []string {
 	var out []string
-	for _, dataset := range n.pools {
+	for _, dataset := range n.datasets() {
 		for i, c := range dataset {
 			if c == '/' {
 				out = append(out, dataset[:i])
