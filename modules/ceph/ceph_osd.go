@@ -13,12 +13,13 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/blockdev"
 )
 
 //go:embed ceph_osd.md
 var osdDoc string
 
-const byID = "/dev/disk/by-id/"
+const byID = blockdev.ByID
 
 // diskBlock is a disk of a task, where the inventory does not name it.
 type diskBlock struct {
@@ -70,11 +71,11 @@ func checkDisks(disks []diskBlock) error {
 			continue
 		}
 		for name, path := range map[string]string{"device": d.Device, "db_device": d.DBDevice, "wal_device": d.WALDevice} {
-			if err := checkByID(path); path != "" && err != nil {
+			if err := blockdev.CheckByID(path); path != "" && err != nil {
 				errs = append(errs, schema.At(at+"."+name, err))
 			}
 		}
-		if err := checkWipe(d.Wipe); err != nil {
+		if err := blockdev.CheckWipe(d.Wipe); err != nil {
 			errs = append(errs, schema.At(at+".wipe", err))
 		}
 		if seen[d.Node[0]+d.Device] {
@@ -89,22 +90,6 @@ func checkDisks(disks []diskBlock) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// checkByID accepts only names that stay with the disk: /dev/sdb may be another one after the next start.
-func checkByID(path string) error {
-	if name, ok := strings.CutPrefix(path, byID); !ok || name == "" || strings.ContainsAny(name, "/ \t\n") {
-		return fmt.Errorf("%q is not a path in %s, which stays the same when disks are added or removed", path, byID)
-	}
-	return nil
-}
-
-// checkWipe accepts words as plans print them. A yes would stand for whatever lies on the disk one day.
-func checkWipe(word string) error {
-	if word != "" && !inventory.WipeWord(word) {
-		return fmt.Errorf("invalid wipe token %q: omit it, and the plan prints the token for the disk's content, such as %q", word, "ext4-3f9a1c2e")
-	}
-	return nil
 }
 
 func cephOSD() module.Module {
@@ -184,7 +169,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		if !w.need(d.host, gate) {
 			continue
 		}
-		if err := checkByID(d.Device); err != nil {
+		if err := blockdev.CheckByID(d.Device); err != nil {
 			w.refuse(d.host, gate, err.Error(), "a path in "+byID, "ls -l "+byID, w.suggest(d.host, d.Device))
 			continue
 		}
@@ -219,11 +204,7 @@ func mayWipe(m ceph.Match, word string) bool {
 
 // permission is the word to write, after what the runbook has for another state of the disk.
 func permission(m ceph.Match, given string) string {
-	text := fmt.Sprintf("if nothing on it is needed: wipe = %q on this very disk", m.Disk.Word())
-	if given != "" {
-		text = fmt.Sprintf("wipe = %q was written for other content than the disk has now: find out what has happened to the disk; ", given) + text
-	}
-	return text
+	return blockdev.Outdated(given) + fmt.Sprintf("if nothing on it is needed: wipe = %q on this very disk", m.Disk.Word())
 }
 
 // dataDisks are the names under which disks are to be OSDs, by node and device. A disk can have several names.

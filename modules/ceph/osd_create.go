@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/blockdev"
 )
 
 // osdTimeout bounds the creation of one OSD: wiping and formatting takes up to a minute, on a slow disk some more.
@@ -74,7 +75,7 @@ func contents(m ceph.Match) []string {
 
 // part checks a device for a database or log.
 func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
-	if err := checkByID(device); err != nil {
+	if err := blockdev.CheckByID(device); err != nil {
 		w.refuse(d.host, gate, err.Error(), "a path in "+byID, "ls -l "+byID, w.suggest(d.host, device))
 		return nil, false
 	}
@@ -106,12 +107,7 @@ type making struct {
 const createScript = `# make an OSD of the disk that was planned
 cd / || exit 1
 dev=$(readlink -f "$1"); serial=$2; size=$3; wipe=$4; db=$5; wal=$6; shift 6
-if ! [ -b "$dev" ]; then echo "the disk is gone: $dev" >&2; exit 70; fi
-now=$(lsblk -dno SERIAL "$dev" | sed 's/^ *//; s/ *$//')
-if [ "$now" != "$serial" ]; then echo "it is another disk: serial '$now', planned '$serial'" >&2; exit 70; fi
-now=$(lsblk -dbno SIZE "$dev" | tr -d ' ')
-if [ "$now" != "$size" ]; then echo "it is another disk: $now bytes, planned $size" >&2; exit 70; fi
-if [ -n "$db" ]; then set -- "$@" --db_dev "$(readlink -f "$db")"; fi
+` + blockdev.Same + `if [ -n "$db" ]; then set -- "$@" --db_dev "$(readlink -f "$db")"; fi
 if [ -n "$wal" ]; then set -- "$@" --wal_dev "$(readlink -f "$wal")"; fi
 if [ "$wipe" = yes ]; then
 	ceph-volume lvm zap --destroy "$dev" || exit 71
