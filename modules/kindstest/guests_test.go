@@ -63,9 +63,13 @@ func TestACreationThatIsCutOffAnywhereIsFinished(t *testing.T) {
 // cutOff interrupts a run three times, which ends it at once, when it has made cutAfter requests to the API.
 func (s *site) cutOff(signals chan<- os.Signal) (stop func()) {
 	done := make(chan struct{})
+	count := s.lab.APIRequests
+	if s.cutBy != nil {
+		count = s.cutBy
+	}
 	if after := s.cutAfter; after > 0 {
 		s.pipes.Go(func() {
-			for s.lab.APIRequests() < after {
+			for count() < after {
 				select {
 				case <-done:
 					return

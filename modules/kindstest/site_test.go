@@ -64,6 +64,7 @@ type site struct {
 	inventory string
 	env       []string         // NAME=SECRET
 	cutAfter  int              // see cutOff
+	cutBy     func() int       // what cutAfter counts instead of requests
 	signals   chan<- os.Signal // of the command that runs
 	pipes     conc.WaitGroup
 }

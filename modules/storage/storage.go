@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"fmt"
@@ -71,6 +72,7 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if refusal := w.checkNodes(a); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
+	w.forecast = cmp.Or(w.Coming, awaited(t.Planned(), a))
 	actor := w.Actor(a.Nodes)
 	diffs := storage.Compare(have, a.wanted(), a.Remove)
 	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
@@ -90,6 +92,18 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		w.warnSilent(ctx, t, a, have, len(changes) > 0)
 	}
 	return changes, err
+}
+
+// awaited says which earlier task makes what a storage lies on; "" if none does.
+func awaited(earlier []module.Planned, a storageArgs) string {
+	pool, _, _ := strings.Cut(a.Pool, "/")
+	for _, p := range earlier {
+		made, ok := p.Intent.(newPool)
+		if ok && (a.Type == "zfspool" && made.name == pool || a.Type == "lvmthin" && made.name == a.VGName) {
+			return "an earlier task creates the pool " + made.name
+		}
+	}
+	return ""
 }
 
 // checkNodes refuses names that are no nodes of the cluster.
@@ -114,7 +128,7 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 		shown[option] = "(secret)"
 	}
 	return []module.Change{{
-		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.Coming,
+		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.forecast,
 		Facts: []any{describe(a)},
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
 	}}
@@ -150,7 +164,7 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
 		Facts:  []any{stale},
-		Before: before, After: after, Predicted: w.Coming,
+		Before: before, After: after, Predicted: w.forecast,
 		Apply: func(ctx context.Context, t module.Target) error { return update(ctx, t, actor, a, diffs, stale) },
 	}}, nil
 }

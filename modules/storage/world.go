@@ -32,6 +32,8 @@ type world struct {
 	*storage.Site
 	// coming are names of storages that earlier tasks of the plan are going to make.
 	coming []string
+	// forecast is why the change of a storage is a forecast; "" if it is none.
+	forecast string
 	// earlier is what earlier tasks do to guests. Site has the guests, drives and pools as they leave them.
 	earlier members.Guests
 }

@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+const readSeconds = 20
+
+// deviceRead has the columns that ceph.Disk lacks.
+var deviceRead = frame.Read{Name: "devices", Seconds: readSeconds, Command: "lsblk -J -l -o PATH,TYPE,TRAN,WWN,FSTYPE,LABEL"}
+
+// device is a row of deviceRead.
+type device struct {
+	Path      string `json:"path"`
+	Type      string `json:"type"`
+	Transport string `json:"tran"`
+	WWN       string `json:"wwn"`
+	FS        string `json:"fstype"`
+	Label     string `json:"label"`
+}
+
+// nodeDisks are the block devices of a node, and the answers to a module's further reads.
+type nodeDisks struct {
+	*ceph.Node
+	devices []device
+	answers map[string]string
+}
+
+// diskProbe makes the command for deviceRead and further reads.
+func diskProbe(reads ...frame.Read) transport.Command {
+	return transport.Command{Timeout: 2 * time.Minute, Script: frame.Script(append([]frame.Read{deviceRead}, reads...)...)}
+}
+
+func diskProbes(t module.Target, probe transport.Command) []module.Probe {
+	return []module.Probe{{Host: t.Host().Name, Command: ceph.ProbeNode()}, {Host: t.Host().Name, Command: probe}}
+}
+
+// readDisks reads the disks of the task's host. If any read fails, it refuses.
+func readDisks(ctx context.Context, t module.Target, gate string, probe transport.Command) (*nodeDisks, error) {
+	host := t.Host().Name
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	n := &nodeDisks{Node: ceph.ReadNode(ctx, host, conn), answers: map[string]string{}}
+	if n.Err != nil {
+		return nil, n.Err
+	}
+	r, err := conn.Run(ctx, probe)
+	if err != nil {
+		return nil, fmt.Errorf("%s: read the disks: %w", host, err)
+	}
+	if why := n.parse(r.Stdout); why != "" {
+		return nil, &module.Refusal{
+			Host: host, Gate: gate, Saw: why, Want: "a node whose disks can be read", Look: "lsblk -f",
+			Fix: "repair what fails, and plan again",
+		}
+	}
+	return n, nil
+}
+
+// parse takes the output of a diskProbe, and says what could not be read.
+func (n *nodeDisks) parse(out []byte) string {
+	answers, err := frame.Parse(out)
+	if err != nil {
+		return err.Error()
+	}
+	var failed []string
+	for name, a := range answers {
+		if n.answers[name] = string(a.Text); a.RC != 0 {
+			failed = append(failed, fmt.Sprintf("reading %s: exit %d: %s", name, a.RC, strings.TrimSpace(string(a.Text))))
+		}
+	}
+	if m := ceph.MatchDisk(n.Node, nil, "", ""); m.Found == ceph.Unmatched {
+		failed = append(failed, m.Saw)
+	}
+	var list struct {
+		Devices []device `json:"blockdevices"`
+	}
+	if err := json.Unmarshal(answers[deviceRead.Name].Text, &list); err != nil {
+		failed = append(failed, "lsblk: "+err.Error())
+	}
+	n.devices = list.Devices
+	slices.Sort(failed)
+	return strings.Join(failed, "; ")
+}
+
+// rows splits an answer into the lines that have so many fields between "|". Other lines are warnings.
+func (n *nodeDisks) rows(answer string, fields int) [][]string {
+	var out [][]string
+	for line := range strings.Lines(n.answers[answer]) {
+		if row := strings.Split(strings.TrimSpace(line), "|"); len(row) == fields {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func (n *nodeDisks) device(d *ceph.Disk) device {
+	if i := slices.IndexFunc(n.devices, func(x device) bool { return x.Path == d.Path }); i >= 0 {
+		return n.devices[i]
+	}
+	return device{}
+}
+
+// tree is a device and everything on it.
+func tree(d ceph.Disk) []ceph.Disk {
+	out := []ceph.Disk{d}
+	for _, below := range d.Below {
+		out = append(out, tree(below)...)
+	}
+	return out
+}
+
+// holds reports whether a path is the disk or something on it.
+func holds(d *ceph.Disk, device string) bool {
+	return slices.ContainsFunc(tree(*d), func(b ceph.Disk) bool { return b.Path == device || "/dev/"+b.Kernel == device })
+}
+
+// holders lists what keeps a disk open: mounts, and mappings such as logical volumes.
+func holders(d *ceph.Disk) []string {
+	var out []string
+	for _, b := range tree(*d) {
+		for _, mount := range b.Mounts {
+			out = append(out, fmt.Sprintf("%s is in use as %s", b.Name, mount))
+		}
+		if b.Type != "disk" && b.Type != "part" && len(b.Mounts) == 0 {
+			out = append(out, fmt.Sprintf("it is held by %s (%s)", b.Name, b.Type))
+		}
+	}
+	return out
+}
+
+// users lists why a disk must not be taken, even with a permission. It needs the answers of poolProbe.
+func (n *nodeDisks) users(d *ceph.Disk) []string {
+	out := slices.Concat(d.Busy(), holders(d), n.sharers(d))
+	for id := range n.OSDsOn(d) {
+		out = append(out, fmt.Sprintf("it belongs to osd.%d", id))
+	}
+	for _, b := range tree(*d) {
+		if b.FS == "ceph_bluestore" || b.FS == "mpath_member" {
+			out = append(out, fmt.Sprintf("%s is marked as %s", b.Name, b.FS))
+		}
+	}
+	for _, pv := range n.rows("pvs", 4) { // lsblk does not show inactive volumes, so no token covers them
+		if group := pv[1]; holds(d, pv[0]) && group != "" && (pv[2] != "1" || pv[3] != "0") {
+			out = append(out, fmt.Sprintf("it belongs to the volume group %s, which has volumes or other disks", group))
+		}
+	}
+	for _, use := range n.rows("guests", 2) {
+		if holds(d, use[1]) {
+			out = append(out, fmt.Sprintf("it is passed to guest %s", strings.TrimSuffix(path.Base(use[0]), ".conf")))
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// sharers lists the signs that a disk is used by way of another device or host.
+func (n *nodeDisks) sharers(d *ceph.Disk) []string {
+	var out []string
+	own := n.device(d)
+	if own.Transport == "iscsi" || own.Transport == "fc" {
+		out = append(out, "it is a LUN that other hosts may use ("+own.Transport+")")
+	}
+	for _, other := range n.Disks {
+		if other.Path == d.Path {
+			continue
+		}
+		if own.WWN != "" && n.device(&other).WWN == own.WWN {
+			out = append(out, other.Path+" is another path to the same disk")
+		}
+		for _, b := range tree(other) { // lsblk shows the mount of a Btrfs on only one of its disks
+			same := func(part ceph.Disk) bool { return part.UUID == b.UUID }
+			if len(b.Mounts) > 0 && b.UUID != "" && slices.ContainsFunc(tree(*d), same) {
+				out = append(out, "its file system is in use as "+b.Mounts[0])
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,186 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/blockdev"
+)
+
+//go:embed local_disk.md
+var localDiskDoc string
+
+type localDiskArgs struct {
+	Pool        string            `hcl:"pool,optional" doc:"The name of the pool, and of a thin pool's volume group (default: the task's name)."`
+	Type        string            `hcl:"type" oneof:"zfspool lvmthin" doc:"The kind of pool, named like the type of its storage."`
+	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, by their paths in /dev/disk/by-id. With raid10, each two in a row form a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
+	RAID        string            `hcl:"raid,optional" oneof:"single mirror raid10 raidz raidz2 raidz3" doc:"The RAID level. Required for zfspool."`
+	Ashift      int               `hcl:"ashift,optional" doc:"The sector size of a new ZFS pool as a power of two, from 9 to 16 (default: 12)."`
+	Compression string            `hcl:"compression,optional" oneof:"on off gzip lz4 lzjb zle zstd" doc:"The compression of a new ZFS pool (default: on)."`
+	Wipe        map[string]string `hcl:"wipe,optional" doc:"Permissions to wipe: for a disk's path, the token that the plan prints for its content." example:"{ \"/dev/disk/by-id/ata-A1\" = \"ext4-3f9a1c2e\" }"`
+}
+
+type localDiskOut struct {
+	Pool string `hcl:"pool" doc:"The name of the pool."`
+}
+
+const zfsPool = "zfspool"
+
+// fewestDisks is what Proxmox VE demands for each RAID level.
+var fewestDisks = map[string]int{"single": 1, "mirror": 2, "raid10": 4, "raidz": 3, "raidz2": 4, "raidz3": 5}
+
+var reservedByZFS = regexp.MustCompile(`^(mirror|raidz|draid|spare|log$)`)
+
+// Validate checks what can be checked without a node.
+func (a *localDiskArgs) Validate() error {
+	errs := []error{a.checkLayout()}
+	for i, disk := range a.Disks {
+		err := blockdev.CheckByID(disk)
+		if slices.Contains(a.Disks[:i], disk) {
+			err = fmt.Errorf("%s is named twice", disk)
+		}
+		if err != nil {
+			errs = append(errs, schema.At(fmt.Sprintf("disks[%d]", i), err))
+		}
+	}
+	for _, disk := range slices.Sorted(maps.Keys(a.Wipe)) {
+		if err := cmp.Or(blockdev.CheckByID(disk), blockdev.CheckWipe(a.Wipe[disk])); err != nil {
+			errs = append(errs, schema.At("wipe", err))
+		}
+	}
+	if a.Pool != "" {
+		if err := a.checkName(a.Pool); err != nil {
+			errs = append(errs, schema.At("pool", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (a *localDiskArgs) checkLayout() error {
+	zfs, disks := a.Type == zfsPool, len(a.Disks)
+	switch {
+	case !zfs && (a.RAID != "" || a.Ashift != 0 || a.Compression != ""):
+		return schema.At("type", errors.New(`raid, ashift and compression are for type = "zfspool"`))
+	case zfs && a.RAID == "":
+		return schema.At("raid", errors.New(`a ZFS pool needs a RAID level, such as raid = "mirror"`))
+	case a.Ashift != 0 && (a.Ashift < 9 || a.Ashift > 16):
+		return schema.At("ashift", errors.New("it must be from 9 to 16"))
+	case (!zfs || a.RAID == "single") && disks > 1:
+		return schema.At("disks", fmt.Errorf("%s takes one disk, not %d", cmp.Or(a.RAID, a.Type), disks))
+	case disks < fewestDisks[a.RAID]:
+		return schema.At("disks", fmt.Errorf("%s needs at least %d disks, not %d", a.RAID, fewestDisks[a.RAID], disks))
+	case a.RAID == "raid10" && disks%2 != 0:
+		return schema.At("disks", fmt.Errorf("raid10 needs an even number of disks, not %d", disks))
+	}
+	return nil
+}
+
+// ValidateTask checks the task's name where it is that of the pool.
+func (a *localDiskArgs) ValidateTask(name string) error {
+	if a.Pool != "" {
+		return nil
+	}
+	return a.checkName(name)
+}
+
+func (a *localDiskArgs) checkName(name string) error {
+	if a.Type == zfsPool && reservedByZFS.MatchString(name) {
+		return fmt.Errorf("ZFS reserves the pool name %q: choose another one", name)
+	}
+	return storage.CheckID(name)
+}
+
+func (a *localDiskArgs) gate() string { return "pool " + a.Pool }
+
+// guestDevices prints the devices that the node's guests are given: file|device.
+const guestDevices = `sh -c 'cd /etc/pve/local || exit 1; grep -sH "^[^#].*/dev/" qemu-server/*.conf lxc/*.conf | ` +
+	`while read -r l; do d=/dev/${l#*/dev/}; d=${d%%,*}; echo "${l%%:*}|$(readlink -f "${d%% *}")"; done'`
+
+// poolProbe reads the pools of a type, and what else may use a disk.
+func poolProbe(kind string) transport.Command {
+	pools := `lvs --noheadings --separator "|" -o vg_name,lv_name,lv_attr`
+	if kind == zfsPool {
+		pools = "zpool status -PL"
+	}
+	return diskProbe(
+		frame.Read{Name: "pools", Seconds: readSeconds, Command: pools},
+		frame.Read{Name: "pvs", Seconds: readSeconds, Command: `pvs --noheadings --separator "|" -o pv_name,vg_name,pv_count,lv_count`},
+		frame.Read{Name: "guests", Seconds: readSeconds, Command: guestDevices, Pmxcfs: true},
+	)
+}
+
+func localDisk() module.Module {
+	known := func(t module.Target, a localDiskArgs) localDiskOut {
+		return localDiskOut{Pool: cmp.Or(a.Pool, t.Task())}
+	}
+	return module.Define(module.Spec{
+		Name: "local_disk", Summary: "Create a ZFS pool or an LVM thin pool on empty disks of each node", Doc: localDiskDoc,
+	}, module.Funcs[localDiskArgs, localDiskOut]{
+		Probes: func(t module.Target, a localDiskArgs) []module.Probe { return diskProbes(t, poolProbe(a.Type)) },
+		Plan:   planLocalDisk,
+		Known:  known,
+		Read: func(_ context.Context, t module.Target, a localDiskArgs) (localDiskOut, error) {
+			return known(t, a), nil
+		},
+	})
+}
+
+func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]module.Change, error) {
+	a.Pool = cmp.Or(a.Pool, t.Task())
+	v, err := lookAtPool(ctx, t, a)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range v.warnings {
+		t.Warn(v.host, text)
+	}
+	return v.changes(), nil
+}
+
+// lookAtPool reads the node and judges it. Refusals are its error.
+func lookAtPool(ctx context.Context, t module.Target, a localDiskArgs) (*verdict, error) {
+	n, err := readDisks(ctx, t, a.gate(), poolProbe(a.Type))
+	if err != nil {
+		return nil, err
+	}
+	v := judgePool(n, a, reserved(t))
+	if len(v.refusals) > 0 {
+		return nil, v.refusals
+	}
+	return v, nil
+}
+
+// reserved says for what the inventory or earlier tasks need disks of the host, by the disks' names.
+func reserved(t module.Target) map[string]string {
+	out := map[string]string{}
+	if node := t.Host().Node; node != nil {
+		for _, o := range node.OSDs {
+			out[o.Device], out[o.DBDevice], out[o.WALDevice] = "an OSD", "an OSD", "an OSD"
+		}
+	}
+	for _, p := range t.Planned() {
+		if p.Host != t.Host().Name {
+			continue
+		}
+		made, _ := p.Intent.(newPool)
+		for _, disk := range made.disks {
+			out[disk] = "the pool " + made.name
+		}
+		after, _ := p.After.(map[string]any)
+		if disk, ok := after["device"].(string); ok && (p.Module == "ceph_osd" || p.Module == "ceph_init") {
+			out[disk] = "an OSD"
+		}
+	}
+	return out
+}

@@ -1,0 +1,156 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/blockdev"
+)
+
+const (
+	diskJobTimeout = 15 * time.Minute
+	// settleTimeout is how long udev may take to show what a job has done.
+	settleTimeout = 30 * time.Second
+)
+
+// newPool is the Intent of a change that creates a pool.
+type newPool struct {
+	name  string
+	disks []string
+}
+
+// wipeScript wipes the disk that was planned. Proxmox VE checks once more that it is neither mounted nor held.
+// Parameters: the disk, its serial number and size, and the node.
+const wipeScript = `# wipe the disk that was planned
+cd / || exit 1
+dev=$(readlink -f "$1"); serial=$2; size=$3
+` + blockdev.Same + `exec pvesh set "/nodes/$4/disks/wipedisk" --disk "$dev"`
+
+// createScript runs a command on the disks that were planned. lsblk and Proxmox VE rely on udev, which may be out of date, so
+// blkid reads each disk itself. Parameters: name, serial number and size of each disk, "--", and the command without the last
+// value, which is the list of devices.
+const createScript = `# create a pool on the disks that were planned
+cd / || exit 1
+list=
+while [ "$1" != -- ]; do
+dev=$(readlink -f "$1"); serial=$2; size=$3; shift 3
+` + blockdev.Same + `now=$(blkid -p -s TYPE -o value "$dev")
+case "$?:$now" in 0:|2:) ;; *) echo "$dev is not empty: ${now:-blkid failed}; run udevadm trigger $dev and plan again" >&2; exit 70;; esac
+list="$list,$dev"
+done
+shift
+exec "$@" "${list#,}"`
+
+// changes are one for each wipe, and one for the pool. A run that ends between them leaves empty disks.
+func (v *verdict) changes() []module.Change {
+	if v.exists {
+		return nil
+	}
+	a := v.args
+	var out []module.Change
+	shown := map[string]any{}
+	for _, d := range v.disks {
+		shown[path.Base(d.name)] = d.Describe()
+		if d.wipe {
+			out = append(out, v.wiping(d))
+		}
+	}
+	what := "thin pool " + a.Pool
+	if a.Type == zfsPool {
+		what = fmt.Sprintf("ZFS pool %s (%s)", a.Pool, a.RAID)
+		shown["ashift"], shown["compression"] = cmp.Or(a.Ashift, 12), cmp.Or(a.Compression, "on")
+	}
+	c := module.Change{
+		ID: v.host + "/pool/" + a.Pool, Host: v.host, Action: module.Create, Summary: "create " + what, After: shown,
+		Facts: []any{a.Pool, a.Type == zfsPool, a.RAID, a.Disks}, Intent: newPool{name: a.Pool, disks: a.Disks}, Apply: v.create,
+	}
+	if v.unfinished {
+		c.Summary += " in its empty volume group"
+	}
+	return append(out, c)
+}
+
+func (v *verdict) wiping(d poolDisk) module.Change {
+	name := path.Base(d.name)
+	return module.Change{
+		ID: v.host + "/wipe/" + name, Host: v.host, Action: module.Delete, Risk: module.RiskDestructive,
+		Summary: fmt.Sprintf("WIPE %s (%s) for pool %s", name, d.Describe(), v.args.Pool),
+		Final:   "the data on " + name + " is destroyed", Facts: []any{name, d.Describe(), v.args.Pool},
+		Before: map[string]any{"contents": strings.Join(d.Carries(), "; ")},
+		Apply:  func(ctx context.Context, t module.Target) error { return v.wipe(ctx, t, d) },
+	}
+}
+
+func (d poolDisk) identity() []string {
+	return []string{d.name, d.Serial, strconv.FormatInt(d.Size, 10)}
+}
+
+// wipe judges all disks again, so that the permission is for what lies on this one now.
+func (v *verdict) wipe(ctx context.Context, t module.Target, d poolDisk) error {
+	done := func(now *verdict) bool {
+		return !slices.ContainsFunc(now.disks, func(other poolDisk) bool { return other.name == d.name && other.wipe })
+	}
+	now, err := lookAtPool(ctx, t, v.args)
+	if err != nil || done(now) {
+		return module.Untouched(err)
+	}
+	c := transport.Command{Script: wipeScript, Argv: append(d.identity(), v.host)}
+	return v.work(ctx, t, "wipe-"+path.Base(d.name), c, d.name+" is empty", done)
+}
+
+func (v *verdict) create(ctx context.Context, t module.Target) error {
+	now, err := lookAtPool(ctx, t, v.args)
+	if err != nil || now.exists {
+		return module.Untouched(err)
+	}
+	a := v.args
+	c := transport.Command{Script: createScript}
+	for _, d := range v.disks {
+		c.Argv = append(c.Argv, d.identity()...)
+	}
+	c.Argv = append(c.Argv, "--", "pvesh", "create")
+	switch disks := "/nodes/" + v.host + "/disks/"; {
+	case now.unfinished:
+		c = transport.Command{Argv: []string{"lvcreate", "--type", "thin-pool", "-l", "99%FREE", "-n", a.Pool, a.Pool}}
+	case v.unfinished:
+		return changedMeanwhile(a.gate(), "the volume group is gone", "vgs")
+	case a.Type == zfsPool:
+		c.Argv = append(c.Argv, disks+"zfs", "--name", a.Pool, "--raidlevel", a.RAID,
+			"--ashift", strconv.Itoa(cmp.Or(a.Ashift, 12)), "--compression", cmp.Or(a.Compression, "on"), "--devices")
+	default:
+		c.Argv = append(c.Argv, disks+"lvmthin", "--name", a.Pool, "--device")
+	}
+	return v.work(ctx, t, "pool-"+a.Pool, c, "pool "+a.Pool+" exists", func(now *verdict) bool { return now.exists })
+}
+
+// work runs a job that outlives pxrun, and waits for its goal: pvesh can exit with 0 after its task has failed.
+func (v *verdict) work(ctx context.Context, t module.Target, job string, c transport.Command, goal string, done func(*verdict) bool) error {
+	c.Mutates = true
+	r, err := t.Detach(ctx, v.host, module.Job{Name: job, Command: c, Timeout: diskJobTimeout})
+	if err != nil {
+		return err
+	}
+	said := strings.TrimSpace(string(r.Stdout) + "\n" + string(r.Stderr))
+	if r.Exit != 0 {
+		return fmt.Errorf("%s: %s: exit %d: %s", v.host, job, r.Exit, said)
+	}
+	err = t.WaitFor(ctx, module.Condition{Name: goal, Timeout: settleTimeout, Check: func(ctx context.Context) error {
+		now, err := lookAtPool(ctx, t, v.args)
+		if err == nil && !done(now) {
+			err = fmt.Errorf("%s has had no effect (look: lsblk -f)", job)
+		}
+		return err
+	}})
+	if err != nil {
+		return fmt.Errorf("%w; the command printed: %s", err, said)
+	}
+	return nil
+}

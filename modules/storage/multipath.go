@@ -1,0 +1,155 @@
+package storage
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+//go:embed multipath.md
+var multipathDoc string
+
+type multipathArgs struct {
+	WWIDs        []string      `hcl:"wwids" min:"1" doc:"The WWIDs of all iSCSI LUNs that the node reaches over several paths." example:"[\"36001405a1b2c3d4e5f60718293a4b5c6\"]"`
+	Paths        int           `hcl:"paths,optional" default:"2" min:"1" doc:"How many active paths each LUN must have at least."`
+	ActiveWithin time.Duration `hcl:"active_within,optional" default:"1m" min:"1s" doc:"How long the paths may take to become active."`
+}
+
+type multipathOut struct {
+	Devices map[string]string `hcl:"devices" doc:"The multipath device of each WWID."`
+}
+
+var (
+	wwidForm         = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z_.:-]*$`)
+	multipathPackage = apt.Request{Names: []string{"multipath-tools"}, State: apt.Present, UpdateCache: true}
+)
+
+// Validate checks the form of the WWIDs.
+func (a *multipathArgs) Validate() error {
+	var errs []error
+	for i, wwid := range a.WWIDs {
+		at := fmt.Sprintf("wwids[%d]", i)
+		if !wwidForm.MatchString(wwid) {
+			errs = append(errs, schema.At(at, fmt.Errorf("%q is not a WWID: /lib/udev/scsi_id -g -u -d /dev/sdX prints it", wwid)))
+		}
+		if slices.Contains(a.WWIDs[:i], wwid) {
+			errs = append(errs, schema.At(at, fmt.Errorf("%s is named twice", wwid)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func multipath() module.Module {
+	known := func(_ module.Target, a multipathArgs) multipathOut {
+		out := multipathOut{Devices: map[string]string{}}
+		for _, wwid := range a.WWIDs {
+			out.Devices[wwid] = blockdev.ByID + "dm-uuid-mpath-" + wwid
+		}
+		return out
+	}
+	return module.Define(module.Spec{
+		Name: "multipath", Summary: "Set up multipath for iSCSI LUNs, and verify their paths", Doc: multipathDoc, ExplicitFacts: true,
+	}, module.Funcs[multipathArgs, multipathOut]{
+		Probes: func(t module.Target, _ multipathArgs) []module.Probe {
+			return append(diskProbes(t, multipathProbe), module.Probe{Host: t.Host().Name, Command: multipathPackage.Probe()})
+		},
+		Plan:  planMultipath,
+		Known: known,
+		Read: func(_ context.Context, t module.Target, a multipathArgs) (multipathOut, error) {
+			return known(t, a), nil
+		},
+	})
+}
+
+// planMultipath writes the file before it installs the package, so that the daemon never starts without the blacklist.
+func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]module.Change, error) {
+	host := t.Host().Name
+	n, err := readDisks(ctx, t, multipathGate, multipathProbe)
+	if err != nil {
+		return nil, err
+	}
+	// A login by an earlier task shows its LUNs only after a moment: while applying, the wait for the paths decides.
+	login := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "storage" || p.Host == host })
+	if refusals := n.multipathRefusals(a, login || module.Performing(t)); len(refusals) > 0 {
+		return nil, refusals
+	}
+	var changes []module.Change
+	if have, want := n.answers["file"], multipathFile(a.WWIDs); have != want {
+		changes = append(changes, writeMultipath(host, have, want))
+	}
+	install, err := apt.Plan(ctx, t, host, multipathPackage)
+	if err != nil {
+		return nil, err
+	}
+	changes = append(changes, install...)
+	lacks := n.multipathLacks(a)
+	if len(changes)+len(lacks) == 0 {
+		return nil, nil
+	}
+	c := module.Change{
+		ID: host + "/multipath/paths", Host: host, Action: module.Run, Facts: []any{a.Paths, a.WWIDs},
+		Summary: fmt.Sprintf("reconfigure multipathd and wait for %d active paths to %s", a.Paths, strings.Join(a.WWIDs, ", ")),
+		Apply:   func(ctx context.Context, t module.Target) error { return activateMultipath(ctx, t, a) },
+	}
+	if len(changes) == 0 {
+		c.Impact.Warnings = lacks
+	}
+	if slices.ContainsFunc(a.WWIDs, func(wwid string) bool { return len(n.pathsTo(wwid)) == 0 }) {
+		c.Predicted = "the node does not see every LUN yet"
+	}
+	return append(changes, c), nil
+}
+
+const writeScript = `mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"`
+
+func writeMultipath(host, have, want string) module.Change {
+	c := module.Change{
+		ID: host + "/multipath/file", Host: host, Action: module.Create, Summary: "write " + multipathConf, After: want,
+		Apply: func(ctx context.Context, t module.Target) error {
+			c := transport.Command{Script: writeScript, Argv: []string{multipathConf}, Stdin: []byte(want)}
+			_, err := members.Run(ctx, t, host, "write "+multipathConf, c)
+			return err
+		},
+	}
+	if have != "" {
+		c.Action, c.Before = module.Update, have
+	}
+	return c
+}
+
+// activateScript takes the WWIDs. By default multipathd maps only those that multipath -a has recorded.
+const activateScript = `# map the LUNs
+for wwid in "$@"; do multipath -a "$wwid" >&2 || { echo "multipath -a $wwid failed" >&2; exit 1; }; done
+systemctl enable --now multipathd.service && multipathd reconfigure >&2`
+
+func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) error {
+	c := transport.Command{Script: activateScript, Argv: a.WWIDs, Timeout: actTimeout}
+	if _, err := members.Run(ctx, t, t.Host().Name, "reconfigure multipathd", c); err != nil {
+		return err
+	}
+	return t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("each LUN has %d active paths", a.Paths), Timeout: a.ActiveWithin,
+		Check: func(ctx context.Context) error {
+			n, err := readDisks(ctx, t, multipathGate, multipathProbe)
+			if err != nil {
+				return err
+			}
+			if lacks := n.multipathLacks(a); len(lacks) > 0 {
+				return fmt.Errorf("%s (look: multipath -ll; iscsiadm -m session)", strings.Join(lacks, "; "))
+			}
+			return nil
+		},
+	})
+}
