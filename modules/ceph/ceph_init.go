@@ -75,7 +75,7 @@ func cephInit() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			return w.done(t, w.whole(t, args))
+			return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
 		},
 		Read: func(ctx context.Context, t module.Target, _ initArgs) (cephOut, error) { return outputs(ctx, t) },
 	})

@@ -40,7 +40,7 @@ func cephMon() module.Module {
 			if args.Ensure == "absent" {
 				return w.done(t, w.withoutMonitors(args.Nodes, hosts))
 			}
-			return w.done(t, w.monitors(hosts, args.Addresses, nil))
+			return w.doneIfOpen(ctx, t, w.monitors(hosts, args.Addresses, nil), nil)
 		},
 		Read: func(ctx context.Context, t module.Target, _ monArgs) (cephOut, error) { return outputs(ctx, t) },
 	})

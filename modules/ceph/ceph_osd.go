@@ -106,7 +106,8 @@ func cephOSD() module.Module {
 			if args.Ensure == "absent" {
 				return w.done(t, w.withoutOSDs(args))
 			}
-			return w.done(t, w.osds(disksOf(t, args.Disks), osdWishes{upWait: args.UpWait, startStopped: args.Start}, nil))
+			changes := w.osds(disksOf(t, args.Disks), osdWishes{upWait: args.UpWait, startStopped: args.Start}, nil)
+			return w.doneIfOpen(ctx, t, changes, nil)
 		},
 		Read: func(ctx context.Context, t module.Target, _ osdArgs) (cephOut, error) { return outputs(ctx, t) },
 	})

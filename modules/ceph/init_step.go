@@ -190,7 +190,7 @@ func (w *world) finishInit() []module.Change {
 func (w *world) sameNetworks(n networks) {
 	const look = "grep _network /etc/pve/ceph.conf"
 	differ := func(what string, want netip.Prefix, have string) {
-		if slices.Contains(prefixes(have), want.Masked()) {
+		if slices.Contains(ceph.Networks(have), want.Masked()) {
 			return
 		}
 		if have == "" {
@@ -221,28 +221,17 @@ func (w *world) sameDefaults(n networks) {
 	}
 }
 
-// prefixes reads a list of networks as ceph.conf has them.
-func prefixes(text string) []netip.Prefix {
-	var out []netip.Prefix
-	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' }) {
-		if p, err := netip.ParsePrefix(part); err == nil {
-			out = append(out, p.Masked())
-		}
-	}
-	return out
-}
-
 // public and cluster are the networks of the cluster, that which is going to be made included.
 func (w *world) public(n *networks) []netip.Prefix {
 	if w.Conf.Inited() || n == nil {
-		return prefixes(confOf(w).PublicNetwork)
+		return ceph.Networks(confOf(w).PublicNetwork)
 	}
 	return []netip.Prefix{n.Network.Masked()}
 }
 
 func (w *world) private(n *networks) []netip.Prefix {
 	if w.Conf.Inited() || n == nil {
-		return prefixes(confOf(w).ClusterNetwork)
+		return ceph.Networks(confOf(w).ClusterNetwork)
 	}
 	if n.ClusterNetwork == nil {
 		return nil

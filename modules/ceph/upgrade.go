@@ -63,7 +63,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 	if len(w.refusals) > 0 {
 		return w.done(t, nil)
 	}
-	return w.done(t, plan(u))
+	return w.doneIfOpen(ctx, t, plan(u), nil)
 }
 
 // reachable refuses unless all nodes take part and the monitors answer.

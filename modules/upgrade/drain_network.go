@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -42,7 +43,25 @@ func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	return routes
 }
 
-// tryRoutes refuses routes that the migration network does not carry.
+// tryRoutes refuses routes that the migration network does not carry, and a firewall that keeps a node from rejoining Ceph.
 func (w *world) tryRoutes(ctx context.Context, t module.Target, routes []moves.Route) (module.Refusals, error) {
-	return moves.TryRoutes(ctx, t, w.Site, routes, fmt.Sprintf("ignore = [%q]", gates.MigrationNetwork))
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, routes, fmt.Sprintf("ignore = [%q]", gates.MigrationNetwork))
+	if err != nil || w.ceph == nil || !w.ceph.Firewall || !w.ceph.Answers || w.ceph.Conf == nil {
+		return refusals, err
+	}
+	conf := w.ceph.Conf
+	closed, err := gates.TryCephPorts(ctx, t, w.cephNodes(), ceph.Networks(conf.PublicNetwork), ceph.Networks(conf.ClusterNetwork))
+	return append(refusals, closed...), err
+}
+
+// cephNodes are the nodes that were read and have a monitor or an OSD.
+func (w *world) cephNodes() (nodes []gates.CephNode) {
+	for _, name := range w.Names() {
+		monitor := w.ceph.Conf.Has("mon", name)
+		stores := slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool { return o.NodeName == name })
+		if n := w.Nodes[name]; n != nil && n.Err == nil && (monitor || stores) {
+			nodes = append(nodes, gates.CephNode{Name: name, Addrs: n.Addrs, Monitor: monitor})
+		}
+	}
+	return nodes
 }

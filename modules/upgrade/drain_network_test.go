@@ -29,3 +29,15 @@ func TestDrainTriesTheMigrationNetwork(t *testing.T) {
 		require.NotContains(t, tgt.Lab.Guests().Where(100), "pve2")
 	})
 }
+
+// Ceph stays healthy behind a new firewall until a daemon starts.
+func TestNoNodeLeavesThatCouldNotRejoinCeph(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := cephLab(t)
+		tgt.Must("pve1", `printf '[OPTIONS]\nenable: 1\n' >/etc/pve/firewall/cluster.fw; sleep 11`)
+		require.ErrorContains(t, blockRefusals(t, tgt, drainArgs{}), "packets from pve1 to TCP port 3300")
+		tgt.Must("pve1", `printf '[RULES]\nIN Ceph(ACCEPT)\n' >>/etc/pve/firewall/cluster.fw; sleep 11`)
+		require.Empty(t, blockRefusals(t, tgt, drainArgs{}))
+	})
+}

@@ -20,6 +20,8 @@ type Cluster struct {
 	// Keyring says that the administrator's key is there, without which no command works.
 	Keyring  bool
 	Storages []config.Section
+	// Firewall says that the cluster's firewall is enabled.
+	Firewall bool
 	// Answers says that the monitors answered and all of the following is there; Silence is why they did not.
 	Answers     bool
 	Silence     string
@@ -44,6 +46,7 @@ var clusterProbe = transport.Command{Timeout: clusterTimeout, Script: frame.Scri
 	frame.Read{Name: "conf", Seconds: readSeconds, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},
 	frame.Read{Name: "keyring", Seconds: readSeconds, Command: "ls /etc/pve/priv/ceph.client.admin.keyring", Pmxcfs: true},
 	frame.Read{Name: "storages", Seconds: readSeconds, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
+	frame.Read{Name: "firewall", Seconds: readSeconds, Command: "grep -isE '^ *enable: *[1-9]' /etc/pve/firewall/cluster.fw", Pmxcfs: true},
 	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c 'if [ ! -e /etc/ceph/ceph.conf ]; then exit 3; fi
 ` + askAtOnce + `
 : | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls; echo; echo "#end"'`},
@@ -87,6 +90,7 @@ func ParseCluster(host string, out []byte) (*Cluster, error) {
 	if t, ok := text("storages"); ok {
 		c.Storages, _ = config.ParseSections(t)
 	}
+	c.Firewall = answers["firewall"].RC == 0 && len(answers["firewall"].Text) > 0
 	c.conversation(answers["ceph"])
 	return c, nil
 }

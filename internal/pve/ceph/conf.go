@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,3 +55,14 @@ func (c *Conf) Has(kind, id string) bool { return slices.Contains(c.Daemons(kind
 
 // lacksMonitors reports whether the file names no monitor, as it is between pveceph init and the first pveceph mon create.
 func (c *Conf) lacksMonitors() bool { return c != nil && len(c.MonHosts)+len(c.Daemons("mon")) == 0 }
+
+// Networks reads a list of networks, as PublicNetwork and ClusterNetwork hold it.
+func Networks(text string) []netip.Prefix {
+	var out []netip.Prefix
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' }) {
+		if p, err := netip.ParsePrefix(part); err == nil {
+			out = append(out, p.Masked())
+		}
+	}
+	return out
+}
