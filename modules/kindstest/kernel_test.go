@@ -62,9 +62,15 @@ grep -qx 4294967296 /sys/module/zfs/parameters/zfs_arc_max`)
 		pxrun(0, "plan", "site", "--detailed-exitcode")
 
 		// One run reboots a node again for settings that follow its first reboot.
+		s.declare(`task "repository" "packages" {
+  pve          = "no-subscription"
+  ceph         = "no-subscription"
+  ceph_release = "squid"
+}`)
+		pxrun(0, "apply", "site", "--auto-approve")
 		s.declare(`task "rolling_reboot" "first" { reboot = "always" }
 task "kernel" "more" { arguments = ["iommu=pt"] }
-task "rolling_reboot" "second" {}`)
+task "rolling_upgrade" "second" {}`)
 		pxrun(0, "apply", "site", "--auto-approve")
 		s.shell("grep -q iommu=pt /proc/cmdline")
 
