@@ -46,6 +46,7 @@ func Install(node *cluster.Node) {
 		}
 	})
 	d.m.Register("/usr/sbin/pve-firewall", d.program)
+	d.m.Register("/usr/sbin/conntrack", d.conntrack)
 	node.World().OnFirewall(func() { d.start(period - d.m.Uptime()%period) })
 }
 

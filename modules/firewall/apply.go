@@ -3,6 +3,8 @@ package firewall
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
@@ -45,8 +47,27 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	}
 	return trial.Run(ctx, t, trial.Trial{
 		Name: name, Nodes: w.affected(), Files: []trial.File{file},
-		Activate: load, Rescue: "pve-firewall stop", Restore: load, Prove: before.Prove, Reverted: before.Reverted,
+		Activate: load + w.untrack(), Rescue: "pve-firewall stop", Restore: load, Prove: before.Prove, Reverted: before.Reverted,
 	})
+}
+
+// untrack makes the kernel forget corosync's connections, if the plan has not proved them. They would survive rules that
+// close them, pass the trial, and fail at the next reboot.
+func (w *world) untrack() (script string) {
+	if !slices.Contains(w.AllowClosed, fw.Corosync) {
+		return ""
+	}
+	var ports []int
+	for _, flow := range w.topology.Flows() {
+		if port := flow.Ports.First; flow.Name == fw.Corosync && !slices.Contains(ports, port) {
+			ports = append(ports, port)
+			script += fmt.Sprintf("\nconntrack -D -p udp --dport %d >/dev/null 2>&1 || [ $? = 1 ]", port) // 1: there was none
+		}
+	}
+	if script == "" {
+		return ""
+	}
+	return "\ncommand -v conntrack >/dev/null || { echo 'the package conntrack is needed to try corosync: install it'; exit 1; }" + script
 }
 
 // awaitTrials waits until no node has an open trial, whose files would not be final.

@@ -84,7 +84,7 @@ func (w *world) filters(ts texts) map[string]*fw.Filter {
 	return filters
 }
 
-// closed has one refusal for each kind of flow that the change closes. What is closed already only gets a warning.
+// closed has one refusal for each kind of flow that the change closes. What is allowed, or closed already, gets a warning.
 func (w *world) closed(want fw.File, warn func(host, text string)) (refusals module.Refusals) {
 	topology := w.topology
 	topology.Hosts = nil
@@ -96,7 +96,7 @@ func (w *world) closed(want fw.File, warn func(host, text string)) (refusals mod
 	before, after := w.filters(w.texts), w.filters(w.with(want))
 	closes, stays := map[string][]string{}, map[string][]string{}
 	for _, flow := range topology.Flows() {
-		if w.at.scope == fw.Node && flow.Node != w.at.name || slices.Contains(w.AllowClosed, flow.Name) {
+		if w.at.scope == fw.Node && flow.Node != w.at.name {
 			continue
 		}
 		v := after[flow.Node].Decide(flow.Packet)
@@ -108,14 +108,17 @@ func (w *world) closed(want fw.File, warn func(host, text string)) (refusals mod
 			text = fmt.Sprintf("%s: cannot be decided, and may be closed by %s", flow, v.By)
 		}
 		list := closes
-		if old := before[flow.Node].Decide(flow.Packet); flow.Name != fw.ControllerSSH && !old.Open && old.Certain && old.By == v.By {
-			list = stays
+		switch old := before[flow.Node].Decide(flow.Packet); {
+		case slices.Contains(w.AllowClosed, flow.Name):
+			list, text = stays, "allowed by allow_closed: "+text
+		case flow.Name != fw.ControllerSSH && !old.Open && old.Certain && old.By == v.By:
+			list, text = stays, "as before this change: "+text
 		}
 		list[flow.Name] = append(list[flow.Name], text)
 	}
 	for _, flow := range fw.FlowNames {
 		if len(stays[flow]) > 0 {
-			warn(w.actor, "as before this change, "+first(stays[flow])+"; "+w.remedy(flow))
+			warn(w.actor, first(stays[flow]))
 		}
 		if len(closes[flow]) > 0 {
 			refusals.Add(&module.Refusal{
