@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hcldec"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
@@ -32,7 +34,9 @@ func CheckModules(t *testing.T, modules []module.Module) {
 			require.NotEmpty(t, spec.Doc)
 			for _, f := range append(m.Args().Fields(), m.Args().Blocks()...) {
 				require.Regexp(t, snakeCase, f.Name)
-				require.NotContains(t, append(common(), "retry"), f.Name, "every task has an argument of this name")
+				if f.Name != "tags" || !slices.Contains([]string{"vm", "container"}, spec.Name) { // a guest's tags win
+					require.NotContains(t, append(common(), "retry"), f.Name, "every task has an argument of this name")
+				}
 				require.Regexp(t, `^[A-Z].*[.)]$`, f.Doc, "the doc of %s is a sentence", f.Name)
 			}
 			_, err := m.Args().JSON()
@@ -74,7 +78,9 @@ func exampleProblems(t *testing.T, m module.Module) []string {
 			return problems
 		}
 		for _, e := range m.Args().Decode(v, m.NewArgs()) {
-			problems = append(problems, e.Error())
+			if e.Summary != schema.NotKnown {
+				problems = append(problems, e.Error())
+			}
 		}
 		return problems
 	}
@@ -83,11 +89,11 @@ func exampleProblems(t *testing.T, m module.Module) []string {
 
 // withoutCommon takes away the arguments that every task has and no module sees.
 func withoutCommon(body hcl.Body) hcl.Body {
-	schema := &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{{Type: "retry"}}}
+	shared := &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{{Type: "retry"}}}
 	for _, name := range common() {
-		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: name})
+		shared.Attributes = append(shared.Attributes, hcl.AttributeSchema{Name: name})
 	}
-	_, rest, _ := body.PartialContent(schema)
+	_, rest, _ := body.PartialContent(shared)
 	return rest
 }
 
@@ -98,7 +104,10 @@ func common() []string {
 // exampleScope has something for everything that an example may refer to.
 func exampleScope(body hcl.Body, m module.Module) *hcl.EvalContext {
 	node := func(name string) cty.Value {
-		return cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal(name), "address": cty.StringVal("192.0.2.11"), "vars": cty.EmptyObjectVal})
+		return cty.ObjectVal(map[string]cty.Value{
+			"name": cty.StringVal(name), "address": cty.StringVal("192.0.2.11"), "vars": cty.DynamicVal,
+			"links": cty.TupleVal([]cty.Value{cty.StringVal("10.0.1.1"), cty.StringVal("10.0.2.1")}),
+		})
 	}
 	nodes := map[string]cty.Value{"pve1": node("pve1"), "pve2": node("pve2"), "pve3": node("pve3")}
 	lab := map[string]cty.Value{"name": cty.StringVal("lab"), "nodes": cty.TupleVal([]cty.Value{nodes["pve1"], nodes["pve2"], nodes["pve3"]})}
@@ -109,6 +118,8 @@ func exampleScope(body hcl.Body, m module.Module) *hcl.EvalContext {
 		"cluster": cty.ObjectVal(map[string]cty.Value{"lab": cty.ObjectVal(lab)}),
 		"host":    cty.ObjectVal(map[string]cty.Value{"arbiter": node("arbiter"), "bastion": node("bastion")}),
 		"self":    node("pve1"),
+		"task":    cty.DynamicVal,
+		"each":    cty.DynamicVal,
 	}
 	named := map[string]map[string]cty.Value{"secret": {}, "var": {}, "local": {}}
 	for _, ref := range hcldec.Variables(withoutCommon(body), m.Args().Spec()) {
