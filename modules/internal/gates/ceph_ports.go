@@ -42,7 +42,8 @@ func TryCephPorts(ctx context.Context, t module.Target, nodes []CephNode, public
 				Saw: fmt.Sprintf("the firewall is on, and packets from %s to TCP port %d of %s get no answer, "+
 					"so a daemon that starts cannot join", from.Name, r.Ports[i], r.To),
 				Want: "TCP ports 3300, 6789 and 6800 to 7300 open between the nodes in Ceph's networks",
-				Fix:  `for each of Ceph's networks, add the rule "IN Ceph(ACCEPT) -source NETWORK" to the cluster's firewall`,
+				Fix: "apply a firewall task with allow_cluster = true first, " +
+					`or add the rule "IN Ceph(ACCEPT) -source NETWORK" for each of Ceph's networks`,
 			}}, nil
 		}
 	}
