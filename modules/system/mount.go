@@ -74,7 +74,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		}
 	}
 	if r := a.refuse(s); r != nil {
-		r.Host, r.Look = host, "findmnt -R "+a.Path
+		r.Host, r.Look = host, "findmnt"
 		return nil, r
 	}
 	listed, err := edit{
