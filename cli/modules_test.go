@@ -16,7 +16,7 @@ func TestReferenceOfModulesInLuaIsCurrent(t *testing.T) {
 	path := filepath.Join("..", "docs", "lua-modules.md")
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	example, err := os.ReadFile(filepath.Join("..", "examples", "own-modules", "modules", "sysctl.lua"))
+	example, err := os.ReadFile(filepath.Join("..", "examples", "own-modules", "modules", "tunable.lua"))
 	require.NoError(t, err)
 	want := string(have)
 	for name, part := range map[string]string{

@@ -1,4 +1,4 @@
-# A custom module, written in Lua: modules/sysctl.lua. See docs/lua-modules.md. Try it in this folder:
+# A custom module, written in Lua: modules/tunable.lua. See docs/lua-modules.md. Try it in this folder:
 #
 #   pxrun apply --lab
 #   pxrun test
@@ -6,16 +6,16 @@
 host "web1" { address = "198.51.100.21" }
 host "web2" { address = "198.51.100.22" }
 
-module "sysctl" {}
+module "tunable" {}
 
 runbook "tune" {
   hosts = [host.web1, host.web2]
 
-  task "sysctl" "files" {
+  task "tunable" "files" {
     key   = "fs.file-max"
     value = 1000000
   }
-  task "sysctl" "forwarding" {
+  task "tunable" "forwarding" {
     key   = "net.ipv4.ip_forward"
     value = 1
   }
