@@ -114,6 +114,8 @@ func (r *run) work(ctx context.Context, n *node, hosts []string, items []*Item) 
 			}
 			ended[h] = &shared
 		}
+	case n.spec.InTurn:
+		r.inTurn(ctx, n, hosts, items, ended)
 	default:
 		outcomes := make([]*outcome, len(going))
 		r.crew.each(len(going), r.e.cfg.Parallelism, func(i int) { outcomes[i] = r.perHost(ctx, n, going[i], items) })
@@ -122,6 +124,30 @@ func (r *run) work(ctx context.Context, n *node, hosts []string, items []*Item) 
 		}
 	}
 	return ended
+}
+
+// inTurn performs a task on those of its hosts that have not ended, one after another, until one fails.
+func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item, ended map[string]*outcome) {
+	failed := ""
+	for _, h := range hosts {
+		switch {
+		case ended[h] != nil:
+		case failed == "":
+			ended[h] = r.perHost(ctx, n, h, items)
+			if isFailure(ended[h].status) {
+				failed = h
+			}
+			if len(ended[h].done) > 0 {
+				r.e.links.forgetReads(func(other string) bool { return other != h })
+			}
+		default:
+			o := &outcome{status: event.NotRun, err: fmt.Errorf("%s failed before its turn", failed)}
+			for _, item := range items {
+				o.notDone = append(o.notDone, r.promised(n, h, item)...)
+			}
+			ended[h] = o
+		}
+	}
 }
 
 // doubtOthers forgets what was read of the hosts that a task did not work on, if it changed anything: what they share

@@ -79,6 +79,8 @@ type Spec struct {
 	// ItemsAtOnce says that the items of a for_each do not rest on each other, so that several run at once. Each item still
 	// makes its own changes in order. Change.Slots limit what they do at the same time.
 	ItemsAtOnce bool
+	// InTurn says that the hosts of a PerHost task go one after another, and that none is begun after a failure.
+	InTurn bool
 	// Purpose says whether the module's changes are drift.
 	Purpose Purpose
 }
