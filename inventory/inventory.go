@@ -50,6 +50,8 @@ type Host struct {
 	SSH     SSH   // effective settings: host over cluster over site defaults
 	Vars    map[string]cty.Value
 	Range   diag.Range
+	// PreviousAddress is tried when nothing answers at Address: the host has yet to move.
+	PreviousAddress string
 	// Guest is set for a VM or container. Its Address is empty: its node is asked for it.
 	Guest *Guest
 }

@@ -22,12 +22,16 @@ const maxLinks = 8
 func (l *loader) evalHost(h *hostDecl) cty.Value {
 	a := l.attributes(h.content, scope{})
 	host := inventory.Host{Name: h.name, Range: h.block.DefRange, Guest: h.guest}
-	if at, ok := a.text("address", &host.Address); ok {
-		var err error
-		if host.Address, err = input.Address(host.Address); err != nil {
-			l.report(diag.Error("Invalid address", sentence(err.Error()), at))
+	address := func(name string, to *string) {
+		if at, ok := a.text(name, to); ok {
+			var err error
+			if *to, err = input.Address(*to); err != nil {
+				l.report(diag.Error("Invalid address", sentence(err.Error()), at))
+			}
 		}
 	}
+	address("address", &host.Address)
+	address("previous_address", &host.PreviousAddress)
 	a.object("vars", &host.Vars)
 	if h.cluster != nil {
 		host.Cluster = h.cluster.name

@@ -165,6 +165,13 @@ func hostName(h inventory.Host) string { return cmp.Or(h.Name, h.Address) }
 
 // link makes a live connection to a host.
 func (d *Dialer) link(ctx context.Context, h inventory.Host, w way) (*link, error) {
+	if h.PreviousAddress != "" && w.address == "" {
+		return d.linkMoving(ctx, h, w)
+	}
+	return d.linkAt(ctx, h, w)
+}
+
+func (d *Dialer) linkAt(ctx context.Context, h inventory.Host, w way) (*link, error) {
 	ep, err := d.endpointBy(ctx, h, w)
 	if err == nil {
 		ep.jump, err = d.route(ctx, ep.jump)

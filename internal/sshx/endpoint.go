@@ -23,7 +23,7 @@ type endpoint struct {
 	port      int
 	keyName   string // what known_hosts calls it, if not its address
 	user      string
-	namedHost string // what known_hosts calls it after "ssh NAME"
+	namedHost string // what known_hosts calls it after "ssh NAME", or before it moved
 
 	identities     []string // key files that were named
 	defaults       bool     // none was named: the usual files
@@ -74,7 +74,7 @@ func resolve(h inventory.Host, cfg Config, config hostConfig, w way) (endpoint, 
 		address:    h.Address,
 		way:        w,
 		port:       cmp.Or(h.SSH.Port, port),
-		namedHost:  config.namedHost,
+		namedHost:  cmp.Or(h.PreviousAddress, config.namedHost),
 		keyName:    strings.ToLower(config.first("hostkeyalias")),
 		user:       cmp.Or(h.SSH.User, config.first("user"), cfg.defaultUser()),
 		password:   h.SSH.Password,

@@ -2,6 +2,7 @@ package sshx
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -103,6 +104,38 @@ func (d *Dialer) follow(ctx context.Context, h inventory.Host, w way) (*link, er
 	defer d.mu.Unlock()
 	delete(d.moved, h.Name)
 	return l, nil
+}
+
+// firstLook is how long each address of a host with a previous one is given to answer at first.
+const firstLook = time.Second
+
+// linkMoving tries the address of a host and its previous one, briefly and then in earnest. If neither answers, the error is
+// that of the address.
+func (d *Dialer) linkMoving(ctx context.Context, h inventory.Host, w way) (*link, error) {
+	previous := h
+	previous.Address, previous.PreviousAddress = h.PreviousAddress, ""
+	failedAt := func(phase string, err error) bool {
+		e, ok := errors.AsType[*transport.UnreachableError](err)
+		return ok && e.Phase == phase
+	}
+	for _, at := range []inventory.Host{h, previous} {
+		quick := at
+		quick.SSH.ConnectTimeout = firstLook
+		switch l, err := d.linkAt(ctx, quick, w); {
+		case failedAt(phaseConnect, err):
+		case errors.Is(err, errSlow): // it answers, and needs more time
+			return d.linkAt(ctx, at, w)
+		default:
+			return l, err
+		}
+	}
+	l, err := d.linkAt(ctx, h, w)
+	if failedAt(phaseConnect, err) {
+		if l, err := d.linkAt(ctx, previous, w); err == nil {
+			return l, nil
+		}
+	}
+	return l, err
 }
 
 // throughAnew is like through, over a connection to the jump host that ends with the one that it carries.
