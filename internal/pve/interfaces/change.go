@@ -1,0 +1,236 @@
+package interfaces
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Change is a node's way from one configuration to another.
+type Change struct {
+	Old, New Config
+	// Links are what runs before it.
+	Links Links
+}
+
+// Problems finds what the change breaks. What was wrong before, and is not touched, does not stand in its way.
+func (c Change) Problems() []Problem {
+	nics := slices.DeleteFunc(slices.Clone(c.Links), func(l Link) bool {
+		i, ok := c.Old.Get(l.Name)
+		return ok && i.Kind != NIC && i.Kind != Other
+	})
+	before := c.Old.Problems(nics)
+	problems := slices.DeleteFunc(c.New.Problems(nics), func(p Problem) bool { return slices.Contains(before, p) })
+	for _, old := range c.Old {
+		if p, bad := c.guestProblem(old); bad {
+			problems = append(problems, p)
+		}
+	}
+	return problems
+}
+
+var guestPort = regexp.MustCompile(`^(?:tap|veth|fwpr|fwln)(\d+)[ip]\d+$`)
+
+func isGuestPort(name string) bool { return guestPort.MatchString(name) }
+
+// guestsOn lists the guests that are plugged into a bridge, or into one that Proxmox VE has made for a tag of it.
+func (c Change) guestsOn(bridge string) (ids []string) {
+	own := regexp.MustCompile(`^` + regexp.QuoteMeta(bridge) + `(v\d+)?$`)
+	for _, l := range c.Links {
+		if m := guestPort.FindStringSubmatch(l.Name); m != nil && own.MatchString(l.Master) && !slices.Contains(ids, m[1]) {
+			ids = append(ids, m[1])
+		}
+	}
+	return ids
+}
+
+func (c Change) guestProblem(old Interface) (Problem, bool) {
+	guests := c.guestsOn(old.Name)
+	if len(guests) == 0 {
+		return Problem{}, false
+	}
+	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop them first", Allow: "guests:" + old.Name}
+	switch now, stays := c.New.Get(old.Name); {
+	case !stays:
+		p.Saw, p.Allow = "is removed", ""
+	case len(now.Ports) == 0 && len(old.Ports) > 0:
+		p.Saw = "loses its last port"
+	case (now.Options["bridge-vlan-aware"] == "yes") != (old.Options["bridge-vlan-aware"] == "yes"):
+		p.Saw = "changes vlan_aware, which guests with a tag follow only at their next start"
+	default:
+		return Problem{}, false
+	}
+	p.Saw = fmt.Sprintf("%s %s; running guests use it: %s", old.Name, p.Saw, strings.Join(guests, ", "))
+	return p, true
+}
+
+// Lost are the addresses that the node has and the reload removes. That includes those which were added by hand.
+func (c Change) Lost() (lost []netip.Addr) {
+	kept := c.New.Addresses()
+	for _, l := range c.After() {
+		for _, a := range l.Addrs {
+			kept = append(kept, a.Local)
+		}
+	}
+	for _, l := range c.Links {
+		for _, a := range l.Addrs {
+			if a.Local.IsValid() && !slices.Contains(kept, a.Local) && !a.Local.IsLinkLocalUnicast() {
+				lost = append(lost, a.Local)
+			}
+		}
+	}
+	return lost
+}
+
+// Gained are the addresses that the change configures and the node does not have yet. Those of a bridge without ports are
+// left out: no other node sees them.
+func (c Change) Gained() (gained []netip.Addr) {
+	had := c.Old.Addresses()
+	for _, i := range c.New.up() {
+		for _, p := range i.Addresses {
+			if !slices.Contains(had, p.Addr()) && (i.Kind != Bridge || len(i.Ports) > 0) {
+				gained = append(gained, p.Addr())
+			}
+		}
+	}
+	return gained
+}
+
+// Successor is the address that takes the place of a lost one on its interface.
+func (c Change) Successor(lost netip.Addr) (netip.Addr, bool) {
+	for _, l := range c.Links {
+		if !slices.ContainsFunc(l.Addrs, func(a Address) bool { return a.Local == lost }) {
+			continue
+		}
+		for _, p := range c.New.of(l).Addresses {
+			if p.Addr().Is4() == lost.Is4() && !slices.Contains(c.Old.Addresses(), p.Addr()) {
+				return p.Addr(), true
+			}
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// of finds the stanza of a link; it has no name if there is none.
+func (c Config) of(l Link) Interface {
+	for _, name := range l.names() {
+		if i, ok := c.Get(name); ok {
+			return i
+		}
+	}
+	return Interface{}
+}
+
+// After forecasts the links.
+func (c Change) After() (links Links) {
+	was, up := c.Old.up(), c.New.up()
+	for _, l := range c.Links {
+		old, now := was.of(l), up.of(l)
+		switch {
+		case now.Name == "" && old.Name != "" && old.Kind != NIC:
+			continue
+		case now.Kind != Other && (now.Name != "" || old.Name != ""):
+			l.Addrs = slices.DeleteFunc(slices.Clone(l.Addrs), func(a Address) bool { return !now.keeps(old, a) })
+		}
+		if master, _ := was.Get(l.Master); slices.Contains(master.Ports, cmp.Or(old.Name, l.Name)) {
+			l.Master = "" // set again below if it stays
+		}
+		links = append(links, l)
+	}
+	for _, i := range up {
+		at := slices.IndexFunc(links, func(l Link) bool { return slices.Contains(l.names(), i.Name) })
+		if at < 0 {
+			at, links = len(links), append(links, Link{Name: i.Name, MTU: c.New.inheritedMTU(i)})
+		}
+		links[at] = configure(links[at], i, was)
+	}
+	for _, i := range up {
+		for at, l := range links {
+			if slices.ContainsFunc(i.Ports, func(port string) bool { return slices.Contains(l.names(), port) }) {
+				links[at].Master = i.Name
+			}
+		}
+	}
+	return links
+}
+
+func configure(l Link, i Interface, was Config) Link {
+	l.MTU = cmp.Or(i.MTU, l.MTU)
+	if was.of(l).Name == "" { // whether it has a cable is known only once it is up
+		l.State = "UP"
+	}
+	for _, p := range i.Addresses {
+		if !l.has(p) {
+			l.Addrs = append(slices.Clip(l.Addrs), Address{Local: p.Addr(), Bits: p.Bits()})
+		}
+	}
+	return l
+}
+
+func (c Config) inheritedMTU(i Interface) int {
+	for range len(c) {
+		if i.MTU != 0 || len(i.lower()) == 0 {
+			break
+		}
+		i = c.describe(i.lower()[0])
+	}
+	return cmp.Or(i.MTU, defaultMTU)
+}
+
+// keeps reports whether an address outlasts the reload. One that is in no file may be the work of a hook, which runs again.
+func (i Interface) keeps(old Interface, a Address) bool {
+	switch {
+	case slices.Contains(i.Addresses, a.Prefix()) || a.Local.IsLinkLocalUnicast():
+		return true
+	case slices.Contains(old.Addresses, a.Prefix()):
+		return false
+	case a.Dynamic:
+		return i.Dynamic4 || a.Local.Is6() // router advertisements need no stanza
+	}
+	return i.dynamic(a.Local) || i.has("up", "post-up")
+}
+
+// Unproved lists how the links differ from what the change should have made of them. Differences that were there before
+// count only for the declared interfaces.
+func (c Change) Unproved(declared []string, now Links) (texts []string) {
+	before := c.Old.Differences(c.Links)
+	for _, d := range c.New.Differences(now) {
+		if slices.Contains(declared, d.Name) || !slices.Contains(before, d) {
+			texts = append(texts, d.Text)
+		}
+	}
+	for _, old := range c.Old.up() {
+		texts = append(texts, c.leftOf(old, now)...)
+	}
+	return texts
+}
+
+func (c Change) leftOf(old Interface, now Links) (texts []string) {
+	l, there := now.Get(old.Name)
+	i, stays := c.New.Get(old.Name)
+	if there && !stays && (old.Kind == Bridge || old.Kind == Bond) {
+		return []string{old.Name + " still exists"}
+	}
+	for _, p := range old.Addresses {
+		if l.has(p) && !slices.Contains(i.Addresses, p) {
+			texts = append(texts, fmt.Sprintf("%s still has the address %s", old.Name, p))
+		}
+	}
+	for _, port := range old.Ports {
+		if p, _ := now.Get(port); there && p.Master == l.Name && !slices.Contains(i.Ports, port) {
+			texts = append(texts, fmt.Sprintf("%s still has the port %s", old.Name, port))
+		}
+	}
+	// A bridge with guests stays up without a cable, and nothing else would notice.
+	if len(i.Ports) > 0 && c.Links.anyCarrier(old.Ports) && !now.anyCarrier(i.Ports) {
+		texts = append(texts, "no port of "+old.Name+" has a link any more")
+	}
+	return texts
+}
+
+func (ls Links) anyCarrier(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { l, _ := ls.Get(name); return l.Carrier() })
+}

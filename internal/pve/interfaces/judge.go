@@ -1,0 +1,165 @@
+package interfaces
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Problem is something that is known to fail.
+type Problem struct {
+	Saw, Want, Fix string
+	// Allow is the word that lets it pass; "" if nothing does.
+	Allow string
+}
+
+// judge checks a configuration for the NICs of a node.
+type judge struct {
+	config   Config
+	nics     Links
+	problems []Problem
+}
+
+func (j *judge) add(want, fix, saw string, args ...any) {
+	j.problems = append(j.problems, Problem{Saw: fmt.Sprintf(saw, args...), Want: want, Fix: fix})
+}
+
+// Problems finds what is wrong with a configuration. nics are the links that exist without it.
+func (c Config) Problems(nics Links) []Problem {
+	j := &judge{config: c, nics: nics}
+	users, gateways, owners := map[string]string{}, map[bool]string{}, map[netip.Addr]string{}
+	for _, i := range c.up() {
+		j.exists(i)
+		j.mtu(i)
+		for _, port := range i.Ports {
+			j.port(i, c.describe(port), users)
+		}
+		for _, p := range i.Addresses {
+			j.address(i, p, owners)
+		}
+		for _, g := range i.Gateways {
+			j.gateway(i, g, gateways)
+		}
+	}
+	return j.problems
+}
+
+func (j *judge) exists(i Interface) {
+	if _, taken := j.nics.Get(i.Name); taken && i.Kind == Bridge && j.isCard(i.Name) {
+		j.add("a free name", "call the bridge vmbr0, vmbr1 and so on", "%s is the name of a NIC", i.Name)
+	}
+	if j.standsOn(i, i.Name, len(j.config)) {
+		j.add("no loop", "correct its ports or its parent", "%s stands on itself", i.Name)
+	}
+	for _, name := range append([]string{i.Name}, i.lower()...) {
+		lower := j.config.describe(name)
+		if _, stanza := j.config.Get(name); !stanza && lower.Kind == VLAN {
+			lower = j.config.describe(lower.Parent)
+		}
+		_, running := j.nics.Get(lower.Name)
+		_, stanza := j.config.Get(lower.Name)
+		if running || stanza && (lower.Kind != NIC || lower.has("pre-up")) { // such a command may make it
+			continue
+		}
+		p := Problem{
+			Saw: "there is no interface " + lower.Name, Want: "interfaces that the node has or the task declares",
+			Fix: "correct the name; the node has " + strings.Join(j.cards(), ", "),
+		}
+		if !slices.Contains(j.problems, p) {
+			j.problems = append(j.problems, p)
+		}
+	}
+}
+
+func (j *judge) isCard(name string) bool {
+	l, _ := j.nics.Get(name)
+	return l.Name != "lo" && !isGuestPort(l.Name) && (l.Info.Kind == "" || l.Info.Kind == "veth")
+}
+
+func (j *judge) cards() (names []string) {
+	for _, l := range j.nics {
+		if j.isCard(l.Name) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}
+
+func (j *judge) standsOn(i Interface, name string, depth int) bool {
+	return depth >= 0 && slices.ContainsFunc(i.lower(), func(lower string) bool {
+		return lower == name || j.standsOn(j.config.describe(lower), name, min(depth, 6)-1)
+	})
+}
+
+func (j *judge) port(i, port Interface, users map[string]string) {
+	if other, used := users[j.nics.own(port.Name)]; used {
+		j.add("each port in one bridge or bond", "declare both, and give the port to one",
+			"%s is a port of both %s and %s", port.Name, other, i.Name)
+	}
+	users[j.nics.own(port.Name)] = i.Name
+	if len(port.Addresses) > 0 || port.Dynamic4 || port.Dynamic6 {
+		j.add("the address on "+i.Name+" instead",
+			fmt.Sprintf(`set address = "" and address6 = "" in a block %s %q`, port.Kind, port.Name),
+			"%s has an address and is a port of %s", port.Name, i.Name)
+	}
+	if port.Kind == Bridge || i.Kind == Bond && port.Kind == VLAN {
+		j.add("NICs in a bond; NICs, bonds or VLANs in a bridge", "name another port",
+			"the %s %s cannot be a port of %s", port.Kind, port.Name, i.Name)
+	}
+}
+
+// mtu applies the rules of Proxmox VE, whose web interface cannot save a file that breaks them.
+func (j *judge) mtu(i Interface) {
+	for _, name := range i.lower() {
+		upper, lower := i, j.config.describe(name)
+		if _, stanza := j.config.Get(name); !stanza && lower.Kind == VLAN {
+			lower = j.config.describe(lower.Parent)
+		}
+		if i.Kind == Bond { // it passes its MTU on to its members
+			upper, lower = lower, upper
+		}
+		if limit := cmp.Or(lower.MTU, defaultMTU); upper.MTU > limit && (i.Kind != Bond || i.MTU != 0) {
+			j.add("no MTU above that of the parent", fmt.Sprintf("set mtu = %d in a block %s %q", upper.MTU, lower.Kind, lower.Name),
+				"%s has MTU %d, and %s only %d", upper.Name, upper.MTU, lower.Name, limit)
+		}
+	}
+}
+
+func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr]string) {
+	a := p.Addr()
+	if other, taken := owners[a]; taken {
+		j.add("each address once", fmt.Sprintf(`correct it, or set address = "" on %s or %s`, other, i.Name),
+			"both %s and %s have the address %s", other, i.Name, a)
+	}
+	owners[a] = i.Name
+	if p.Bits() < a.BitLen()-1 && (a == p.Masked().Addr() || a.Is4() && !p.Contains(a.Next())) {
+		j.add("the address of a host", "correct the address or its length",
+			"%s of %s is the network's own or its broadcast address", p, i.Name)
+	}
+}
+
+func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
+	if other, taken := gateways[g.Is4()]; taken && !i.has("vrf") {
+		j.add("one default gateway for each IP version", fmt.Sprintf(`set %s = "" on one of them`, gatewayWord(g)),
+			"both %s and %s have a gateway", other, i.Name)
+	}
+	if !i.has("vrf") {
+		gateways[g.Is4()] = i.Name
+	}
+	inside := slices.ContainsFunc(i.Addresses, func(p netip.Prefix) bool { return p.Contains(g) && p.Addr() != g })
+	if !inside && !g.IsLinkLocalUnicast() && !i.has("pointopoint") && !i.dynamic(g) {
+		j.problems = append(j.problems, Problem{
+			Saw: fmt.Sprintf("the gateway %s is no other host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
+			Fix: "correct " + gatewayWord(g) + " or the address", Allow: "gateway:" + g.String(),
+		})
+	}
+}
+
+func gatewayWord(g netip.Addr) string {
+	if g.Is4() {
+		return "gateway"
+	}
+	return "gateway6"
+}
