@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // askToRevert spares the guards that can be reached the wait for their deadline, also after an interrupt.
@@ -52,7 +53,11 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nLook on the node's console: sh %s/%s/guard status",
 			r.Name, failure, err, root, r.id)
 	}
-	return &module.RevertedError{Cause: fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)}
+	if _, cutOff := errors.AsType[*transport.UnreachableError](failure); cutOff {
+		failure = errors.New(failure.Error()) // the node answers again, and must not count as unreachable
+	}
+	failure = fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)
+	return module.Untouched(&module.RevertedError{Cause: failure})
 }
 
 // reconnect replaces the run's own connections where the trial has broken them.
