@@ -44,11 +44,16 @@ func (n *Node) writable() bool {
 func (n *Node) startPmxcfs(_ context.Context, local bool) error {
 	mark := n.readMark()
 	localConf, _ := n.m.FS.ReadFile(localConfPath)
+	own := n.ownAddress()
+	has := slices.Contains(n.m.Addresses(), own)
 
 	n.w.mu.Lock()
 	if n.pmx.running {
 		n.w.mu.Unlock()
 		return nil
+	}
+	if has && own != n.ip { // pmxcfs resolves the node's name only here
+		n.ip = own
 	}
 	db := n.w.shelves[mark]
 	fresh := db == nil
