@@ -86,7 +86,7 @@ func (w *writer) rest() {
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's CRUSH rules, users and further options")
 	}
-	w.note("not imported: the nodes' own settings, such as network, repositories and packages, and tuning in corosync.conf")
+	w.note("not imported: the nodes' own settings, such as repositories and packages, and tuning in corosync.conf")
 }
 
 func (w *writer) restOfSections(file string, text []byte) {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
@@ -61,7 +62,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		name: t.Cluster().Name, nodes: t.Cluster().Nodes, states: map[string]pve.NodeState{}, local: map[string]*ceph.Node{},
 		Cluster: &ceph.Cluster{}, will: planned(t.Planned()),
 	}
-	states := pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn)
+	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
 		w.states[s.Host] = s
 	}
@@ -135,7 +136,7 @@ func (w *world) isMember(host string) bool {
 }
 
 // forecasters are the modules whose changes make what the plans of this family rest on.
-var forecasters = []string{"cluster_create", "node_join", "node_remove", "repository", "package"}
+var forecasters = []string{"cluster_create", "node_join", "node_remove", "repository", "package", "network"}
 
 func (w *world) forecast(earlier []module.Planned) {
 	for _, p := range earlier {

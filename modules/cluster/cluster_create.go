@@ -151,7 +151,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 	argv := createArgv(name, want, args)
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
-		Facts: []any{name},
+		Facts: []any{name}, Predicted: networkComing(t),
 		After: describeCreate(name, want, args),
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed node_join.md
@@ -74,7 +75,7 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 	}
 	j.joiners = joinersOf(t, args)
 	// A node that neither joins nor is a member may be down; which nodes are members is known only after reading.
-	j.states = pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
+	j.states = members.ForeseeNetwork(t, pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn))
 	if err := j.unreachable(); err != nil {
 		return nil, err
 	}

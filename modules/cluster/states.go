@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
@@ -30,7 +31,7 @@ func probes(t module.Target) []module.Probe {
 
 // readAll reads nodes at once. A node that cannot be reached makes it fail: it may hide anything.
 func readAll(ctx context.Context, t module.Target, names []string) ([]pve.NodeState, error) {
-	states := pve.ReadCluster(ctx, names, pve.Options{}, t.Conn)
+	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn))
 	var errs []error
 	for _, s := range states {
 		if s.Err != nil {
@@ -39,6 +40,9 @@ func readAll(ctx context.Context, t module.Target, names []string) ([]pve.NodeSt
 	}
 	return states, errors.Join(errs...)
 }
+
+// networkComing is why a change is a forecast when its addresses come with an earlier task.
+func networkComing(t module.Target) string { return members.NetworkComing(t) }
 
 // readBrief reads what changes while a cluster forms. It always asks the nodes.
 func readBrief(ctx context.Context, t module.Target, names []string) []pve.NodeState {

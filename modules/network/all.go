@@ -5,4 +5,4 @@ package network
 import "github.com/pxrun/pxrun/engine/module"
 
 // All returns the modules of this family.
-func All() []module.Module { return []module.Module{networkCheck(), timeSync()} }
+func All() []module.Module { return []module.Module{nodeNetworks(), networkCheck(), timeSync()} }

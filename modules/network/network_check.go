@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -114,6 +115,9 @@ func describe(b pve.Bond) string {
 var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
 
 func planCheck(ctx context.Context, t module.Target, args networkCheckArgs) error {
+	if members.NetworkComing(t) != "" {
+		return nil // the task is planned again when its turn comes
+	}
 	v, err := measure(ctx, t, args)
 	if err != nil {
 		return err

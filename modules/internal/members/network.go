@@ -1,0 +1,58 @@
+package members
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+)
+
+// Network is the intent of a change of the module network: what its node has afterwards.
+type Network struct {
+	Interfaces, Hosts string // the texts of the two files
+	Links             interfaces.Links
+	// Names are the addresses that the node's name resolves to.
+	Names []netip.Addr
+}
+
+// PlannedNetwork is the network that earlier tasks of the plan give a node, if they change it.
+func PlannedNetwork(t module.Target, host string) (Network, bool) {
+	for _, p := range slices.Backward(t.Planned()) {
+		if n, ok := p.Intent.(Network); ok && p.Host == host {
+			return n, true
+		}
+	}
+	return Network{}, false
+}
+
+// NetworkComing says why a plan is a forecast if an earlier task changes a node's network; "" if none does. What the network
+// carries cannot be measured until then.
+func NetworkComing(t module.Target) string {
+	for _, p := range t.Planned() {
+		if _, ok := p.Intent.(Network); ok {
+			return "an earlier task changes the network"
+		}
+	}
+	return ""
+}
+
+// ForeseeNetwork gives states the interfaces and addresses that earlier tasks of the plan leave them with.
+func ForeseeNetwork(t module.Target, states []pve.NodeState) []pve.NodeState {
+	for at, s := range states {
+		n, planned := PlannedNetwork(t, s.Host)
+		if !planned || s.Err != nil {
+			continue
+		}
+		states[at].Interfaces, states[at].HostnameAddrs = nil, n.Names
+		for _, l := range n.Links {
+			i := pve.Interface{Name: l.Name, MTU: l.MTU, Up: l.Carrier()}
+			for _, a := range l.Addrs {
+				i.Addrs = append(i.Addrs, a.Prefix())
+			}
+			states[at].Interfaces = append(states[at].Interfaces, i)
+		}
+	}
+	return states
+}

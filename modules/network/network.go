@@ -1,0 +1,180 @@
+package network
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/trial"
+)
+
+//go:embed network.md
+var networkDoc string
+
+const networkGate = "change the network"
+
+// networkModule can also list what a node has, for import and drift.
+type networkModule struct{ module.Module }
+
+func nodeNetworks() module.Module {
+	return networkModule{module.Define(module.Spec{
+		Name: "network", Summary: "Declare a node's bridges, bonds, VLANs and addresses, with an automatic revert", Doc: networkDoc,
+		Scope: module.PerHost, Risk: module.RiskDisruptive, InTurn: true, ExplicitFacts: true,
+	}, module.Funcs[networkArgs, struct{}]{
+		Probes: func(t module.Target, _ networkArgs) []module.Probe {
+			return []module.Probe{{Host: t.Host().Name, Command: trial.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}
+		},
+		Plan: planNetwork,
+	})}
+}
+
+// rewiring is the plan for one node.
+type rewiring struct {
+	t    module.Target
+	args networkArgs
+	host string
+	*nodeNetwork
+	interfaces.Change
+	declared []interfaces.Declared
+	merged   *interfaces.File
+	state    pve.NodeState
+	// newHosts and names are /etc/hosts and the addresses of the node's name, after the change.
+	newHosts string
+	names    []netip.Addr
+	moves    bool // the address that pxrun logs in at
+	forecast string
+	refusals module.Refusals
+}
+
+func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]module.Change, error) {
+	w := &rewiring{t: t, args: args, host: t.Host().Name}
+	if err := w.read(ctx); err != nil {
+		return nil, err
+	}
+	if w.merge(); len(w.refusals) > 0 {
+		return nil, w.refusals
+	}
+	if w.merged.String() == w.file.String() {
+		for _, d := range w.Old.Differences(w.Links) {
+			if slices.Contains(w.declaredNames(), d.Name) {
+				t.Warn(w.host, "the file is as declared, but "+d.Text+"; compare with ifquery -c -a")
+			}
+		}
+		return nil, nil
+	}
+	if err := w.judge(ctx); err != nil {
+		return nil, err
+	}
+	return []module.Change{w.change()}, nil
+}
+
+func (w *rewiring) read(ctx context.Context) error {
+	if err := trial.Check(ctx, w.t, w.host); err != nil {
+		return err
+	}
+	conn, err := w.t.Conn(ctx, w.host)
+	if err != nil {
+		return err
+	}
+	if w.nodeNetwork, err = readNetwork(ctx, conn); err != nil {
+		return fmt.Errorf("%s: read the network: %w", w.host, err)
+	}
+	if earlier, ok := members.PlannedNetwork(w.t, w.host); ok {
+		w.links, w.hosts, w.forecast = earlier.Links, earlier.Hosts, members.NetworkComing(w.t)
+		w.file, err = interfaces.Parse(earlier.Interfaces)
+	}
+	return err
+}
+
+func (w *rewiring) merge() {
+	w.Old, w.Links = w.with(w.file), w.links
+	w.declared = interfaces.Respell(w.args.declared(), w.Old, w.links)
+	for i, d := range w.declared {
+		if path := w.definedIn(d.Name); path != "" {
+			w.refuse(interfaces.Problem{
+				Saw: d.Name + " is defined in " + path, Want: "a stanza in " + interfaces.Path + " only, or none",
+				Fix: "move the stanza there, or take " + d.Name + " out of the task",
+			}, "cat "+path)
+		}
+		if slices.Index(w.declaredNames(), d.Name) < i {
+			w.refuse(interfaces.Problem{
+				Saw: d.Name + " is declared under two of its names", Want: "one block for each NIC", Fix: "join the blocks",
+			}, "ip link show "+d.Name)
+		}
+	}
+	var err error
+	if w.merged, err = w.file.Merge(w.declared); err != nil {
+		w.refuse(interfaces.Problem{
+			Saw: err.Error(), Want: "a block of the interface's kind",
+			Fix: "correct the block; Open vSwitch and VXLAN cannot be declared",
+		}, "cat "+interfaces.Path)
+		return
+	}
+	if w.merged.String() != w.file.String() {
+		for _, d := range w.declared {
+			if d.Ports != nil && !d.Absent {
+				w.merged.AddPorts(*d.Ports, w.with(w.merged))
+			}
+		}
+	}
+	w.New = w.with(w.merged)
+}
+
+func (w *rewiring) declaredNames() (names []string) {
+	for _, d := range w.declared {
+		names = append(names, d.Name)
+	}
+	return names
+}
+
+// touched names the declared interfaces whose own lines change.
+func (w *rewiring) touched() (names []string) {
+	for _, d := range w.declared {
+		if alone, err := w.file.Merge([]interfaces.Declared{d}); err == nil && alone.String() != w.file.String() {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}
+
+func (w *rewiring) change() module.Change {
+	c := module.Change{
+		ID: w.host + "/network", Host: w.host, Action: module.Update, Risk: module.RiskDisruptive, Predicted: w.forecast,
+		Summary: "change " + strings.Join(w.touched(), ", ") + " and reload the network",
+		Before:  w.file.String(), After: w.merged.String(),
+		Slots:  map[string]int{"network": 1},
+		Intent: members.Network{Interfaces: w.merged.String(), Hosts: w.newHosts, Links: w.After(), Names: w.names},
+		Apply:  w.apply,
+	}
+	if w.newHosts != w.hosts {
+		c.Summary += "; move the node's name in " + hostsPath
+		c.Before = w.file.String() + "\n# " + hostsPath + "\n" + w.hosts
+		c.After = w.merged.String() + "\n# " + hostsPath + "\n" + w.newHosts
+	}
+	if w.restartsPmxcfs() {
+		c.Summary += " and restart pve-cluster"
+	}
+	return c
+}
+
+// restartsPmxcfs is true when the node's name moves: pmxcfs resolves it only at its start, and tells the other nodes.
+func (w *rewiring) restartsPmxcfs() bool { return w.newHosts != w.hosts && w.state.LocalConf != nil }
+
+// Declares implements module.Declarer.
+func (networkModule) Declares(t module.Target, args any) (ids []string) {
+	a, _ := args.(*networkArgs)
+	ids = []string{t.Host().Name + "/network"}
+	for _, d := range a.declared() {
+		ids = append(ids, interfaceID(t.Host().Name, d.Name))
+	}
+	return ids
+}
+
+func interfaceID(host, name string) string { return host + "/network/" + name }

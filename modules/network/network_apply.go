@@ -1,0 +1,92 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/trial"
+)
+
+func (w *rewiring) apply(ctx context.Context, t module.Target) error {
+	before, err := trial.Baseline(ctx, t, w.host)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	change := trial.Trial{
+		Name: "network", Nodes: []string{w.host}, Within: w.args.Within, Activate: "ifreload -a", Restore: "ifreload -a",
+		Files: []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
+		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
+			return errors.Join(before.Prove(ctx, fresh), inEffect(ctx, fresh[w.host], w.Change, w.declaredNames()))
+		},
+		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
+			return errors.Join(before.Reverted(ctx, fresh), w.restored(ctx, fresh[w.host]))
+		},
+	}
+	if w.newHosts != w.hosts {
+		change.Files = append(change.Files, trial.File{Path: hostsPath, Old: []byte(w.hosts), New: []byte(w.newHosts)})
+	}
+	if w.restartsPmxcfs() {
+		change.Activate += "\nsystemctl restart pve-cluster"
+		change.Restore = "rc=0\nifreload -a || rc=$?\nsystemctl restart pve-cluster\nexit $rc"
+	}
+	if w.moves {
+		change.Address = map[string]string{w.host: t.Host().Address}
+	}
+	return trial.Run(ctx, t, change)
+}
+
+// restored checks that what ran before the change runs again.
+func (w *rewiring) restored(ctx context.Context, conn transport.Conn) error {
+	now, err := readLinks(ctx, conn)
+	if err != nil {
+		return err
+	}
+	return unmet(interfaces.Change{Old: w.Old, New: w.Old, Links: w.Links}.Unproved(nil, now))
+}
+
+// inEffect checks that the kernel has what the file says: ifreload can succeed without that.
+func inEffect(ctx context.Context, conn transport.Conn, c interfaces.Change, declared []string) error {
+	now, err := readLinks(ctx, conn)
+	if err != nil {
+		return err
+	}
+	routes, err := conn.Run(ctx, transport.Command{Script: "ip route show default; ip -6 route show default", Timeout: 10 * time.Second})
+	if err != nil {
+		return err
+	}
+	texts := c.Unproved(declared, now)
+	for _, name := range declared {
+		i, _ := c.New.Get(name)
+		for _, gateway := range i.Gateways {
+			if i.Options["vrf"] == "" && !slices.Contains(strings.Fields(routes.Out()), gateway.String()) {
+				texts = append(texts, fmt.Sprintf("there is no default route through %s", gateway))
+			}
+		}
+	}
+	return unmet(texts)
+}
+
+func unmet(texts []string) error {
+	if len(texts) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(texts, "; "))
+}
+
+func readLinks(ctx context.Context, conn transport.Conn) (interfaces.Links, error) {
+	r, err := conn.Run(ctx, linksCommand)
+	if err == nil {
+		err = r.Err(linksCommand)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return interfaces.ParseLinks(r.Stdout)
+}

@@ -1,0 +1,199 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// refuse notes a problem, or warns of it if the task allows it.
+func (w *rewiring) refuse(p interfaces.Problem, look string) {
+	if p.Allow != "" && slices.Contains(w.args.Allow, p.Allow) {
+		w.t.Warn(w.host, p.Saw)
+		return
+	}
+	r := w.refusals.Add(&module.Refusal{Host: w.host, Gate: networkGate, Saw: p.Saw, Want: p.Want, Look: look, Fix: p.Fix})
+	if p.Allow != "" {
+		r.Override = fmt.Sprintf(`allow = ["%s"]`, strings.Join(append(slices.Clone(w.args.Allow), p.Allow), `", "`))
+	}
+}
+
+// judge refuses a change that is known to fail.
+func (w *rewiring) judge(ctx context.Context) error {
+	hosts := []string{w.host}
+	if c := w.t.Cluster(); c != nil && len(w.Gained()) > 0 {
+		hosts = append(hosts, slices.DeleteFunc(slices.Clone(c.Nodes), func(n string) bool { return n == w.host })...)
+	}
+	states := members.ForeseeNetwork(w.t, pve.ReadCluster(ctx, hosts, pve.Options{}, w.t.Conn))
+	if w.state = states[0]; w.state.Err != nil {
+		return w.state.Err
+	}
+	w.judgeNode()
+	for _, p := range w.Problems() {
+		w.refuse(p, "ip -br addr; cat "+interfaces.Path)
+	}
+	w.judgeGained(states[1:])
+	w.newHosts, w.names = w.hosts, slices.Clone(w.state.HostnameAddrs)
+	for _, a := range w.Lost() {
+		w.judgeCorosync(a)
+		w.judgeCeph(a)
+		w.followLogin(a)
+		w.followName(a)
+	}
+	if len(w.refusals) > 0 {
+		return w.refusals
+	}
+	return nil
+}
+
+// judgeNode checks that the node can reload, and that its present file is a way back.
+func (w *rewiring) judgeNode() {
+	if !w.reloads {
+		w.refuse(interfaces.Problem{Saw: "there is no ifreload", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
+	}
+	if w.pending {
+		w.refuse(interfaces.Problem{
+			Saw:  "somebody has staged " + interfaces.Path + ".new, which would replace this change at the next boot",
+			Want: "no staged network changes", Fix: "apply or revert them under the node's System > Network",
+		}, "diff "+interfaces.Path+" "+interfaces.Path+".new")
+	}
+	for _, d := range w.Old.Differences(w.Links) {
+		w.refuse(interfaces.Problem{
+			Saw:  "the present file is not in effect, so a revert would not restore what runs now: " + d.Text,
+			Want: "a file that describes the running network", Allow: "unapplied:" + d.Name,
+			Fix: "correct the file, or apply it with ifreload -a with the console at hand",
+		}, "ifquery -c -a")
+	}
+}
+
+// claiming makes the look at an address and its claim one step: the nodes are planned at once.
+var claiming sync.Mutex
+
+// claim returns the node for which the plan has first declared an address.
+func (w *rewiring) claim(a netip.Addr) string {
+	if module.Performing(w.t) {
+		return w.host // the nodes before it have their addresses by now
+	}
+	claiming.Lock()
+	defer claiming.Unlock()
+	key := "network/address/" + w.t.Host().Cluster + "/" + a.String()
+	first, _ := module.Remember(w.t, key, module.AcrossSettings, func() (string, error) { return w.host, nil }) // it cannot fail
+	return first
+}
+
+func (w *rewiring) judgeGained(peers []pve.NodeState) {
+	for _, peer := range peers {
+		if peer.Err != nil || peer.Unread["addr"] != "" {
+			w.refuse(interfaces.Problem{
+				Saw: "the addresses of " + peer.Host + " cannot be read", Want: "no address on two nodes",
+				Fix: "make " + peer.Host + " answer", Allow: "unread:" + peer.Host,
+			}, "")
+		}
+	}
+	for _, a := range w.Gained() {
+		p := interfaces.Problem{Want: "no address on two nodes", Allow: "duplicate:" + a.String()}
+		if i := slices.IndexFunc(peers, func(s pve.NodeState) bool { return s.HasAddress(a) }); i >= 0 {
+			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peers[i].Host, a), "choose a free address"
+		} else if first := w.claim(a); first != w.host {
+			p.Saw = fmt.Sprintf("%s is declared for both %s and %s", a, min(first, w.host), max(first, w.host))
+			p.Fix = "give each node its own, for example from self.vars"
+		} else {
+			continue
+		}
+		w.refuse(p, "")
+	}
+}
+
+func (w *rewiring) judgeCorosync(lost netip.Addr) {
+	if why := w.state.Unread["localconf"]; why != "" {
+		w.refuse(interfaces.Problem{
+			Saw:  fmt.Sprintf("%s goes, and corosync.conf cannot be read: %s", lost, why),
+			Want: "proof that corosync keeps its addresses", Fix: "repair the file",
+		}, "cat /etc/corosync/corosync.conf")
+	}
+	if w.state.LocalConf == nil {
+		return
+	}
+	own, _ := w.state.LocalConf.Resolved(w.state).Node(w.state.Hostname)
+	for link := range 8 {
+		value := own.Links[link]
+		a, _ := netip.ParseAddr(value) // a name that corosync has not resolved is taken for the node's own
+		if a.Unmap() == lost || pve.IsLinkName(value) && slices.Contains(w.state.HostnameAddrs, lost) {
+			w.refuse(interfaces.Problem{
+				Saw: fmt.Sprintf("%s goes, and corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
+				Fix: "add the new address on another interface, move the link with a task corosync_link, then remove the old one",
+			}, "corosync-cfgtool -s")
+		}
+	}
+}
+
+func (w *rewiring) judgeCeph(lost netip.Addr) {
+	text, why := w.ceph.Found()
+	conf := ceph.ParseConf(text)
+	p := interfaces.Problem{Want: "Ceph keeps its addresses", Allow: "ceph:" + lost.String()}
+	inNetwork := func(network string) bool {
+		prefix, _ := netip.ParsePrefix(network) // an invalid one contains nothing
+		return prefix.Contains(lost)
+	}
+	switch {
+	case why != "":
+		p.Saw, p.Fix = fmt.Sprintf("%s goes, and ceph.conf cannot be read: %s", lost, why), "start pve-cluster"
+	case slices.Contains(conf.MonHosts, lost.String()):
+		p.Saw, p.Allow = fmt.Sprintf("%s goes, and a Ceph monitor has it", lost), ""
+		p.Fix = "remove the monitor first, and create it again afterwards"
+	case slices.ContainsFunc(strings.Fields(strings.ReplaceAll(conf.PublicNetwork+","+conf.ClusterNetwork, ",", " ")), inNetwork):
+		p.Saw, p.Fix = fmt.Sprintf("%s goes, and it is in a network of Ceph", lost), "keep the address; it may move to another interface"
+	default:
+		return
+	}
+	w.refuse(p, "cat /etc/pve/ceph.conf")
+}
+
+// followLogin lets the address that pxrun logs in at go only if the inventory names the new one.
+func (w *rewiring) followLogin(lost netip.Addr) {
+	h := w.t.Host()
+	address, _ := netip.ParseAddr(h.Address) // a name is left to the proof
+	previous, _ := netip.ParseAddr(h.PreviousAddress)
+	p := interfaces.Problem{Saw: fmt.Sprintf("%s goes, and pxrun logs in at it", lost), Want: "a node that the inventory still finds"}
+	switch {
+	case lost == address:
+		p.Fix = fmt.Sprintf("to move the node, give it its new address in the inventory, and previous_address = %q", lost)
+	case lost != previous:
+		return
+	case address.IsValid() && !slices.Contains(w.New.Addresses(), address):
+		p.Fix = fmt.Sprintf("declare %s, its address in the inventory", address)
+	default:
+		w.moves = true
+		return
+	}
+	w.refuse(p, "")
+}
+
+// followName moves the node's name in /etc/hosts with its address: pmxcfs does not start without it.
+func (w *rewiring) followName(lost netip.Addr) {
+	at := slices.Index(w.names, lost)
+	if at < 0 || len(w.refusals) > 0 {
+		return
+	}
+	to, ok := w.Successor(lost)
+	if login, err := netip.ParseAddr(w.t.Host().Address); err == nil && lost.String() == w.t.Host().PreviousAddress {
+		to, ok = login, true
+	}
+	if moved := interfaces.MoveHost(w.newHosts, lost, to); ok && moved != w.newHosts {
+		w.newHosts, w.names[at] = moved, to
+		return
+	}
+	w.refuse(interfaces.Problem{
+		Saw: fmt.Sprintf("%s goes, and the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
+		Fix: "give the name an address that stays, in " + hostsPath,
+	}, "getent ahosts "+w.state.Hostname)
+}
