@@ -31,6 +31,7 @@ type link struct {
 	wg     conc.WaitGroup
 	dead   chan struct{}
 	mu     sync.Mutex
+	asking chan struct{} // of the keepalive that is under way
 	closed bool
 	cause  error // why it died, when that is known better than x/crypto knows it
 	silent int64 // what had been heard when the server last let a session's end be asked for in vain; 0 if it did not
@@ -109,13 +110,31 @@ func (l *link) blame(err error) {
 	}
 }
 
+// keepalive returns a channel that is closed when the server has answered a keepalive. Callers share the one that is under way:
+// the SSH library would only queue another behind it.
+func (l *link) keepalive() <-chan struct{} {
+	l.mu.Lock()
+	answered, first := l.asking, l.asking == nil
+	if first {
+		answered = make(chan struct{})
+		l.asking = answered
+	}
+	l.mu.Unlock()
+	if first {
+		l.spawn(func() {
+			_, _, _ = l.client.SendRequest("keepalive@openssh.com", true, nil)
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.asking = nil
+			close(answered)
+		})
+	}
+	return answered
+}
+
 // askForLife asks the server for a sign of life, and cuts the connection when it gives none.
 func (l *link) askForLife(within time.Duration) {
-	answered := make(chan struct{})
-	l.spawn(func() {
-		defer close(answered)
-		_, _, _ = l.client.SendRequest("keepalive@openssh.com", true, nil)
-	})
+	answered := l.keepalive()
 	silence := time.NewTimer(within)
 	defer silence.Stop()
 	select {
@@ -349,11 +368,7 @@ func (l *link) prove(ctx context.Context) error {
 	if !l.doubted() {
 		return nil
 	}
-	answered := make(chan struct{})
-	l.spawn(func() {
-		defer close(answered)
-		_, _, _ = l.client.SendRequest("keepalive@openssh.com", true, nil)
-	})
+	answered := l.keepalive()
 	limit := time.NewTimer(silencePatience)
 	defer limit.Stop()
 	select {
