@@ -1,0 +1,63 @@
+package labsite
+
+import (
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/modules/network"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/stretchr/testify/require"
+)
+
+const cabledSite = `
+cluster "lab" {
+  node "pve1" {
+    address = "192.0.2.11"
+    links   = ["10.0.1.1"]
+  }
+}
+runbook "site" {
+  cluster = cluster.lab
+  task "network" "nodes" {
+    bond "bond0" {
+      members = ["eno1", "eno2"]
+      mode    = "lacp"
+      mtu     = 9000
+    }
+    bridge "vmbr0" { ports = ["bond0"] }
+    bridge "guests" { ports = ["eno3"] }
+    bridge "inner" {}
+    vlan "bond0.20" { address = "${self.links[0]}/24" }
+  }
+}
+`
+
+func TestNodesAreCabledAsNetworkTasksExpect(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "site.hcl")
+	require.NoError(t, os.WriteFile(file, []byte(cabledSite), 0o600))
+	modules := module.NewRegistry(network.All()...)
+	doc, problems := runbooks.Load(t.Context(), []string{file}, runbooks.Options{Modules: modules})
+	require.False(t, problems.HasErrors(), problems)
+
+	require.Equal(t, []string{"10.0.1.1"}, siteSpec(doc, Options{}, false).Hosts[0].Links, "a cluster in service has its links")
+	spec := siteSpec(doc, Options{Release: DefaultRelease}, true)
+	trunk := map[int][]netip.Prefix{0: {netip.MustParsePrefix("192.0.2.0/24")}, 20: {netip.MustParsePrefix("10.0.1.0/24")}}
+	require.Equal(t, []hardware.NIC{
+		{Name: "eno1", Networks: trunk}, {Name: "eno2", Networks: trunk}, {Name: "eno3", Networks: map[int][]netip.Prefix{}},
+	}, spec.Hosts[0].NICs)
+	require.Equal(t, 9000, spec.MTU)
+
+	made, err := lab.New(spec)
+	require.NoError(t, err)
+	defer made.Close()
+	require.Equal(t, []netip.Addr{netip.MustParseAddr("192.0.2.11")}, made.Machine("pve1").Addresses())
+	text, err := made.Machine("pve1").FS.ReadFile("/etc/network/interfaces")
+	require.NoError(t, err)
+	require.Contains(t, string(text), "bridge-ports eno1\n")
+	require.NotContains(t, string(text), "mtu")
+}
