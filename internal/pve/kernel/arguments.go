@@ -8,7 +8,7 @@ import (
 )
 
 // protected are the keys that find and start the root file system.
-var protected = []string{"root", "boot", "rootflags", "rootfstype", "ro", "rw", "init", "initrd", "BOOT_IMAGE", "__"}
+var protected = []string{"root", "boot", "rootflags", "rootfstype", "ro", "rw", "init", "rdinit", "initrd", "BOOT_IMAGE", "__"}
 
 var (
 	// word keeps quoted spaces. A quote may be escaped for the shell.

@@ -63,7 +63,9 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 	switch name := k.Module(); {
 	case k.Kind == Pin:
 		return s.refusePin(after[k])
-	case k.Kind == Argument || after[k] == "":
+	case k.Kind == Argument:
+		return s.refuseArgument(k, after[k])
+	case after[k] == "":
 	case k.Kind != Load && s.builtIn(name):
 		return &Refusal{name + " is built into the kernel, so modprobe.d has no effect on it", "use a boot argument: " + name + ".PARAMETER=VALUE"}
 	case k.Kind == Blacklist && s.drives(name) != "":
@@ -72,6 +74,26 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo tells an alias's module"}
 	case k == ARCMax || k == ARCMin:
 		return s.refuseARC(after)
+	}
+	return nil
+}
+
+// refuseArgument finds the arguments with which the node would boot without its network.
+func (s State) refuseArgument(k Setting, value string) *Refusal {
+	switch now, _ := s.running(k, value); k.Name {
+	case "net.ifnames":
+		if strings.HasSuffix(now, "=0") != strings.HasSuffix(value, "=0") {
+			return &Refusal{
+				"a change of net.ifnames renames the NICs, so the node would boot without its network",
+				"change it by hand together with /etc/network/interfaces, with the node's console at hand",
+			}
+		}
+	case "modprobe.blacklist", "module_blacklist":
+		for _, name := range strings.FieldsFunc(Canonical(value), func(r rune) bool { return strings.ContainsRune(" =,", r) }) {
+			if nic := s.drives(name); nic != "" {
+				return &Refusal{name + " drives the connected NIC " + nic, "take it out of " + k.Name + ", or take that NIC down first"}
+			}
+		}
 	}
 	return nil
 }
