@@ -101,6 +101,9 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	if !s.exists {
 		argv, shell = []string{"useradd", "-m"}, cmp.Or(shell, "/bin/bash")
 	}
+	if s.facts["group"] != "" {
+		argv = append(argv, "-g", a.Name)
+	}
 	if shell != "" && shell != s.shell {
 		before["shell"], after["shell"], argv = s.shell, shell, append(argv, "-s", shell)
 	}

@@ -35,6 +35,10 @@ if [ "$1" = root ]; then echo nodes $(ls /etc/pve/nodes 2>/dev/null); fi
 entry=$(getent passwd "$1") || [ $? -eq 2 ] || { echo "getent passwd failed" >&2; exit 1; }
 if [ -n "$entry" ]; then
 	echo "passwd $entry"; echo "primary $(id -gn "$1")"; echo "groups $(id -Gn "$1")"
+	echo "mounts $(cut -d ' ' -f 2 /proc/mounts | tr '\n' ' ')"
+else
+	if getent group "$1" >/dev/null; then echo "group exists"; fi
+	if [ -e "/home/$1" ]; then echo "home exists"; fi
 fi
 if [ -n "$2" ] && [ ! -x "$2" ]; then echo "missing the shell $2"; fi
 user=$1
@@ -111,16 +115,47 @@ func (s accountState) supplementary(groups []string) []string {
 	return append([]string{}, slices.DeleteFunc(sorted, func(g string) bool { return g == s.primary })...)
 }
 
-// firstUserID is where Debian's accounts of people begin.
-const firstUserID = 1000
+// Debian's accounts of people have these IDs. Those of ceph and nobody are above them.
+const firstUserID, lastUserID = 1000, 60000
+
+// mountInHome is a mount point at or below the home directory; "" if there is none. userdel -r would empty it.
+func (s accountState) mountInHome() string {
+	for at := range strings.FieldsSeq(s.facts["mounts"]) {
+		if at = unescapeField.Replace(at); strings.HasPrefix(at+"/", strings.TrimRight(s.home, "/")+"/") {
+			return at
+		}
+	}
+	return ""
+}
+
+// refuseNew keeps a new account from what only has its name.
+func (a accountArgs) refuseNew(s accountState) *module.Refusal {
+	switch {
+	case a.Ensure == "absent":
+	case s.facts["home"] != "":
+		return &module.Refusal{
+			Saw: s.home + " exists already, and the new account would get its keys and might not own it",
+			Fix: "move the directory away, or create the account with useradd -u and the user ID of its owner",
+		}
+	case s.facts["group"] != "" && !slices.Contains(a.Groups, a.Name):
+		return &module.Refusal{
+			Saw: "a group " + a.Name + " exists already", Fix: "choose another name, or list it in groups to make it the primary group",
+		}
+	}
+	return nil
+}
 
 // refuse keeps the accounts that the host and pxrun need.
 func (a accountArgs) refuse(s accountState) *module.Refusal {
 	switch {
 	case !s.exists:
-		return nil
-	case a.Ensure == "absent" && s.uid < firstUserID:
+		return a.refuseNew(s)
+	case a.Ensure == "absent" && (s.uid < firstUserID || s.uid > lastUserID):
 		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
+	case a.RemoveHome && s.mountInHome() != "":
+		return &module.Refusal{
+			Saw: "the files of the mount " + s.mountInHome() + " would be deleted too", Fix: "unmount it in an earlier run",
+		}
 	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
 		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "leave out shell"}
 	case !s.login || s.uid == 0:

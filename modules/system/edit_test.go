@@ -12,27 +12,29 @@ import (
 func TestLineEdits(t *testing.T) {
 	const block = "# BEGIN pxrun m\nx\ny\n# END pxrun m\n"
 	set := lineArgs{Line: secret.Plain("k=1"), Match: "^#?k="}
+	guest := lineArgs{Path: "/etc/pve/lxc/100.conf", Line: set.Line, Match: set.Match}
 	marked := lineArgs{Block: secret.Plain("x\ny\n"), Marker: "m"}
 	for name, tt := range map[string]struct {
 		args                lineArgs
 		before, after, fail string
 	}{
-		"empty file":          {args: set, after: "k=1\n"},
-		"only a newline":      {args: set, before: "\n", after: "\nk=1\n"},
-		"replaced in place":   {args: set, before: "a\n#k=0\nb\n", after: "a\nk=1\nb\n"},
-		"there twice":         {args: set, before: "k=1\nk=1\n", after: "k=1\nk=1\n"},
-		"no last newline":     {args: set, before: "a", after: "a\nk=1"},
-		"CRLF":                {args: set, before: "a\r\n", after: "a\r\nk=1\r\n"},
-		"mixed line ends":     {args: set, before: "a\nk=0\r\nb\n", after: "a\nk=1\r\nb\n"},
-		"ambiguous":           {args: set, before: "k=1\na\nk=2\n", fail: "lines 1 and 3"},
-		"line does not match": {args: lineArgs{Line: secret.Plain("on"), Match: "^off$"}, before: "off\n", after: "on\n"},
-		"inserted before":     {args: lineArgs{Line: secret.Plain("x"), Before: "^M"}, before: "a\nM 1\nM 2\n", after: "a\nx\nM 1\nM 2\n"},
-		"all removed":         {args: lineArgs{Match: "^k", Ensure: "absent"}, before: "k1\n\nk2\nb", after: "\nb"},
-		"new block":           {args: marked, before: "a\n", after: "a\n" + block},
-		"changed block":       {args: marked, before: "# BEGIN pxrun m\nz\n# END pxrun m\nb\n", after: block + "b\n"},
-		"removed block":       {args: lineArgs{Marker: "m", Ensure: "absent"}, before: "a\n" + block + "b\n", after: "a\nb\n"},
-		"half a block":        {args: marked, before: "# BEGIN pxrun m\nz\n", fail: "not one pair"},
-		"never settles":       {args: lineArgs{Block: secret.Plain(block), Marker: "m"}, fail: "changed again by every run"},
+		"empty file":            {args: set, after: "k=1\n"},
+		"only a newline":        {args: set, before: "\n", after: "\nk=1\n"},
+		"replaced in place":     {args: set, before: "a\n#k=0\nb\n", after: "a\nk=1\nb\n"},
+		"there twice":           {args: set, before: "k=1\nk=1\n", after: "k=1\nk=1\n"},
+		"no last newline":       {args: set, before: "a", after: "a\nk=1"},
+		"CRLF":                  {args: set, before: "a\r\n", after: "a\r\nk=1\r\n"},
+		"mixed line ends":       {args: set, before: "a\nk=0\r\nb\n", after: "a\nk=1\r\nb\n"},
+		"ambiguous":             {args: set, before: "k=1\na\nk=2\n", fail: "lines 1 and 3"},
+		"line does not match":   {args: lineArgs{Line: secret.Plain("on"), Match: "^off$"}, before: "off\n", after: "on\n"},
+		"inserted before":       {args: lineArgs{Line: secret.Plain("x"), Before: "^M"}, before: "a\nM 1\nM 2\n", after: "a\nx\nM 1\nM 2\n"},
+		"all removed":           {args: lineArgs{Match: "^k", Ensure: "absent"}, before: "k1\n\nk2\nb", after: "\nb"},
+		"new block":             {args: marked, before: "a\n", after: "a\n" + block},
+		"changed block":         {args: marked, before: "# BEGIN pxrun m\nz\n# END pxrun m\nb\n", after: block + "b\n"},
+		"removed block":         {args: lineArgs{Marker: "m", Ensure: "absent"}, before: "a\n" + block + "b\n", after: "a\nb\n"},
+		"half a block":          {args: marked, before: "# BEGIN pxrun m\nz\n", fail: "not one pair"},
+		"guest with a snapshot": {args: guest, before: "a\n\n[old]\nk=0\n", after: "a\nk=1\n\n[old]\nk=0\n"},
+		"never settles":         {args: lineArgs{Block: secret.Plain(block), Marker: "m"}, fail: "changed again by every run"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := tt.args.edit("pve1").settled(tt.before)
@@ -114,12 +116,38 @@ func TestTheLoginAccountKeepsWhatItNeeds(t *testing.T) {
 	require.Nil(t, accountArgs{Groups: []string{"adm", "sudo"}}.refuse(s))
 }
 
+func TestAccountsTakeNothingOfOthers(t *testing.T) {
+	const ann = "passwd ann:x:1000:1000::/home/ann:/bin/sh\n"
+	gone := accountArgs{Ensure: "absent", RemoveHome: true}
+	for _, tt := range []struct {
+		args        accountArgs
+		facts, want string
+	}{
+		{gone, "passwd ann:x:64045:64045::/var/lib/ceph:/bin/false", "system account"},
+		{gone, ann + `mounts / /home/ann/my\040nas`, "mount /home/ann/my nas"},
+		{gone, ann + "mounts / /home /home/anna", ""},
+		{gone, "home exists", ""},
+		{accountArgs{}, "home exists", "/home/ann exists"},
+		{accountArgs{}, "group exists", "group ann exists"},
+		{accountArgs{Groups: []string{"ann"}}, "group exists", ""},
+	} {
+		tt.args.Name = "ann"
+		s, err := tt.args.parseAccount("login key root\n" + tt.facts)
+		require.NoError(t, err)
+		r := tt.args.refuse(s)
+		require.Equal(t, tt.want != "", r != nil, tt.facts)
+		if r != nil {
+			require.Contains(t, r.Saw, tt.want)
+		}
+	}
+}
+
 func TestFstabEntries(t *testing.T) {
 	a := mountArgs{Path: "/mnt/a b", Source: "nas:/x", Type: "nfs", Options: []string{"ro"}}
 	const entry = `nas:/x /mnt/a\040b nfs ro,nofail,_netdev 0 0` + "\n"
 	const aligned = `nas:/x   /mnt/a\040b   nfs   ro,nofail,_netdev` + "\n"
 	for before, after := range map[string]string{
-		"#" + entry: "#" + entry + entry, aligned: aligned, `old /mnt/a\040b/ xfs rw` + "\nb /b xfs rw\n": entry + "b /b xfs rw\n",
+		"#" + entry: "#" + entry + entry, aligned: aligned, `old /mnt//a\040b/ xfs rw` + "\nb /b xfs rw\n": entry + "b /b xfs rw\n",
 	} {
 		got, err := byLines(a.editTable)(before)
 		require.NoError(t, err)
@@ -136,7 +164,9 @@ func TestMountRefusals(t *testing.T) {
 		{},
 		{facts: "holds images", want: "would hide images"},
 		{facts: "real /srv", want: "symbolic link"},
-		{state: mountState{source: "nas:/x/"}},
+		{state: mountState{source: "nas:/x/", kind: "nfs4"}},
+		{state: mountState{source: "nas:/x", kind: "xfs"}, want: "has the type xfs"},
+		{ensure: "absent", facts: "users 1", state: mountState{table: textFile{text: "/srv /mnt/pve/a none ro,bind"}, source: "x"}},
 		{state: mountState{source: "/dev/sdb"}, want: "/dev/sdb is mounted there"},
 		{storages: "nfs: a\n\tserver nas\n", want: "mounts the storage a"},
 		{storages: "dir: d\n\tpath /mnt/pve/a\n"},

@@ -45,6 +45,7 @@ func (a lineArgs) Validate() error {
 	errs.add(block && present && a.Block.Empty(), "block", "it is required, and must not be empty")
 	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "give a line, or a block with its marker")
 	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "it must be one line, without a newline; use block for several")
+	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE moves the markers into the guest's notes: use line")
 	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "it must contain %s, the file to check")
 	return errors.Join(errs...)
 }
@@ -91,6 +92,9 @@ func (a lineArgs) edit(host string) edit {
 	if a.Marker != "" {
 		what, change = "a block", a.editBlock
 	}
+	if guestConfig.MatchString(a.Path) {
+		change = beforeSections(change)
+	}
 	summary := "set " + what + " in " + a.Path
 	if a.Ensure == "absent" {
 		summary = "remove " + what + " from " + a.Path
@@ -105,6 +109,20 @@ func (a lineArgs) edit(host string) edit {
 			}
 			return lines, nil
 		}),
+	}
+}
+
+type lineChange func(lines []string) ([]string, *module.Refusal)
+
+// beforeSections keeps a change to a guest's current configuration. Snapshots and pending changes follow it in sections.
+func beforeSections(change lineChange) lineChange {
+	return func(lines []string) ([]string, *module.Refusal) {
+		end := append(find(lines, "", `^\[`), len(lines))[0]
+		for end > 0 && lines[end-1] == "" {
+			end--
+		}
+		current, r := change(slices.Clone(lines[:end]))
+		return append(current, lines[end:]...), r
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -34,6 +35,8 @@ var (
 	mountOption = regexp.MustCompile(`^[^\s,]+$`)
 	mountSource = regexp.MustCompile(`^[^\s#"-][^\r\n"]*$`)
 	passOption  = regexp.MustCompile(`^(pass|password2?|secret)=`)
+	// unstableDevice has the names that the kernel gives in the order in which it finds the devices.
+	unstableDevice = regexp.MustCompile(`^/dev/([sv]d[a-z]|nvme\d|dm-\d|zd\d)[a-z0-9]*$`)
 )
 
 // Validate checks what the tags can't say.
@@ -83,11 +86,16 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	if err != nil {
 		return nil, err
 	}
+	if len(listed) > 0 && a.Ensure != "absent" && unstableDevice.MatchString(a.Source) {
+		t.Warn(host, a.Source+" can be another disk after a reboot. Write UUID=… or a path in /dev/disk/by-id")
+	}
 	c := module.Change{Host: host, Action: module.Update}
 	switch mounted := s.source != ""; {
 	case a.Ensure == "absent" && mounted:
 		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
 		c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "umount", a.Path) }
+	case a.Ensure != "absent" && !mounted && s.automatic && len(listed) == 0:
+		return nil, nil // it is mounted at the next access
 	case a.Ensure != "absent" && !mounted:
 		c.ID, c.Summary, c.Action, c.Apply = host+"/mount "+a.Path, "mount "+a.Path, module.Create, a.mount
 		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
@@ -140,7 +148,7 @@ func (a mountArgs) entry() []string {
 // lists reports whether a line of /etc/fstab is about the path.
 func (a mountArgs) lists(line string) bool {
 	f := strings.Fields(line)
-	return len(f) > 1 && !strings.HasPrefix(f[0], "#") && strings.TrimRight(unescapeField.Replace(f[1]), "/") == a.Path
+	return len(f) > 1 && !strings.HasPrefix(f[0], "#") && path.Clean(unescapeField.Replace(f[1])) == a.Path
 }
 
 func (a mountArgs) editTable(lines []string) ([]string, error) {

@@ -20,6 +20,7 @@ type mountState struct {
 	table        textFile
 	source, kind string            // of what is mounted there; "" if nothing is
 	below        string            // a mount point further down
+	automatic    bool              // an automounter waits there
 	facts        map[string]string // see readMountPoint
 	storages     []config.Section
 }
@@ -65,9 +66,12 @@ func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, e
 		if len(f) < 3 {
 			continue
 		}
-		if at := unescapeField.Replace(f[1]); at == a.Path && f[2] != "autofs" {
+		switch at := unescapeField.Replace(f[1]); {
+		case at == a.Path && f[2] == "autofs":
+			s.automatic = true
+		case at == a.Path:
 			s.source, s.kind = unescapeField.Replace(f[0]), f[2]
-		} else if strings.HasPrefix(at, a.Path+"/") {
+		case strings.HasPrefix(at, a.Path+"/"):
 			s.below = at
 		}
 	}
@@ -127,8 +131,29 @@ func (a mountArgs) refuseMount(s mountState) *module.Refusal {
 		}
 	case s.source != "" && !a.isMounted(s):
 		return &module.Refusal{Saw: s.source + " is mounted there", Want: a.Source, Fix: "unmount it first, or choose another path"}
+	case s.source != "" && a.otherType(s.kind):
+		return &module.Refusal{Saw: "the file system there has the type " + s.kind, Want: a.Type, Fix: "correct type"}
 	}
 	return nil
+}
+
+// otherType reports whether the next boot could not mount a file system with the task's type. Some types have several names.
+func (a mountArgs) otherType(kind string) bool {
+	family := func(t string) string { return strings.TrimRight(t, "234") }
+	return slices.Contains([]string{"ext", "xfs", "btrfs", "zfs", "nfs"}, family(kind)) && family(kind) != family(a.Type) &&
+		a.Type != "auto" && !binds(a.Options)
+}
+
+func binds(options []string) bool {
+	return slices.Contains(options, "bind") || slices.Contains(options, "rbind")
+}
+
+// listedAsBind reports whether /etc/fstab has a bind mount at the path.
+func (a mountArgs) listedAsBind(s mountState) bool {
+	return slices.ContainsFunc(strings.Split(s.table.text, "\n"), func(line string) bool {
+		f := strings.Fields(line)
+		return a.lists(line) && len(f) > 3 && binds(strings.Split(f[3], ","))
+	})
 }
 
 // isMounted reports whether what is mounted is the task's source. The kernel does not keep the source of some types as written.
@@ -156,7 +181,7 @@ func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
 		return &module.Refusal{Saw: "it is not in /etc/fstab, so something else has mounted it", Fix: "unmount it where it was mounted"}
 	case s.below != "":
 		return &module.Refusal{Saw: s.below + " is mounted below it", Fix: "unmount that in an earlier run"}
-	case s.facts["users"] != "":
+	case s.facts["users"] != "" && !a.listedAsBind(s): // fuser names the users of the whole file system
 		return &module.Refusal{Saw: "it is in use by the processes " + words(s.facts["users"]), Fix: "stop them first"}
 	}
 	return nil

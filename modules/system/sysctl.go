@@ -112,7 +112,7 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]m
 		now, want := words(values[i].Out()), words(a.Values[key])
 		c := module.Change{
 			ID: host + "/" + key, Host: host, Summary: "set " + key, Action: module.Update, After: want, Intent: edit{},
-			Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "sysctl", "-w", key+"="+want) },
+			Apply: func(ctx context.Context, t module.Target) error { return setRunning(ctx, t, key, want) },
 		}
 		if values[i].Exit == 0 {
 			c.Before = now
@@ -132,6 +132,16 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]m
 		}
 	}
 	return changes, nil
+}
+
+// setRunning reads the value back: the kernel may round it or take only a part, and sysctl does not report every failure.
+func setRunning(ctx context.Context, t module.Target, key, value string) error {
+	const script = `sysctl -w "$1=$2" >/dev/null && sysctl -n "$1"`
+	r, err := run(ctx, t, transport.Command{Script: script, Argv: []string{key, value}, Mutates: true})
+	if now := words(r.Out()); err == nil && now != value {
+		return fmt.Errorf("%s is %q after it was set to %q: write a value that the kernel accepts, as sysctl -n prints it", key, now, value)
+	}
+	return err
 }
 
 func (a sysctlArgs) editFile(lines []string) ([]string, error) {
