@@ -18,6 +18,8 @@ import (
 const (
 	// revertTime is what a revert may take beyond the deadline.
 	revertTime = 90 * time.Second
+	// loginsTime is how long new logins may fail on nodes that have reported the change.
+	loginsTime = 15 * time.Second
 	pollEvery  = 500 * time.Millisecond
 )
 
@@ -122,6 +124,10 @@ func (r *run) try(ctx context.Context) error {
 		return err
 	}
 	r.hangUp() // whatever was connected before this moment proves nothing
+	err = r.until(ctx, "a new login works", loginsTime, func(ctx context.Context) error { return r.holds(ctx, nil, true) })
+	if err != nil {
+		return err
+	}
 	if err := r.until(ctx, "the "+r.Name+" change is proved", r.Within/2, r.proved); err != nil {
 		return err
 	}
