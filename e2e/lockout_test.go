@@ -53,7 +53,7 @@ func unpackIfupdown2(t *testing.T, h *host) {
 	require.NoError(t, err)
 	h.write("/tmp/ifupdown2.deb", string(deb))
 	h.sh(`rm -rf /etc/network && mkdir -p /run/network && dpkg-deb --fsys-tarfile /tmp/ifupdown2.deb | tar -x --keep-directory-symlink -C /
-		for name in ifup ifreload ifquery; do ln -sf /usr/share/ifupdown2/__main__.py /usr/sbin/$name; done`)
+		chmod +x /usr/share/ifupdown2/__main__.py`)
 }
 
 func TestAWrongBridgePortIsRevertedWithoutPxrun(t *testing.T) {
