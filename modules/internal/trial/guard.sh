@@ -28,7 +28,8 @@ hook() { timeout -k 2 "$1" sh -e "$2" >>log 2>&1 </dev/null; }
 same() { if [ -e "$1.$2" ]; then cmp -s "$1.$2" "$3"; else [ ! -e "$3" ]; fi; }
 put() {
 	if same "$@"; then return; fi
-	if ! same old "$2" "$3" && ! same new "$2" "$3" && [ -e "$3" ]; then cat "$3" >"edited.$2" || return; fi
+	# The file is read once: another node may be replacing it.
+	if cat "$3" >found 2>/dev/null && ! same old "$2" found && ! same new "$2" found; then mv found "edited.$2"; fi
 	if [ ! -e "$1.$2" ]; then
 		rm -f "$3" || return
 	elif [ -n "$shared" ]; then
@@ -43,7 +44,7 @@ put() {
 are_old() { each same old; }
 are_new() { each same new; }
 
-writable() { touch "$ballot.$node" && rm -f "$ballot.$node"; }
+writable() { touch "$ballot.$node" 2>/dev/null && rm -f "$ballot.$node"; }
 uses_ha() { [ -e /etc/pve/ha/resources.cfg ]; }
 count() { corosync-quorumtool -s 2>/dev/null | sed -n 's/^Total votes: *\([0-9]*\).*/\1/p' >votes; }
 # well: the cluster has all the votes that it had, and /etc/pve takes writes, which is what HA needs.
