@@ -56,12 +56,15 @@ var neverShown = map[string]string{
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state",
+	// It is an attribute of the node, as the advice says.
+	"network": "previous_address",
 	// Its objects are never removed, and have no fixed field.
 	"node_options": "ensure",
 	// Not in a rolling block, not in this mode, not without a window.
 	"handover":               "guests allow_quorum_loss",
 	"maintenance/handover":   "guests=[%q]",
 	"rolling_upgrade/reboot": "guests",
+	"rolling_reboot/reboot":  "guests",
 	"major_upgrade/reboot":   "guests mode",
 	"maintenance/drain":      "window",
 	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.

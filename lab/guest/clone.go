@@ -259,7 +259,8 @@ func (c *cloning) assemble(ctx context.Context, e *editor) error {
 
 func (c *cloning) cloneDrive(ctx context.Context, e *editor, d drive) (err error) {
 	sid, name, _ := d.volume()
-	to, volume, format := c.storages()[cmp.Or(c.o.Values["storage"], sid)], "", ""
+	to := c.storages()[cmp.Or(c.o.Values["storage"], sid)]
+	var volume, format string
 	if to.files() {
 		format = cmp.Or(c.o.Values["format"], formatOf(name))
 	}

@@ -125,9 +125,9 @@ func (s State) refuseARC(after Values) *Refusal {
 	}
 	switch {
 	case least < leastMin || most != 0 && most < leastMax:
-		return &Refusal{"ZFS ignores a zfs_arc_min below 32 MiB and a zfs_arc_max below 64 MiB", "set a higher limit"}
+		return &Refusal{"ZFS ignores a zfs_arc_min below 32 MiB and a zfs_arc_max below 64 MiB", "raise the value"}
 	case max(most, least) >= s.memory():
-		return &Refusal{fmt.Sprintf("the limit of the ZFS cache is not below the node's memory of %d MiB", s.memory()/mib), "set a lower limit"}
+		return &Refusal{fmt.Sprintf("the limit of the ZFS cache is not below the node's memory of %d MiB", s.memory()/mib), "lower the value"}
 	case most != 0 && most <= least:
 		return &Refusal{
 			fmt.Sprintf("ZFS ignores a zfs_arc_max of %d MiB, which is not above zfs_arc_min of %d MiB", most/mib, least/mib),
