@@ -70,6 +70,24 @@ func (w *world) untrack() (script string) {
 	return "\ncommand -v conntrack >/dev/null || { echo 'the package conntrack is needed to try corosync: install it'; exit 1; }" + script
 }
 
+// fencing refuses to try corosync's links where the HA watchdog could fire before the revert.
+func (w *world) fencing(ctx context.Context, t module.Target) error {
+	if !slices.Contains(w.AllowClosed, fw.Corosync) {
+		return nil // the plan has proved them
+	}
+	r, err := trial.Fencing(ctx, t, w.affected()[0], w.at == clusterPlace)
+	switch {
+	case r == nil:
+		return err
+	case w.AllowFencing:
+		t.Warn(r.Host, r.Saw)
+		return nil
+	}
+	r.Gate, r.Override = w.gate, "allow_fencing = true"
+	r.Fix = "open corosync and take it out of allow_closed; or " + r.Fix
+	return r
+}
+
 // awaitTrials waits until no node has an open trial, whose files would not be final.
 func awaitTrials(ctx context.Context, t module.Target, nodes []string) error {
 	for _, node := range nodes {

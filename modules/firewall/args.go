@@ -23,6 +23,7 @@ type args struct {
 	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not for a node."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Further options of the scope, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
 	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"The flows that need not be proved open, as a refusal names them." example:"[\"controller_web\"]"`
+	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to try rules that may close corosync although the HA watchdog could fire before the revert."`
 	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not for a node."`
 	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules name as +NAME. Not for a node."`
 	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that any scope can use. Only for the cluster."`

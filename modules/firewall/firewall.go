@@ -141,6 +141,9 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		if err := w.prove(want, t.Selected, t.Warn); err != nil {
 			return nil, err
 		}
+		if err := w.fencing(ctx, t); err != nil {
+			return nil, err
+		}
 	}
 	c.Setting, c.Slots = false, map[string]int{name: 1}
 	c.Apply = func(ctx context.Context, t module.Target) error { return w.try(ctx, t, want) }

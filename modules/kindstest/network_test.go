@@ -90,3 +90,65 @@ task "network" "nodes" {
 		s.shell("cmp /root/interfaces /etc/network/interfaces; cmp /root/hosts /etc/hosts; ping -c 1 192.0.2.12")
 	})
 }
+
+func TestWhatARevertCannotSaveIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 3)
+		defer s.close()
+		plan := func(want int, task string) string {
+			s.declare(task)
+			return s.expect(want, "plan", "site", "-i", s.dir)
+		}
+		network := func(body string) string { return "task \"network\" \"n\" {\n" + body + "\n}" }
+		firewall := func(body string) string { return "task \"firewall\" \"f\" {\n" + body + "\n}" }
+		const bridge, unproved = "bridge \"vmbr8\" {}\n", "allow_closed = [\"corosync\"]\n"
+
+		const lasting = `interface "nic0" { options = { link-speed = "10", post-up = "true", bridge-ageing = "9" } }`
+		require.Contains(t, plan(engine.ExitRefused, network(lasting)), "a revert would not undo link-speed, post-up of nic0")
+		plan(0, network(lasting+"\nallow = [\"lasting:nic0\"]"))
+
+		s.shell(`ha-manager add vm:100; sleep 40`)
+		plan(0, network(bridge))
+		s.shell(`sed -i 's/config_version: 2/config_version: 3\n  token: 10000/' /etc/pve/corosync.conf; sleep 10`)
+		out := plan(engine.ExitRefused, network(bridge))
+		require.Contains(t, out, "corosync needs 23.4 s to notice a loss, and the HA agent on pve1 is active")
+		require.Contains(t, out, `allow = ["fencing"]`)
+		require.NotContains(t, out, "on pve3 is active", "a node without HA guests has no watchdog")
+		plan(0, network(bridge+`allow = ["fencing"]`))
+		plan(0, firewall(""))
+		require.Contains(t, plan(engine.ExitRefused, firewall(unproved)), "allow_fencing = true")
+		plan(0, firewall(unproved+"allow_fencing = true"))
+
+		s.shell(`ha-manager crm-command disarm-ha freeze; sleep 60`)
+		plan(0, network(bridge))
+		plan(0, firewall(unproved))
+	})
+}
+
+func TestADeadGatewayIsRevertedAndGuestsKeepTheirVLANs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 1, lab.HostSpec{Name: "router", Address: "192.0.2.1"})
+		defer s.close()
+		apply := func(want int, bridge, rest string) string {
+			s.declare("task \"network\" \"n\" {\nbridge \"vmbr0\" {\n" + bridge + "\n}\n" + rest + "\n}")
+			return s.expect(want, "apply", "site", "--auto-approve", "-i", s.dir)
+		}
+		const wrong, aware = `gateway = "192.0.2.77"`, "vlan_aware = true\n"
+		apply(0, aware+`vlans = ["10", "20-30"]`, "")
+		require.Contains(t, apply(engine.ExitFailed, wrong, ""), "the gateway 192.0.2.77 does not answer a ping")
+		s.shell("ip route | grep 'via 192.0.2.1 '")
+		apply(0, wrong, `allow = ["gateway:192.0.2.77"]`)
+
+		s.shell("qm set 100 --net0 virtio,bridge=vmbr0,tag=25; qm start 100")
+		require.Contains(t, apply(engine.ExitRefused, aware+`vlans = ["10-24"]`, ""), "vmbr0 no longer carries the VLAN 25")
+		apply(0, aware+`vlans = ["10-40"]`, "")
+
+		// An edit by hand that nobody has reloaded is drift, although the plan refuses to work on top of it.
+		s.shell("sed -i 's/10-40/10-40 50\\n\\tmtu 1400/' /etc/network/interfaces")
+		out := s.expect(engine.ExitChanges, "drift", "-i", s.dir)
+		require.Contains(t, out, "bridge-vids 10-40 50")
+		require.NotContains(t, out, "refused")
+	})
+}

@@ -19,11 +19,16 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return module.Untouched(err)
 	}
+	gateways, err := w.provable(ctx, t)
+	if err != nil {
+		return module.Untouched(err)
+	}
 	change := trial.Trial{
 		Name: "network", Nodes: []string{w.host}, Within: w.args.Within, Activate: "ifreload -a", Restore: "ifreload -a",
 		Files: []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
-			return errors.Join(before.Prove(ctx, fresh), inEffect(ctx, fresh[w.host], w.Change, w.declaredNames()))
+			conn := fresh[w.host]
+			return errors.Join(before.Prove(ctx, fresh), inEffect(ctx, conn, w.Change, w.declaredNames()), w.answer(ctx, conn, gateways))
 		},
 		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
 			return errors.Join(before.Reverted(ctx, fresh), w.restored(ctx, fresh[w.host]))

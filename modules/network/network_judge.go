@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
 // refuse notes a problem, or warns of it if the task allows it.
@@ -23,8 +24,13 @@ func (w *rewiring) refuse(p interfaces.Problem, look string) {
 	}
 	r := w.refusals.Add(&module.Refusal{Host: w.host, Gate: networkGate, Saw: p.Saw, Want: p.Want, Look: look, Fix: p.Fix})
 	if p.Allow != "" {
-		r.Override = fmt.Sprintf(`allow = ["%s"]`, strings.Join(append(slices.Clone(w.args.Allow), p.Allow), `", "`))
+		r.Override = w.allowing(p.Allow)
 	}
+}
+
+// allowing is the task's argument allow with one more name.
+func (w *rewiring) allowing(name string) string {
+	return fmt.Sprintf(`allow = ["%s"]`, strings.Join(append(slices.Clone(w.args.Allow), name), `", "`))
 }
 
 // judge refuses a change that is known to fail.
@@ -38,6 +44,10 @@ func (w *rewiring) judge(ctx context.Context) error {
 		return w.state.Err
 	}
 	w.judgeNode()
+	w.judgeLasting()
+	if err := w.judgeFencing(ctx); err != nil {
+		return err
+	}
 	for _, p := range w.Problems() {
 		w.refuse(p, "ip -br addr; cat "+interfaces.Path)
 	}
@@ -49,7 +59,7 @@ func (w *rewiring) judge(ctx context.Context) error {
 		w.followLogin(a)
 		w.followName(a)
 	}
-	if len(w.refusals) > 0 {
+	if len(w.refusals) > 0 && !module.SituationOf(w.t).Comparing { // drift shows a difference also if it cannot be applied
 		return w.refusals
 	}
 	return nil
@@ -72,6 +82,31 @@ func (w *rewiring) judgeNode() {
 			Want: "a file that describes the running network", Allow: "unapplied:" + d.Name,
 			Fix: "correct the file, or apply it with ifreload -a with the console at hand",
 		}, "ifquery -c -a")
+	}
+}
+
+// judgeFencing checks that a revert would come before the HA watchdog.
+func (w *rewiring) judgeFencing(ctx context.Context) error {
+	if w.state.LocalConf == nil {
+		return nil
+	}
+	r, err := trial.Fencing(ctx, w.t, w.host, false)
+	if r != nil {
+		w.refuse(interfaces.Problem{Saw: r.Saw, Want: r.Want, Fix: r.Fix, Allow: "fencing"}, r.Look)
+	}
+	return err
+}
+
+// judgeLasting refuses new lines whose effect outlasts a reload of the old file.
+func (w *rewiring) judgeLasting() {
+	for _, d := range w.declared {
+		if keys := w.file.Lasting(d); len(keys) > 0 {
+			w.refuse(interfaces.Problem{
+				Saw:  fmt.Sprintf("a revert would not undo %s of %s", strings.Join(keys, ", "), d.Name),
+				Want: "a change that the old file takes back", Allow: "lasting:" + d.Name,
+				Fix: "leave it out, or allow it once you know that it cannot cut the node off",
+			}, "")
+		}
 	}
 }
 

@@ -34,3 +34,24 @@ func (s *State) Armed() string {
 // Disarm is the remedy for what Armed reports on two nodes.
 const Disarm = "set up a QDevice; or remove all HA resources (ha-manager remove) and wait until ha-manager status " +
 	"shows the master and both agents as idle"
+
+// ArmedOn is Armed for one node. A disarmed stack, and a node without HA guests that is not the master, reset nothing.
+func (s *State) ArmedOn(node string) string {
+	lrm, m := s.LRMs[node], s.Manager
+	switch {
+	case len(s.Unread) > 0:
+		return "the HA state cannot be read"
+	case lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < writesWithin:
+		return "the HA agent on " + node + " is active"
+	case m != nil && m.Disarmed != "":
+		return ""
+	case m != nil && m.Master == node && s.Now.Sub(m.Time) < writesWithin:
+		return "the HA master on " + node + " is active"
+	}
+	for _, r := range s.Resources {
+		if g, _ := s.Guest(r.SID); g.Node == node && r.State != "ignored" {
+			return "HA manages " + r.SID + " on " + node
+		}
+	}
+	return ""
+}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -60,11 +61,33 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 		p.Saw = "loses its last port"
 	case (now.Options["bridge-vlan-aware"] == "yes") != (old.Options["bridge-vlan-aware"] == "yes"):
 		p.Saw = "changes vlan_aware, which guests with a tag follow only at their next start"
+	case old.lostTag(now) != 0:
+		p.Saw = fmt.Sprintf("no longer carries the VLAN %d", old.lostTag(now))
+		p.Fix = "make sure that they use no VLAN that goes, or " + p.Fix
 	default:
 		return Problem{}, false
 	}
 	p.Saw = fmt.Sprintf("%s %s; running guests use it: %s", old.Name, p.Saw, strings.Join(guests, ", "))
 	return p, true
+}
+
+// lostTag is the lowest VLAN that a bridge carries and no longer does after a change; 0 if there is none.
+func (i Interface) lostTag(now Interface) int {
+	for tag := 2; tag <= 4094 && i.Options["bridge-vids"] != now.Options["bridge-vids"]; tag++ {
+		if i.carries(tag) && !now.carries(tag) {
+			return tag
+		}
+	}
+	return 0
+}
+
+func (i Interface) carries(tag int) bool {
+	return slices.ContainsFunc(strings.Fields(i.Options["bridge-vids"]), func(word string) bool {
+		first, last, _ := strings.Cut(word, "-")
+		from, _ := strconv.Atoi(first) // what is no number carries nothing
+		to, _ := strconv.Atoi(last)
+		return from <= tag && tag <= max(from, to)
+	})
 }
 
 // Lost are the addresses that the node has and the reload removes. That includes those which were added by hand.

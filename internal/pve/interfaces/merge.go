@@ -36,6 +36,23 @@ type Family struct {
 // hooks are the keys of commands. An interface may have many of each, so a declared one is added to those that are there.
 var hooks = []string{"pre-up", "up", "post-up", "pre-down", "down", "post-down"}
 
+// hardware are the keys that set something in a NIC. ifupdown2 leaves that as it is when the line goes.
+var hardware = []string{"link-speed", "link-duplex", "link-autoneg", "link-fec", "hwaddress"}
+
+// Lasting lists the options that a declaration adds, and that a reload of this file would not undo.
+func (f *File) Lasting(d Declared) (keys []string) {
+	for _, word := range slices.Sorted(maps.Keys(d.Options)) {
+		key, value := keyOf(word), d.Options[word]
+		found := f.find(d.Name, key)
+		known := slices.ContainsFunc(found, func(at int) bool { return f.lines[at].value() == normal(key, value) })
+		lasts := slices.Contains(hooks, key) && !known || slices.Contains(hardware, key) && len(found) == 0
+		if lasts && value != "" && !d.Absent {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
 // Merge returns the file with the declarations. Lines that already mean what is declared keep their spelling.
 func (f *File) Merge(declared []Declared) (*File, error) {
 	out := &File{lines: slices.Clone(f.lines)}
