@@ -57,12 +57,12 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 	inLab.Hosts = slices.Clone(site.Hosts)
 	for i := range inLab.Hosts {
 		h := &inLab.Hosts[i]
-		if _, taken := l.names[h.Address]; !taken {
+		if _, taken := l.names[h.Address]; !taken && !moves(*h) {
 			l.names[h.Address] = h.Name
 		}
 		h.SSH.IdentityFiles, h.SSH.Certificate, h.SSH.KnownHosts, h.SSH.HostKey = nil, "", nil, ""
 		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
-		if h.Guest == nil {
+		if h.Guest == nil && !moves(*h) {
 			h.Address = labAddress(site, i)
 			l.names[h.Address] = h.Name
 		}

@@ -1,12 +1,15 @@
 package labsite
 
 import (
+	"context"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/modules/network"
@@ -60,4 +63,21 @@ func TestNodesAreCabledAsNetworkTasksExpect(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(text), "bridge-ports eno1\n")
 	require.NotContains(t, string(text), "mtu")
+}
+
+func TestAHostThatMovesStartsAtItsPreviousAddress(t *testing.T) {
+	site := &inventory.Site{Hosts: []inventory.Host{
+		{Name: "moves", Address: "192.0.2.21", PreviousAddress: "192.0.2.11"}, {Name: "stays", Address: "192.0.2.12"},
+	}}
+	require.Equal(t, "192.0.2.11", labSpec(site, DefaultRelease, 1, 1).Hosts[0].Address)
+	var dialed []string
+	access := NewAccess(site, lab.Access{}, func(_ context.Context, _, addr string) (net.Conn, error) {
+		dialed = append(dialed, addr)
+		return nil, net.ErrClosed
+	})
+	for _, address := range []string{access.Site.Hosts[0].Address, access.Site.Hosts[0].PreviousAddress, "192.0.2.12"} {
+		_, err := access.DialContext(t.Context(), "tcp", address+":22")
+		require.ErrorIs(t, err, net.ErrClosed)
+	}
+	require.Equal(t, []string{"192.0.2.21:22", "192.0.2.11:22", "stays:22"}, dialed)
 }

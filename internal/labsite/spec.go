@@ -129,6 +129,9 @@ func labDisks(osds []inventory.OSD) []disk.Spec {
 // labAddress is the lab address of the site's host i. A host that the inventory knows by a DNS name, or by the address of an
 // earlier host (a router forwards a port to each), gets one of the range for benchmarks, which no real network uses.
 func labAddress(site *inventory.Site, i int) string {
+	if moves(site.Hosts[i]) {
+		return site.Hosts[i].PreviousAddress
+	}
 	address := site.Hosts[i].Address
 	taken := false
 	for j := 0; j < i && !taken; j++ {
@@ -138,6 +141,13 @@ func labAddress(site *inventory.Site, i int) string {
 		return a.Unmap().String()
 	}
 	return fmt.Sprintf("198.18.%d.%d", i/250, 1+i%250)
+}
+
+// moves reports whether a host goes from one IP address to another. It starts at the first, and is found only where it is.
+func moves(h inventory.Host) bool {
+	_, from := netip.ParseAddr(h.PreviousAddress)
+	_, to := netip.ParseAddr(h.Address)
+	return from == nil && to == nil
 }
 
 // HostNames are the names of the machines of a lab, for messages.

@@ -97,3 +97,10 @@ func awaitTrials(ctx context.Context, t module.Target, nodes []string) error {
 	}
 	return nil
 }
+
+func reachable(ctx context.Context, t module.Target) []string {
+	return slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(node string) bool {
+		_, err := t.Conn(ctx, node)
+		return err != nil
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -80,7 +81,13 @@ type written struct{ path, text string }
 func look(ctx context.Context, t module.Target, a args) (*world, error) {
 	w := &world{args: a, at: a.place(), gate: "set the firewall of " + a.place().String()}
 	var err error
-	if w.view, err = members.Recent(ctx, t, w.gate); err != nil {
+	w.view, err = members.Recent(ctx, t, w.gate)
+	if _, refused := errors.AsType[module.Refusals](err); refused { // an open trial may be why there is no quorum
+		if err = awaitTrials(ctx, t, reachable(ctx, t)); err == nil {
+			w.view, err = members.Recent(ctx, t, w.gate)
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	w.actor, w.forecast = w.view.Actor([]string{string(a.Node)}), w.view.Coming

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
@@ -150,5 +151,29 @@ func TestADeadGatewayIsRevertedAndGuestsKeepTheirVLANs(t *testing.T) {
 		out := s.expect(engine.ExitChanges, "drift", "-i", s.dir)
 		require.Contains(t, out, "bridge-vids 10-40 50")
 		require.NotContains(t, out, "refused")
+	})
+}
+
+func TestAPlanWaitsForTheRevertOfRulesThatTookQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		other := &site{t: t, lab: s.lab, dir: s.dir, home: s.home}
+		defer other.pipes.Wait()
+		defer s.close()
+		s.declare(`
+task "firewall" "cluster" {
+  allow_closed = ["corosync"]
+  rule {
+    action    = "drop"
+    direction = "out"
+    protocol  = "udp"
+  }
+}`)
+		var applying conc.WaitGroup
+		defer applying.Wait()
+		applying.Go(func() { other.run("apply", "site", "--auto-approve", "-i", s.dir) })
+		s.shell("for i in $(seq 40); do if pvecm status | grep -q 'Quorate: *No'; then exit; fi; sleep 1; done; false")
+		s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 	})
 }
