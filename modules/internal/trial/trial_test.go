@@ -223,6 +223,18 @@ func TestAMovedNodeIsFollowed(t *testing.T) {
 		require.Equal(b.t, trial.Address, event.Fold(b.events).Addresses)
 		require.Contains(b.t, b.warnings(), "pve1 is now at 192.0.2.99")
 	})
+	onLab(t, "reverted while a plan waits", 2, func(b *bench) {
+		trial := b.network(wrongAddress)
+		trial.Address = map[string]string{"pve1": "192.0.2.99"}
+		b.dieAfter("pve1", "go")
+		require.Error(b.t, b.try(trial))
+		b.sleep(5 * time.Second)
+		b.dialer.Reconnect("pve1", "192.0.2.99") // as a resumed run does
+		began := time.Now()
+		require.NoError(b.t, b.apply(check))
+		require.Less(b.t, time.Since(began), DefaultWithin+loginTime)
+		require.Contains(b.t, b.warnings(), "was reverted")
+	})
 	onLab(t, "another host answers there", 2, func(b *bench) {
 		trial := b.network(harmless)
 		trial.Address = map[string]string{"pve1": "192.0.2.12"}
