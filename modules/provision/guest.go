@@ -97,7 +97,8 @@ func defineGuest[A guestArgs](kind guest.Kind, spec module.Spec) module.Module {
 		return guestOut{ID: l.ID, Name: l.name, SID: guest.Guest{Kind: kind, ID: l.ID}.SID()}
 	}
 	return &guestModule[A]{kind: kind, Module: module.Define(spec, module.Funcs[A, guestOut]{
-		Known: known,
+		Known:  known,
+		Probes: func(t module.Target, _ A) []module.Probe { return guestProbes(t) },
 		Plan: func(ctx context.Context, t module.Target, a A) ([]module.Change, error) {
 			l, err := a.declared(t.Task())
 			if err != nil {

@@ -24,6 +24,23 @@ type guests struct {
 	coming string
 }
 
+// guestProbes lists the reads that all guests of a plan share. One task names them for the hundreds that may follow.
+func guestProbes(t module.Target) []module.Probe {
+	if t.Cluster() == nil || len(t.Cluster().Nodes) == 0 || module.Performing(t) {
+		return nil
+	}
+	listed := "guest probes " + t.Cluster().Name
+	if module.Noted(t, listed) {
+		return nil
+	}
+	module.Note(t, listed)
+	probes := []module.Probe{{Host: t.Cluster().Nodes[0], Command: guest.WholeProbe()}}
+	for _, node := range t.Cluster().Nodes {
+		probes = append(probes, module.Probe{Host: node, Command: guest.NodeProbe()})
+	}
+	return probes
+}
+
 // readGuests reads some guests, or all, from the first quorate node that answers.
 func readGuests(ctx context.Context, t module.Target, ids ...int) (*guests, error) {
 	if t.Cluster() == nil {

@@ -18,7 +18,7 @@ const configsLimit = 64 << 20
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
-	r, err := conn.Run(ctx, wholeProbe(ids))
+	r, err := conn.Run(ctx, WholeProbe(ids...))
 	if err != nil {
 		return nil, nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
@@ -39,7 +39,8 @@ func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int
 	return s, texts, nil
 }
 
-func wholeProbe(ids []int) transport.Command {
+// WholeProbe is the command that ReadWhole runs.
+func WholeProbe(ids ...int) transport.Command {
 	names, pattern := []string{"*"}, "[0-9]+"
 	if len(ids) > 0 {
 		names = nil
