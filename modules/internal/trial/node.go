@@ -86,6 +86,9 @@ func (n *node) send(ctx context.Context, c transport.Command) ([]byte, error) {
 	out, err := output(ctx, conn, c)
 	if _, ran := errors.AsType[*transport.ExitError](err); err != nil && !ran {
 		n.hangUp()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return nil, fmt.Errorf("%s does not answer over SSH in time", n.name)
+		}
 	}
 	return out, err
 }
