@@ -258,7 +258,10 @@ func (s *Startup) describe(list []machine.Interface, ports bool) []machine.Link 
 		case one.kind == kindBridge:
 			l.Data = map[string]any{"vlan_filtering": digit(one.aware)}
 		case one.kind == kindBond:
-			l.Data = map[string]any{"mode": one.mode}
+			l.Data = map[string]any{"mode": one.mode, "xmit_hash_policy": one.hashPolicy}
+			if slices.Contains(one.lower, one.primary) {
+				l.Data["primary"] = one.primary
+			}
 		case one.kind == kindVLAN:
 			l.Parent, l.Data = one.lower[0], map[string]any{"protocol": "802.1Q", "id": one.tag}
 		}

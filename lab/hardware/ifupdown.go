@@ -2,6 +2,7 @@ package hardware
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -114,6 +115,11 @@ func (s *Startup) apply(wanted config, all bool) (messages []string, err error) 
 	old := s.wiring()
 	next := old
 	next.config, messages = possible(wanted, old.cards)
+	for at, one := range next.config {
+		if was := old.of(one.name); all && was.kind == kindBond && was.primary == "" {
+			next.config[at].primary = "" // ifupdown2 takes a value that the kernel does not show for one that it cannot set
+		}
+	}
 	list := s.m.Interfaces()
 	for _, gone := range old.config {
 		if now := next.of(gone.name); now.name == "" || now.kind != gone.kind {
@@ -208,6 +214,33 @@ func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
 		p.Printf("auto %s\niface %-61[1]s [%s]\n\n", one.name, verdict)
 	}
 	return status
+}
+
+// bridge lists the VLANs of the bridges' configured ports.
+func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
+	if strings.Join(p.Args(), " ") != "-j -compressvlans vlan show" {
+		return p.Fail(1, "not simulated: anything but -j -compressvlans vlan show")
+	}
+	type object = map[string]any
+	ports, running := []object{}, s.wiring()
+	for _, port := range running.config {
+		master := running.master(port.name)
+		if master.kind != kindBridge {
+			continue
+		}
+		vlans := []object{{"vlan": 1, "flags": []string{"PVID", "Egress Untagged"}}}
+		for tag := 2; master.aware && tag <= 4094; tag++ {
+			switch {
+			case !master.passes(tag):
+			case tag > 2 && master.passes(tag-1):
+				vlans[len(vlans)-1]["vlanEnd"] = tag
+			default:
+				vlans = append(vlans, object{"vlan": tag})
+			}
+		}
+		ports = append(ports, object{"ifname": port.name, "vlans": vlans})
+	}
+	return exit(p, json.NewEncoder(p.Stdout).Encode(ports))
 }
 
 // runsAs reports whether an interface is that of the stanza, with its addresses.

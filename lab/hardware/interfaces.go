@@ -78,6 +78,7 @@ type stanza struct {
 	aware         bool
 	vids          []string
 	mode, primary string
+	hashPolicy    string
 }
 
 // config is the interfaces that are brought up, each after those below it.
@@ -159,7 +160,9 @@ func (s *Startup) configured() (c config) {
 
 func stanzaOf(name string, options map[string][]string) stanza {
 	first := func(key string) string { return cmp.Or(options[key]...) }
-	s := stanza{name: name, vids: options["bridge-vids"], primary: first("bond-primary")}
+	s := stanza{name: name, primary: first("bond-primary")}
+	s.vids = strings.Fields(strings.ReplaceAll(strings.Join(options["bridge-vids"], " "), ",", " "))
+	s.hashPolicy = cmp.Or(first("bond-xmit-hash-policy"), "layer2")
 	s.mtu, _ = strconv.Atoi(first("mtu"))
 	s.aware = slices.Contains([]string{"yes", "on", "1"}, first("bridge-vlan-aware"))
 	parent, tag, dotted := strings.Cut(name, ".")

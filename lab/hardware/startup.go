@@ -49,7 +49,8 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 	s.adopt()
 	for name, program := range map[string]machine.Program{
 		"/usr/sbin/grub-install": s.grubInstall, "/usr/sbin/update-grub": s.updateGrub, "/usr/sbin/update-initramfs": s.updateInitramfs,
-		"/usr/sbin/ifquery": s.ifquery, "udevadm": s.udevadm, "efibootmgr": s.efibootmgr, "mount": s.mount, "umount": s.umount,
+		"/usr/sbin/ifquery": s.ifquery, "/usr/sbin/bridge": s.bridge,
+		"udevadm": s.udevadm, "efibootmgr": s.efibootmgr, "mount": s.mount, "umount": s.umount,
 		"debconf-show": s.debconfShow, "debconf-set-selections": s.debconfSet,
 	} {
 		m.Register(name, program)

@@ -177,3 +177,19 @@ task "firewall" "cluster" {
 		s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 	})
 }
+
+func TestAPrimaryThatTheReloadIgnoresIsReverted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 1)
+		defer s.close()
+		apply := func(want int, bond string) string {
+			s.declare("task \"network\" \"n\" {\nbond \"bond0\" {\nmembers = [\"nic0\"]\n" + bond + "\n}\n" +
+				"bridge \"vmbr0\" {\nports = [\"bond0\"]\n}\n}")
+			return s.expect(want, "apply", "site", "--auto-approve", "-i", s.dir)
+		}
+		apply(0, "mode = \"lacp\"\nhash_policy = \"layer3+4\"")
+		require.Contains(t, apply(engine.ExitFailed, "mode = \"active-backup\"\nprimary = \"nic0\""), "bond0 has the primary none")
+		s.shell("grep 802.3ad /etc/network/interfaces")
+	})
+}

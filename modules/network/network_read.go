@@ -21,14 +21,14 @@ done'`
 
 const sourcedMark = "@@sourced "
 
-var linksCommand = transport.Command{Argv: []string{"ip", "-d", "-j", "addr"}, Timeout: 10 * time.Second}
+var linksCommand = transport.Command{Script: interfaces.LinksScript, Timeout: 10 * time.Second}
 
 func networkProbe() transport.Command {
 	return transport.Command{Timeout: 45 * time.Second, Script: frame.Script(
 		frame.Read{Name: interfaces.Path, Seconds: 10, Command: "cat " + interfaces.Path},
 		frame.Read{Name: "pending", Seconds: 10, Command: "test -e " + interfaces.Path + ".new"},
 		frame.Read{Name: "interfaces.d", Seconds: 10, Command: sourcedRead},
-		frame.Read{Name: "links", Seconds: 10, Command: strings.Join(linksCommand.Argv, " ")},
+		frame.Read{Name: "links", Seconds: 10, Command: "sh -c '" + interfaces.LinksScript + "'"},
 		frame.Read{Name: hostsPath, Seconds: 10, Command: "cat " + hostsPath},
 		frame.Read{Name: "ifreload", Seconds: 10, Command: "sh -c 'command -v ifreload'"},
 		frame.Read{Name: "ceph", Seconds: 10, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},

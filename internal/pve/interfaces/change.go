@@ -73,21 +73,23 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 
 // lostTag is the lowest VLAN that a bridge carries and no longer does after a change; 0 if there is none.
 func (i Interface) lostTag(now Interface) int {
-	for tag := 2; tag <= 4094 && i.Options["bridge-vids"] != now.Options["bridge-vids"]; tag++ {
-		if i.carries(tag) && !now.carries(tag) {
+	before, after := i.vids(), now.vids()
+	for tag := 2; tag <= 4094; tag++ {
+		if rangeOf(before, tag) >= 0 && rangeOf(after, tag) < 0 {
 			return tag
 		}
 	}
 	return 0
 }
 
-func (i Interface) carries(tag int) bool {
-	return slices.ContainsFunc(strings.Fields(i.Options["bridge-vids"]), func(word string) bool {
+func (i Interface) vids() (list []VLANRange) {
+	for word := range strings.FieldsSeq(i.Options["bridge-vids"]) {
 		first, last, _ := strings.Cut(word, "-")
 		from, _ := strconv.Atoi(first) // what is no number carries nothing
 		to, _ := strconv.Atoi(last)
-		return from <= tag && tag <= max(from, to)
-	})
+		list = append(list, VLANRange{First: from, Last: to})
+	}
+	return list
 }
 
 // Lost are the addresses that the node has and the reload removes. That includes those which were added by hand.
@@ -181,7 +183,7 @@ func (c Change) After() (links Links) {
 }
 
 func configure(l Link, i Interface, was Config) Link {
-	l.MTU = cmp.Or(i.MTU, l.MTU)
+	l.MTU, l.Info.Data = cmp.Or(i.MTU, l.MTU), Details{}
 	if was.of(l).Name == "" { // whether it has a cable is known only once it is up
 		l.State = "UP"
 	}
@@ -246,6 +248,10 @@ func (c Change) leftOf(old Interface, now Links) (texts []string) {
 		if p, _ := now.Get(port); there && p.Master == l.Name && !slices.Contains(i.Ports, port) {
 			texts = append(texts, fmt.Sprintf("%s still has the port %s", old.Name, port))
 		}
+	}
+	if l.filters() && old.Options["bridge-vlan-aware"] == "yes" && i.Options["bridge-vlan-aware"] != "yes" {
+		texts = append(texts, fmt.Sprintf("%s is still VLAN-aware (run `ip link set %[1]s type bridge vlan_filtering 0`, "+
+			`and apply with "unapplied:%[1]s" in allow)`, old.Name))
 	}
 	// A bridge with guests stays up without a cable, and nothing else would notice.
 	if len(i.Ports) > 0 && c.Links.anyCarrier(old.Ports) && !now.anyCarrier(i.Ports) {

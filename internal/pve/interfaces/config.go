@@ -237,6 +237,9 @@ func portsOf(value string) []string {
 // BondModes are the kernel's modes, in the order of their numbers.
 var BondModes = []string{"balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"}
 
+// hashPolicies are the kernel's, in the order of their numbers.
+var hashPolicies = []string{"layer2", "layer3+4", "layer2+3", "encap2+3", "encap3+4", "vlan+srcmac"}
+
 // normal is the same for all spellings of an option's value.
 func normal(key, value string) string {
 	value = strings.Join(strings.Fields(value), " ")
@@ -254,6 +257,11 @@ func normal(key, value string) string {
 		if n, err := strconv.Atoi(value); err == nil && n >= 0 && n < len(BondModes) {
 			return BondModes[n]
 		}
+	case "bond-xmit-hash-policy":
+		if n, err := strconv.Atoi(value); err == nil && n >= 0 && n < len(hashPolicies) {
+			return hashPolicies[n]
+		}
+		return strings.ToLower(value)
 	}
 	return value
 }

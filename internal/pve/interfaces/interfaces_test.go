@@ -204,7 +204,7 @@ func running(t *testing.T) Links {
   {"local":"10.0.4.5","prefixlen":24},{"local":"fe80::5","prefixlen":64}]},
 {"ifname":"nic2","altnames":["enp2s0"],"mtu":1500,"operstate":"DOWN"},
 {"ifname":"vmbr0","mtu":1500,"linkinfo":{"info_kind":"bridge"},"addr_info":[{"local":"192.0.2.11","prefixlen":24}]},
-{"ifname":"tap100i0","master":"vmbr0v20","linkinfo":{"info_kind":"tun"}}]`))
+{"ifname":"tap100i0","master":"vmbr0v20","linkinfo":{"info_kind":"tun"}}] []`))
 	require.NoError(t, err)
 	return links
 }
