@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -148,15 +149,15 @@ func (w *rewiring) change() module.Change {
 	c := module.Change{
 		ID: w.host + "/network", Host: w.host, Action: module.Update, Risk: module.RiskDisruptive, Predicted: w.forecast,
 		Summary: "change " + strings.Join(w.touched(), ", ") + " and reload the network",
-		Before:  w.file.String(), After: w.merged.String(),
+		Before:  masked(w.file.String()), After: masked(w.merged.String()),
 		Slots:  map[string]int{"network": 1},
 		Intent: members.Network{Interfaces: w.merged.String(), Hosts: w.newHosts, Links: w.After(), Names: w.names},
 		Apply:  w.apply,
 	}
 	if w.newHosts != w.hosts {
 		c.Summary += "; move the node's name in " + hostsPath
-		c.Before = w.file.String() + "\n# " + hostsPath + "\n" + w.hosts
-		c.After = w.merged.String() + "\n# " + hostsPath + "\n" + w.newHosts
+		c.Before = masked(w.file.String()) + "\n# " + hostsPath + "\n" + w.hosts
+		c.After = masked(w.merged.String()) + "\n# " + hostsPath + "\n" + w.newHosts
 	}
 	if w.restartsPmxcfs() {
 		c.Summary += " and restart pve-cluster"
@@ -178,3 +179,16 @@ func (networkModule) Declares(t module.Target, args any) (ids []string) {
 }
 
 func interfaceID(host, name string) string { return host + "/network/" + name }
+
+// masked is an interfaces file as a plan and a journal have it: without the values of options such as wpa-psk.
+func masked(file string) string {
+	var shown strings.Builder
+	for line := range strings.Lines(file) {
+		if words := strings.Fields(line); len(words) > 1 && secret.ByName(words[0], words[1]) {
+			indent, _, _ := strings.Cut(line, words[0])
+			line = indent + words[0] + " " + secret.Masked + "\n"
+		}
+		shown.WriteString(line)
+	}
+	return shown.String()
+}
