@@ -18,6 +18,12 @@ type Argument struct {
 	// Default is cty.NilVal when the argument must be given.
 	Default   cty.Value
 	Sensitive bool
+	// Group is its heading in a form; "" for a usual argument.
+	Group string
+	// Choices is the list of the strings that it, or each of its items, may be; cty.NilVal for any. Nodes says that they are the
+	// nodes of the cluster instead.
+	Choices cty.Value
+	Nodes   bool
 }
 
 // argumentBlocks are the declared arguments of a runbook.
@@ -55,12 +61,15 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 				if l.opts.CommandLine && runbook == l.opts.Runbook {
 					detail += fmt.Sprintf("\nGive it with --arg %s=VALUE", v.Name)
 				}
-				l.report(diag.Error("Missing argument", detail, at))
+				l.report(blame(v.Name, diag.Error("Missing argument", detail, at)))
 				continue
 			}
 		}
 		parts[v.Name] = cty.DynamicVal
 		if diags := v.accept(g, l.functions(v.Range.Filename)); diags.HasErrors() {
+			if g.from == "--arg" {
+				blame(v.Name, diags)
+			}
 			l.report(diags)
 			continue
 		}
@@ -85,7 +94,7 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 			continue
 		}
 		v, diags := declared[i].parseText(a.Value, "--arg", "--arg "+a.Name)
-		l.report(diags)
+		l.report(blame(a.Name, diags))
 		if !diags.HasErrors() {
 			values[a.Name] = given{value: v, from: "--arg"}
 			l.around.inputs.add("--arg "+a.Name, canonical(v))
@@ -114,7 +123,11 @@ func namesOf(declared []*Variable) []string {
 
 func argumentsOf(declared []*Variable) []Argument {
 	return valuesOf(declared, func(v *Variable) Argument {
-		return Argument{Name: v.Name, Description: v.Description, Type: v.Type, Default: v.Default, Sensitive: v.Sensitive}
+		a := Argument{Name: v.Name, Description: v.Description, Type: v.Type, Default: v.Default, Sensitive: v.Sensitive, Group: v.group, Nodes: v.nodes}
+		if len(v.choices) > 0 && !v.nodes {
+			a.Choices = cty.ListVal(valuesOf(v.choices, cty.StringVal))
+		}
+		return a
 	})
 }
 
@@ -200,6 +213,11 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 // bind makes arg.<name> known to the runbook's expressions.
 func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Range, runbook string) {
 	bu.args = namesOf(declared)
+	for _, v := range declared {
+		if v.nodes {
+			v.choices = bu.env.hostNames.nodes
+		}
+	}
 	bu.env.base.Variables = maps.Clone(bu.env.base.Variables)
 	bu.env.base.Variables["arg"] = bu.l.giveArguments(declared, values, at, runbook)
 }

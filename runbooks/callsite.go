@@ -16,20 +16,25 @@ type callSite struct {
 }
 
 // relocate moves the problems from index first on out of built-in files, to the argument that caused them or else to the call.
+// In any file, it notes which --arg has caused them.
 func (l *loader) relocate(first int, call callSite) {
 	for _, d := range l.diags[first:] {
-		if d.Subject == nil || !l.isBuiltIn(d.Subject.Filename) {
+		if d.Subject == nil || l.src.files[d.Subject.Filename] == nil {
 			continue
 		}
-		at := call.at
+		at, detail := call.at, d.Detail
 		if attr := l.src.files[d.Subject.Filename].AttributeAtPos(d.Subject.Start); attr != nil {
 			if name, g, ok := call.argumentIn(attr.Expr); ok {
 				if at = g.at; g.from == "--arg" {
-					name = "--arg " + name
+					d.Extra, name = aboutArgument(name), "--arg "+name
 				}
-				d.Detail = renamed(d.Detail, attr.Name, name)
+				detail = renamed(detail, attr.Name, name)
 			}
 		}
+		if !l.isBuiltIn(d.Subject.Filename) {
+			continue
+		}
+		d.Detail = detail
 		if d.Subject, d.Context = &at, nil; at == (hcl.Range{}) {
 			d.Subject = nil
 		}

@@ -67,7 +67,7 @@ func Language(modules module.Registry) *BlockType {
 func inside() map[string]*hcl.BodySchema {
 	return map[string]*hcl.BodySchema{
 		"ssh": sshSchema, "become": becomeSchema, "cluster": clusterSchema, "node": nodeSchema, "host": hostSchema, "group": groupSchema,
-		"variable": variableSchema, "argument": variableSchema, "validation": validationSchema, "secret": secretSchema,
+		"variable": variableSchema, "argument": argumentSchema, "validation": validationSchema, "secret": secretSchema,
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,
 		"retry": retrySchema, "before": hookSchema, "check": hookSchema, "after": hookSchema, "gate": hookSchema,
 		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "pxrun": settingsSchema,

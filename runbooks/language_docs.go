@@ -55,6 +55,8 @@ var languageDocs = map[string]string{
 	"argument.default":         "Its value when none is given. Without a default it must be given.",
 	"argument.description":     "What it is for.",
 	"argument.sensitive":       "Whether it is masked in all output.",
+	"argument.choices":         "The values that it, or each of its items, may have: a list, or cluster.nodes.",
+	"argument.group":           "The heading under which the server's form folds it. Arguments without one come first.",
 	"argument.nullable":        "Whether it may be null.",
 	"validation":               "A condition that the value must meet.",
 	"validation.condition":     "An expression with the value, such as length(var.name) < 80.",

@@ -39,6 +39,11 @@ type Variable struct {
 	nullable bool
 	checks   []*hcl.Block
 	wrong    bool // its declaration is
+
+	// Only arguments have these. With nodes, the choices are those of the runbook's cluster.
+	group   string
+	choices []string
+	nodes   bool
 }
 
 var variableSchema = &hcl.BodySchema{
@@ -49,12 +54,12 @@ var variableSchema = &hcl.BodySchema{
 // declareVariable reads a variable block, or an argument block, which is the same inside of a runbook. Nothing in it but a validation may
 // refer to anything.
 func declareVariable(b *hcl.Block, functions map[string]function.Function) (*Variable, diag.List) {
-	root := "var"
+	root, schema := "var", variableSchema
 	if b.Type == "argument" {
-		root = "arg"
+		root, schema = "arg", argumentSchema
 	}
 	v := &Variable{Name: b.Labels[0], root: root, Type: "any", typ: cty.DynamicPseudoType, nullable: true, Range: b.DefRange, Default: cty.NilVal}
-	content, diags := contentOf(b, variableSchema)
+	content, diags := contentOf(b, schema)
 	for name, into := range map[string]any{"description": &v.Description, "sensitive": &v.Sensitive, "nullable": &v.nullable} {
 		if a, ok := content.Attributes[name]; ok {
 			diags = append(diags, gohcl.DecodeExpression(a.Expr, nil, into)...)
@@ -79,7 +84,7 @@ func declareVariable(b *hcl.Block, functions map[string]function.Function) (*Var
 		}
 	}
 	v.checks = content.Blocks
-	return v, diags
+	return v, append(diags, v.declareChoices(content)...)
 }
 
 func (v *Variable) setDefault(val cty.Value, typed bool, at diag.Range) diag.List {
@@ -118,6 +123,13 @@ func (v *Variable) accept(g given, functions map[string]function.Function) diag.
 			return diag.Error("Value is null", fmt.Sprintf("The %s %q must not be null, and %s sets it to null.", v.word(), v.Name, g.from), g.at)
 		}
 		val = v.Default
+	}
+	if why := v.notAChoice(val); why != "" {
+		name := v.Name
+		if g.from == "--arg" {
+			name = "--arg " + name
+		}
+		return diag.Error("Invalid value", name+": "+why, g.at)
 	}
 	if v.Sensitive {
 		val = val.Mark(secret.Mark)

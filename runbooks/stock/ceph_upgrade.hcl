@@ -6,36 +6,43 @@ runbook "ceph_upgrade" {
   argument "to" {
     type        = string
     description = "The release after the one that the cluster runs: reef, squid or tentacle"
+    choices     = ["reef", "squid", "tentacle"]
   }
   argument "ceph_accept" {
     type        = list(string)
     default     = []
     description = "Ceph health checks to ignore"
+    group       = "Overrides"
   }
   argument "allow_removals" {
     type        = list(string)
     default     = []
     description = "Packages that the installation may remove"
+    group       = "Packages"
   }
   argument "allow_other_versions" {
     type        = list(string)
     default     = []
     description = "Packages that may get another version if the planned one is no longer available"
+    group       = "Packages"
   }
   argument "allow_repositories" {
     type        = list(string)
     default     = []
     description = "Repositories, by address, whose suite and origin are not checked"
+    group       = "Packages"
   }
   argument "start_within" {
     type        = string
     default     = "20m"
     description = "Time limit for a restarted daemon to join the cluster"
+    group       = "Time limits"
   }
   argument "healthy_within" {
     type        = string
     default     = "1h"
     description = "Time limit for Ceph to recover after each restart"
+    group       = "Time limits"
   }
   argument "rotate_ceph_keys" {
     type        = bool

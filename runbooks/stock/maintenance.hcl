@@ -7,11 +7,13 @@ runbook "maintenance" {
   argument "node" {
     type        = string
     description = "The node to work on"
+    choices     = cluster.nodes
   }
   argument "notify_after" {
     type        = string
     default     = "4h"
     description = "Notify each time the node has been out for this long; 0s is never"
+    group       = "Time limits"
   }
 
   # Which guests may stop, and how.
@@ -20,6 +22,7 @@ runbook "maintenance" {
     type        = string
     default     = "moved"
     description = "Which guests migrate back to the node: never, moved or balanced"
+    choices     = ["never", "moved", "balanced"]
   }
 
   # Overrides, by exact name.

@@ -23,6 +23,7 @@ runbook "major_upgrade" {
     type        = list(string)
     default     = []
     description = "Repairs to leave out, by their exact names"
+    group       = "Packages"
   }
   argument "rotate_ceph_keys" {
     type        = bool
@@ -38,22 +39,26 @@ runbook "major_upgrade" {
     type        = string
     default     = null
     description = "Proxmox repositories to use: enterprise, no-subscription or test; by default what each node has"
+    choices     = ["enterprise", "no-subscription", "test"]
   }
   argument "mirrors" {
     type        = map(string)
     default     = {}
     description = "New addresses of repositories, by their present address"
+    group       = "Packages"
   }
   arguments "rolling_upgrade" "allow_removals allow_repositories allow_other_versions" {}
   argument "min_free_root" {
     type        = number
     default     = 5120
     description = "Required free space on / in MiB"
+    group       = "Packages"
   }
   argument "min_free_boot" {
     type        = number
     default     = 300
     description = "Required free space for kernels in MiB"
+    group       = "Packages"
   }
 
   # Reboots.
@@ -64,11 +69,13 @@ runbook "major_upgrade" {
     type        = string
     default     = "after_first"
     description = "When to ask for approval: never, before_node or after_first"
+    choices     = ["never", "before_node", "after_first"]
   }
   argument "pause_timeout" {
     type        = string
     default     = "7d"
     description = "How long to wait for an approval"
+    group       = "Order and pace"
   }
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
@@ -78,6 +85,7 @@ runbook "major_upgrade" {
     type        = list(string)
     default     = []
     description = "HA groups whose rule may differ from the group"
+    group       = "Overrides"
   }
 
   # Time limits for each phase of a node.

@@ -9,51 +9,62 @@ runbook "rolling_upgrade" {
     type        = string
     default     = "block"
     description = "Policy for VMs that cannot migrate live: migrate_with_disks, shutdown, leave or block"
+    choices     = ["migrate_with_disks", "shutdown", "leave", "block"]
   }
   argument "containers" {
     type        = string
     default     = "block"
     description = "Policy for containers: restart_container, shutdown, leave or block"
+    choices     = ["restart_container", "shutdown", "leave", "block"]
   }
   argument "tagged" {
     type        = map(string)
     default     = {}
     description = "Policies by guest tag"
+    group       = "Guests"
   }
   argument "guests" {
     default     = {}
     description = "Policies by guest ID, or a list such as [\"vm:104\"], which sets the policy leave"
+    group       = "Guests"
   }
   argument "bring_home" {
     type        = string
     default     = "never"
     description = "Which guests migrate back to their node: never, moved or balanced"
+    choices     = ["never", "moved", "balanced"]
   }
   argument "reserve" {
     type        = string
     default     = "2GiB"
     description = "Memory to keep free on every node: a size or a percentage"
+    group       = "Guests"
   }
   argument "overcommit" {
     type        = bool
     default     = false
     description = "Allow the guests' configured memory to exceed a node's memory"
+    group       = "Guests"
   }
   argument "ignore_options" {
     type        = list(string)
     default     = []
     description = "Guest options that are not checked against the target node: a name, or ID:name"
+    group       = "Guests"
   }
   argument "parallel" {
     type        = number
     default     = 0
     description = "Concurrent migrations from a node; 0 uses the datacenter's max_workers"
+    group       = "Guests"
   }
 
   argument "on_stall" {
     type        = string
     default     = "block"
     description = "Policy for a VM that writes memory too fast for its migration to finish: block or shutdown"
+    choices     = ["block", "shutdown"]
+    group       = "Guests"
   }
 
   # What is installed.
@@ -61,36 +72,43 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Packages to keep at their current version"
+    group       = "Packages"
   }
   argument "allow_removals" {
     type        = list(string)
     default     = []
     description = "Packages that the upgrade may remove"
+    group       = "Packages"
   }
   argument "allow_repositories" {
     type        = list(string)
     default     = []
     description = "Repositories, by address, whose suite, origin and subscription are not checked"
+    group       = "Packages"
   }
   argument "allow_different" {
     type        = list(string)
     default     = []
     description = "Packages that may end up in different versions on different nodes"
+    group       = "Packages"
   }
   argument "allow_other_versions" {
     type        = list(string)
     default     = []
     description = "Packages that may get another version if the planned one is no longer available"
+    group       = "Packages"
   }
   argument "min_free_root" {
     type        = number
     default     = 2048
     description = "Required free space on / in MiB, on top of the download"
+    group       = "Packages"
   }
   argument "min_free_boot" {
     type        = number
     default     = 200
     description = "Required free space for kernels in MiB"
+    group       = "Packages"
   }
 
   # Reboots.
@@ -98,11 +116,13 @@ runbook "rolling_upgrade" {
     type        = string
     default     = "auto"
     description = "When to reboot nodes: auto, always or never"
+    choices     = ["auto", "always", "never"]
   }
   argument "fallback_kernel" {
     type        = bool
     default     = false
     description = "Boot the new kernel once, and keep the running one as the default until that succeeds"
+    group       = "Packages"
   }
 
   # Order and pace.
@@ -110,46 +130,57 @@ runbook "rolling_upgrade" {
     type        = string
     default     = "1"
     description = "How many nodes may be out of service at once: a number or a percentage"
+    group       = "Order and pace"
   }
   argument "max_unavailable_per" {
     type        = string
     default     = "cluster"
     description = "Scope of max_unavailable: cluster, or site (from vars.site)"
+    choices     = ["cluster", "site"]
+    group       = "Order and pace"
   }
   argument "max_failed" {
     type        = number
     default     = 0
     description = "How many nodes may fail without stopping the run"
+    group       = "Order and pace"
   }
   argument "canary" {
     type        = number
     default     = 0
     description = "How many nodes go first, one at a time"
+    group       = "Order and pace"
   }
   argument "canary_nodes" {
     type        = list(string)
     default     = []
     description = "Nodes that go first"
+    choices     = cluster.nodes
+    group       = "Order and pace"
   }
   argument "allow_own" {
     type        = bool
     default     = false
     description = "Drain the node that pxrun runs on even if the run could not continue after its reboot, which is then refused"
+    group       = "Order and pace"
   }
   argument "soak" {
     type        = string
     default     = "1m"
     description = "How long to wait between nodes"
+    group       = "Order and pace"
   }
   argument "pause" {
     type        = string
     default     = "never"
     description = "When to ask for approval: never, before_node or after_first"
+    choices     = ["never", "before_node", "after_first"]
   }
   argument "pause_timeout" {
     type        = string
     default     = "24h"
     description = "How long to wait for an approval, such as \"3d\""
+    group       = "Order and pace"
   }
   argument "window" {
     type        = string
@@ -160,11 +191,14 @@ runbook "rolling_upgrade" {
     type        = string
     default     = null
     description = "Time budget; a node starts only if it is expected to finish within it"
+    group       = "Order and pace"
   }
   argument "on_node_failure" {
     type        = string
     default     = "stop"
     description = "What to do when a node fails: stop or skip"
+    choices     = ["stop", "skip"]
+    group       = "Order and pace"
   }
 
   # Overrides, by exact name. The report lists those that were needed.
@@ -172,61 +206,74 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Ceph health checks to ignore"
+    group       = "Overrides"
   }
   argument "tolerate" {
     type        = list(string)
     default     = []
     description = "Nodes that may be down or in maintenance during the run"
+    choices     = cluster.nodes
+    group       = "Overrides"
   }
   argument "allow_quorum_loss" {
     type        = bool
     default     = false
     description = "Let one of two nodes without a QDevice go down, although the other loses quorum"
+    group       = "Overrides"
   }
   argument "ignore" {
     type        = list(string)
     default     = []
     description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network"
+    group       = "Overrides"
   }
   argument "decided" {
     type        = map(string)
     default     = {}
     description = "Findings about a node's next boot to accept, by name, each with a reason"
+    group       = "Overrides"
   }
   argument "ignore_preflight" {
     type        = list(string)
     default     = []
     description = "Preflight checks that only warn"
+    group       = "Overrides"
   }
   argument "max_nodes" {
     type        = number
     default     = 32
     description = "How many nodes the cluster may have"
+    group       = "Overrides"
   }
   argument "backups_within" {
     type        = string
     default     = "0s"
     description = "Maximum age of each guest's newest backup; 0s disables the check"
+    group       = "Overrides"
   }
   argument "ignore_checks" {
     type        = list(string)
     default     = []
     description = "Checks of node_healthy to ignore"
+    group       = "Overrides"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
     description = "Failed units to ignore; * is a wildcard"
+    group       = "Overrides"
   }
   argument "ignore_findings" {
     type        = list(string)
     default     = []
     description = "Checks to ignore in the final health check"
+    group       = "Overrides"
   }
   argument "may_stop" {
     type        = list(string)
     default     = []
     description = "IDs of running guests that may end up stopped"
+    group       = "Guests"
   }
 
   # Time limits for each phase of a node.
@@ -234,41 +281,49 @@ runbook "rolling_upgrade" {
     type        = string
     default     = "6h"
     description = "Time limit for draining a node"
+    group       = "Time limits"
   }
   argument "move_within" {
     type        = string
     default     = "2h"
     description = "Time limit for migrating one guest"
+    group       = "Time limits"
   }
   argument "unlocked_within" {
     type        = string
     default     = "30m"
     description = "How long to wait for a guest's lock, such as a backup's"
+    group       = "Time limits"
   }
   argument "upgrade_within" {
     type        = string
     default     = "2h"
     description = "Time limit for installing a node's packages"
+    group       = "Time limits"
   }
   argument "return_within" {
     type        = string
     default     = "30m"
     description = "Time limit for rebooting a node"
+    group       = "Time limits"
   }
   argument "healthy_within" {
     type        = string
     default     = "1h"
     description = "Time limit for Ceph to recover after each node"
+    group       = "Time limits"
   }
   argument "stalled_within" {
     type        = string
     default     = "10m"
     description = "How long Ceph recovery may make no progress"
+    group       = "Time limits"
   }
   argument "release_within" {
     type        = string
     default     = "3h"
     description = "Time limit for returning a node to service"
+    group       = "Time limits"
   }
 
   task "preflight" "cluster" {

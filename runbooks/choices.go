@@ -1,0 +1,113 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+var argumentSchema = &hcl.BodySchema{
+	Attributes: slices.Concat(variableSchema.Attributes, []hcl.AttributeSchema{{Name: "choices"}, {Name: "group"}}),
+	Blocks:     variableSchema.Blocks,
+}
+
+// declareChoices reads what only an argument has. Its type and default are known by then.
+func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
+	if a, ok := content.Attributes["group"]; ok {
+		diags = gohcl.DecodeExpression(a.Expr, nil, &v.group)
+	}
+	a, ok := content.Attributes["choices"]
+	if !ok {
+		return diags
+	}
+	wrong := func(detail string) diag.List {
+		return append(diags, diag.Error("Invalid choices", detail, a.Expr.Range())...)
+	}
+	element := v.typ
+	if element.IsListType() || element.IsSetType() {
+		element = element.ElementType()
+	}
+	if element != cty.String && element != cty.Number {
+		return wrong(fmt.Sprintf("Choices need the type string or number, or a list or set of them; the type of %q is %s.", v.Name, v.Type))
+	}
+	if v.nodes = isClusterNodes(a.Expr); v.nodes {
+		return diags
+	}
+	list, more := a.Expr.Value(nil)
+	list, err := convert.Convert(list, cty.List(element))
+	if more.HasErrors() || err != nil || list.IsNull() || list.LengthInt() == 0 || slices.ContainsFunc(list.AsValueSlice(), cty.Value.IsNull) {
+		return wrong(fmt.Sprintf("Write a list of constants of the type %s, or cluster.nodes.", element.FriendlyName()))
+	}
+	v.choices = Words(list)
+	if why := v.notAChoice(v.Default); why != "" {
+		v.choices = nil // said once
+		return wrong("The default " + why)
+	}
+	return diags
+}
+
+func isClusterNodes(expr hcl.Expression) bool {
+	t, _ := hcl.AbsTraversalForExpr(expr)
+	name, _ := step(t, 1)
+	return len(t) == 2 && t.RootName() == "cluster" && name == "nodes"
+}
+
+// notAChoice says why a value, or an item of it, is not allowed; "" if it is. Null always is, and so is the empty
+// string if the default is null.
+func (v *Variable) notAChoice(val cty.Value) string {
+	if len(v.choices) == 0 {
+		return ""
+	}
+	for _, word := range Words(val) {
+		if slices.Contains(v.choices, word) || word == "" && v.Default != cty.NilVal && v.Default.IsNull() {
+			continue
+		}
+		allowed := strings.Join(v.choices, ", ")
+		if v.nodes {
+			allowed = "the cluster's nodes: " + allowed
+		}
+		if v.Sensitive || secret.Is(val) {
+			return "is not one of " + allowed + "."
+		}
+		return fmt.Sprintf("%q is not one of %s.%s", word, allowed, diag.DidYouMean(word, v.choices))
+	}
+	return ""
+}
+
+// Words are the texts of a string, number or boolean, or of those in a list or set. What is null or unknown has none.
+func Words(val cty.Value) (words []string) {
+	if val, _ = val.Unmark(); val.IsNull() || !val.IsKnown() {
+		return nil
+	}
+	if t := val.Type(); t.IsListType() || t.IsSetType() {
+		for _, item := range val.AsValueSlice() {
+			words = append(words, Words(item)...)
+		}
+	} else if text, err := convert.Convert(val, cty.String); err == nil {
+		words = []string{text.AsString()}
+	}
+	return words
+}
+
+// aboutArgument is the Extra of a problem that a value from --arg has caused, or the lack of one.
+type aboutArgument string
+
+func blame(argument string, diags diag.List) diag.List {
+	for _, d := range diags {
+		d.Extra = aboutArgument(argument)
+	}
+	return diags
+}
+
+// ArgumentAtFault names the argument of Options.Runbook that has caused a problem; "" if none is known to have.
+func ArgumentAtFault(d *hcl.Diagnostic) string {
+	name, _ := d.Extra.(aboutArgument)
+	return string(name)
+}
