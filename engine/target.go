@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func (t *target) Hosts() []inventory.Host     { return t.hosts }
 func (t *target) Site() *inventory.Site       { return t.b.rb.Site }
 func (t *target) Cluster() *inventory.Cluster { return t.b.rb.Cluster }
 func (t *target) Planned() []module.Planned   { return t.planned }
-func (t *target) Task() string                { return t.n.task.Name }
+func (t *target) Task() string                { return cmp.Or(t.n.task.Label, t.n.task.Name) }
 func (t *target) Run() string                 { return t.e.cfg.RunID }
 func (t *target) Block() *module.Block        { return t.block }
 func (t *target) Selected(host string) bool   { return t.e.limitAllows(host) }

@@ -50,7 +50,8 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	content, rest, diags := b.Body.PartialContent(common)
 	bu.l.report(bodyPlace{what: "The task block", body: b.Body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
-		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Module: m, Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook,
+		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: b.Labels[1], Module: m,
+		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook,
 	}
 	bu.constants(t, content)
 	t.Advise = bu.adviceFor(b, m, p)
@@ -253,7 +254,7 @@ func (e *environment) unknown(m moment, u uses) *engine.Unknown {
 func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc scope, p position) *arguments {
 	spec := t.Module.Args().Spec()
 	a := &arguments{
-		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Name, label: b.LabelRanges[len(b.LabelRanges)-1],
+		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
 		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen,
 	}
 	traversals := hcldec.Variables(rest, spec)
