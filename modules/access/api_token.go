@@ -75,6 +75,7 @@ func apiToken() module.Module {
 		},
 	})
 	return reconcile.DefineWith(spec, p, module.Funcs[tokenArgs, tokenOutputs]{
+		Known: func(_ module.Target, a tokenArgs) tokenOutputs { return tokenOutputs{ID: a.ID} },
 		Read: func(ctx context.Context, t module.Target, a tokenArgs) (tokenOutputs, error) {
 			s, err := p.Open(ctx, t)
 			if err != nil || a.Ensure == "absent" {

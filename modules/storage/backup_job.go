@@ -113,7 +113,10 @@ type backupJobOut struct {
 func backupJob() module.Module {
 	return reconcile.DefineWith(module.Spec{
 		Summary: "Schedule backups, and check that each guest has a recent one", Doc: backupJobDoc, ExplicitFacts: true,
-	}, backupJobs, module.Funcs[backupJobArgs, backupJobOut]{Read: readBackupJob})
+	}, backupJobs, module.Funcs[backupJobArgs, backupJobOut]{
+		Known: func(t module.Target, a backupJobArgs) backupJobOut { return backupJobOut{ID: cmp.Or(a.ID, t.Task())} },
+		Read:  readBackupJob,
+	})
 }
 
 var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{

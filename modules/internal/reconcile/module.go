@@ -20,13 +20,16 @@ type Outputs struct {
 func Define[A any](spec module.Spec, k Kind[A]) module.Module {
 	p := NewPlanner(k)
 	spec.ExplicitFacts = true
-	return DefineWith(spec, p, module.Funcs[A, Outputs]{Read: func(_ context.Context, t module.Target, a A) (Outputs, error) {
-		all, err := p.Objects(t.Task(), a)
-		if err != nil || len(all) == 0 {
-			return Outputs{}, err
+	known := func(t module.Target, a A) Outputs {
+		if all, _ := p.Objects(t.Task(), a); len(all) > 0 { // the plan reports the error
+			return Outputs{ID: all[0].Key}
 		}
-		return Outputs{ID: all[0].Key}, nil
-	}})
+		return Outputs{}
+	}
+	return DefineWith(spec, p, module.Funcs[A, Outputs]{
+		Known: known,
+		Read:  func(_ context.Context, t module.Target, a A) (Outputs, error) { return known(t, a), nil },
+	})
 }
 
 // DefineWith is Define for a kind with outputs or probes of its own. funcs.Plan may be nil.
@@ -68,6 +71,11 @@ func (m *kindModule[A]) Declares(t module.Target, args any) (ids []string) {
 		ids = append(ids, m.planner.ID(t.Host().Name, o.Key))
 	}
 	return ids
+}
+
+// Known implements module.Foreseer.
+func (m *kindModule[A]) Known(t module.Target, args any) any {
+	return m.Module.(module.Foreseer).Known(t, args)
 }
 
 // Existing implements object.Source.
