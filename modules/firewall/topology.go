@@ -17,6 +17,7 @@ import (
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -50,7 +51,7 @@ func (w *world) readNodes(ctx context.Context, t module.Target) {
 		conf = pve.NewestConf(members).Resolved(members...)
 	}
 	all := iter.Mapper[pve.NodeState, node]{MaxGoroutines: len(w.view.States)}
-	w.nodes = all.Map(w.view.States, func(s *pve.NodeState) node {
+	w.nodes = all.Map(members.ForeseeNetwork(t, slices.Clone(w.view.States)), func(s *pve.NodeState) node {
 		n := node{Host: hostOf(t, *s, conf), err: s.Err}
 		if n.err == nil {
 			n.err = n.read(ctx, t)
