@@ -133,18 +133,37 @@ func (v *planView) task(t engine.TaskPlan) {
 	default:
 		mark, r := symbol(changes[0])
 		for _, c := range changes[1:] {
-			if other, _ := symbol(c); other != mark {
+			if other, _ := symbol(c); other != mark && (mark != "+" || other != ">") { // a guest is created, then started
 				mark, r = "~", caution
 			}
 		}
 		heading(v.paint(r, mark), v.paint(dim, Count(len(changes), "change")))
 	}
 	asked := v.gates(t)
-	v.taskBody(t)
+	v.taskBody(v.sharedForecast(t))
 	v.deferred(t)
 	if asked || len(changes) > 0 || len(deferredHosts(t)) > 0 {
 		v.line("")
 	}
+}
+
+// sharedForecast says once why all of a task's changes are forecasts, and returns the task without that reason.
+func (v *planView) sharedForecast(t engine.TaskPlan) engine.TaskPlan {
+	changes := taskChanges(t)
+	other := func(c module.Change) bool { return c.Predicted == "" || c.Predicted != changes[0].Predicted }
+	if len(groupChanges(changes)) < 2 || slices.ContainsFunc(changes, other) {
+		return t
+	}
+	v.hanging("    ", caution, "expected: "+changes[0].Predicted)
+	t.Hosts = slices.Clone(t.Hosts)
+	for i := range t.Hosts {
+		h := &t.Hosts[i]
+		h.Changes = slices.Clone(h.Changes)
+		for k := range h.Changes {
+			h.Changes[k].Predicted = ""
+		}
+	}
+	return t
 }
 
 func taskChanges(t engine.TaskPlan) []module.Change {

@@ -78,6 +78,9 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 			v.Coming = name + " becomes a member in an earlier task"
 		}
 	}
+	if len(members) == 0 && len(planned) > 0 {
+		v.Coming = "the cluster is created by an earlier task"
+	}
 	if len(v.Actors) == 0 && len(planned) > 0 { // the making of the cluster was cut off, and an earlier task finishes it
 		v.Actors = planned[:1]
 		if v.Coming == "" {
