@@ -182,6 +182,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 			check()
 		}
 	})
+	bu.info.Uses = append(bu.info.Uses, called.Labels[0])
 	for _, name := range inner.all {
 		bu.info.Tasks = append(bu.info.Tasks, label+"/"+name)
 	}

@@ -51,6 +51,8 @@ type RunbookInfo struct {
 	Cluster string
 	// Tasks are the names of its tasks in order, Tags all tags that they bear.
 	Tasks, Tags []string
+	// Uses are the runbooks that it has as tasks.
+	Uses []string
 	// Arguments are what it may be told. BuiltIn ones come with pxrun.
 	Arguments []Argument
 	BuiltIn   bool

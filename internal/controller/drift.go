@@ -76,7 +76,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
 	}
 	for _, info := range doc.Runbooks {
-		if info.BuiltIn || info.Name == r.Runbook || r.Runbook != "" && info.Cluster != cluster {
+		if info.BuiltIn || info.Name == r.Runbook || r.Runbook != "" && info.Cluster != cluster || isPart(doc, info) {
 			continue
 		}
 		if why := notDeclaring(doc, info); why == "" {
@@ -90,6 +90,13 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		return nil, nil, Invalid("%s\nName a runbook, or write one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
 	}
 	return names, leftOut, nil
+}
+
+// isPart reports whether a runbook is compared as a task of another one, so that its differences would be listed twice.
+func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
+	return len(part.Arguments) == 0 && part.Cluster != "" && slices.ContainsFunc(doc.Runbooks, func(whole runbooks.RunbookInfo) bool {
+		return whole.Cluster == part.Cluster && slices.Contains(whole.Uses, part.Name) && notDeclaring(doc, whole) == ""
+	})
 }
 
 // notDeclaring says why a runbook is compared only if it is named; "" if it is compared anyway.
