@@ -3,7 +3,6 @@ package labsite
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/lab"
 	labstorage "github.com/pxrun/pxrun/lab/storage"
@@ -63,39 +62,6 @@ func backends(doc *runbooks.Document) []storage.Backend {
 				}
 			}
 		}
-	}
-	return out
-}
-
-func tasksOf(module string, steps []engine.Step) []*engine.Task {
-	var out []*engine.Task
-	for _, step := range steps {
-		switch s := step.(type) {
-		case *engine.Task:
-			if s.Module != nil && s.Module.Spec().Name == module {
-				out = append(out, s)
-			}
-		case *engine.Parallel:
-			out = append(out, tasksOf(module, s.Steps)...)
-		case *engine.Rolling:
-			out = append(out, tasksOf(module, s.Steps)...)
-		}
-	}
-	return out
-}
-
-// scopesOf are the items of a task with for_each, or one empty scope.
-func scopesOf(task *engine.Task) []engine.Scope {
-	if task.Items == nil {
-		return []engine.Scope{{}}
-	}
-	items, unknown, problems := task.Items(engine.Scope{})
-	if problems.HasErrors() || unknown != nil {
-		return nil
-	}
-	var out []engine.Scope
-	for i := range items {
-		out = append(out, engine.Scope{Item: &items[i]})
 	}
 	return out
 }

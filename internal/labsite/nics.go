@@ -2,15 +2,12 @@ package labsite
 
 import (
 	"cmp"
-	"encoding/json"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/runbooks"
@@ -27,50 +24,17 @@ type device struct {
 // addNICs gives the nodes the NICs that network tasks name, cabled as the tasks expect: a NIC carries the networks of the
 // addresses above it. Fresh nodes lack the further addresses that the tasks give them.
 func addNICs(spec *lab.Spec, doc *runbooks.Document, fresh bool) {
-	for _, name := range doc.RunbookNames() {
-		rb, problems := doc.Runbook(name)
-		if problems.HasErrors() {
-			continue
-		}
-		for _, task := range tasksOf("network", rb.Steps) {
-			for i := range doc.Site.Hosts {
-				if devices := devicesOf(task, &doc.Site.Hosts[i], rb.Cluster); len(devices) > 0 {
-					cable(spec, &spec.Hosts[i], devices, fresh)
-				}
+	type blocks struct{ NICs, Bonds, Bridges, VLANs []device }
+	for _, task := range onNodes[blocks](doc, "network") {
+		b := task.args
+		for i, bridge := range b.Bridges {
+			if bridge.Ports == nil && bridge.Name != "vmbr0" {
+				b.Bridges[i].Ports = []string{} // not a NIC, whatever its name
 			}
 		}
+		all := slices.Concat(b.NICs, b.Bonds, b.Bridges, b.VLANs)
+		cable(spec, &spec.Hosts[task.host], slices.DeleteFunc(all, func(d device) bool { return d.Ensure == "absent" }), fresh)
 	}
-}
-
-// devicesOf lists what a task declares for a host, as far as that is known without a run.
-func devicesOf(task *engine.Task, h *inventory.Host, cluster *inventory.Cluster) (all []device) {
-	var hosts []string
-	if task.Hosts != nil {
-		hosts, _, _ = task.Hosts(engine.Scope{}) // what is not known counts as the whole cluster
-	}
-	if hosts == nil && cluster != nil {
-		hosts = cluster.Nodes
-	}
-	if h.Node == nil || hosts != nil && !slices.Contains(hosts, h.Name) {
-		return nil
-	}
-	for _, scope := range scopesOf(task) {
-		scope.Host = h
-		args, unknown, problems := task.Args(scope)
-		if problems.HasErrors() || unknown != nil {
-			continue
-		}
-		var blocks struct{ NICs, Bonds, Bridges, VLANs []device }
-		if text, err := json.Marshal(args); err == nil && json.Unmarshal(text, &blocks) == nil {
-			for i, bridge := range blocks.Bridges {
-				if bridge.Ports == nil && bridge.Name != "vmbr0" {
-					blocks.Bridges[i].Ports = []string{} // not a NIC, whatever its name
-				}
-			}
-			all = slices.Concat(all, blocks.NICs, blocks.Bonds, blocks.Bridges, blocks.VLANs)
-		}
-	}
-	return slices.DeleteFunc(all, func(d device) bool { return d.Ensure == "absent" })
 }
 
 func cable(spec *lab.Spec, h *lab.HostSpec, devices []device, fresh bool) {
@@ -83,7 +47,9 @@ func cable(spec *lab.Spec, h *lab.HostSpec, devices []device, fresh bool) {
 				at, h.NICs = len(h.NICs), append(h.NICs, hardware.NIC{Name: nic, Networks: map[int][]netip.Prefix{}})
 			}
 			for _, a := range addresses {
-				h.NICs[at].Networks[tag] = append(h.NICs[at].Networks[tag], a.Masked())
+				if !slices.Contains(h.NICs[at].Networks[tag], a.Masked()) {
+					h.NICs[at].Networks[tag] = append(h.NICs[at].Networks[tag], a.Masked())
+				}
 			}
 		})
 		for _, a := range addresses {

@@ -110,16 +110,8 @@ func labDisks(osds []inventory.OSD) []disk.Spec {
 				continue
 			}
 			seen[path] = true
-			one := disk.Spec{Rotational: o.Class == "hdd" && path == o.Device}
-			name := strings.TrimPrefix(path, "/dev/")
-			switch id, byID := strings.CutPrefix(name, "disk/by-id/"); {
-			case byID:
-				one.ID = id
-			case strings.HasPrefix(name, "disk/"):
-				one.Links = []string{strings.TrimPrefix(name, "disk/")}
-			default:
-				one.Device = name
-			}
+			one := diskAt(path)
+			one.Rotational = o.Class == "hdd" && path == o.Device
 			out = append(out, one)
 		}
 	}

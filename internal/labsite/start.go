@@ -82,6 +82,7 @@ func Copy(
 func siteSpec(doc *runbooks.Document, o Options, fresh bool) lab.Spec {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
+	addDisks(&spec, doc)
 	addNICs(&spec, doc, fresh)
 	for i := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates

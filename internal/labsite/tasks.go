@@ -1,0 +1,97 @@
+package labsite
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// onNode is what a task declares for one node.
+type onNode[A any] struct {
+	host int // its place in the inventory, and so in the lab
+	task string
+	args A
+}
+
+// onNodes evaluates the tasks of a module for each of their nodes, as far as that is possible without a run. A has
+// some of the fields of the module's arguments.
+func onNodes[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
+	for _, name := range doc.RunbookNames() {
+		rb, problems := doc.Runbook(name)
+		if problems.HasErrors() {
+			continue
+		}
+		for _, task := range tasksOf(module, rb.Steps) {
+			for _, host := range nodesOf(task, rb) {
+				for _, scope := range scopesOf(task) {
+					scope.Host = &rb.Site.Hosts[host]
+					if args, known := argsOf[A](task, scope); known {
+						all = append(all, onNode[A]{host, cmp.Or(task.Label, task.Name), args})
+					}
+				}
+			}
+		}
+	}
+	return all
+}
+
+func nodesOf(task *engine.Task, rb *engine.Runbook) (places []int) {
+	var hosts []string
+	if task.Hosts != nil {
+		hosts, _, _ = task.Hosts(engine.Scope{}) // what is not known counts as the whole cluster
+	}
+	if hosts == nil && rb.Cluster != nil {
+		hosts = rb.Cluster.Nodes
+	}
+	for i, h := range rb.Site.Hosts {
+		if h.Node != nil && (hosts == nil || slices.Contains(hosts, h.Name)) {
+			places = append(places, i)
+		}
+	}
+	return places
+}
+
+func argsOf[A any](task *engine.Task, scope engine.Scope) (part A, known bool) {
+	args, unknown, problems := task.Args(scope)
+	if problems.HasErrors() || unknown != nil {
+		return part, false
+	}
+	text, err := json.Marshal(args)
+	return part, err == nil && json.Unmarshal(text, &part) == nil
+}
+
+func tasksOf(module string, steps []engine.Step) []*engine.Task {
+	var out []*engine.Task
+	for _, step := range steps {
+		switch s := step.(type) {
+		case *engine.Task:
+			if s.Module != nil && s.Module.Spec().Name == module {
+				out = append(out, s)
+			}
+		case *engine.Parallel:
+			out = append(out, tasksOf(module, s.Steps)...)
+		case *engine.Rolling:
+			out = append(out, tasksOf(module, s.Steps)...)
+		}
+	}
+	return out
+}
+
+// scopesOf are the items of a task with for_each, or one empty scope.
+func scopesOf(task *engine.Task) []engine.Scope {
+	if task.Items == nil {
+		return []engine.Scope{{}}
+	}
+	items, unknown, problems := task.Items(engine.Scope{})
+	if problems.HasErrors() || unknown != nil {
+		return nil
+	}
+	var out []engine.Scope
+	for i := range items {
+		out = append(out, engine.Scope{Item: &items[i]})
+	}
+	return out
+}
