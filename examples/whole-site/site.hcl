@@ -1,0 +1,42 @@
+# Three fresh nodes become a small company's cluster: network, Ceph, backups, firewall, sign-in, certificates, guests
+# under HA, and the schedules that keep it current. Try it in this folder:
+#
+#   pxrun lab up --detach
+#   pxrun apply site --lab
+#   pxrun status --lab
+#   pxrun drift --lab
+#   pxrun lab updates add release
+#   pxrun schedule run upgrade --lab
+#   pxrun lab down
+#
+# For your own cluster, change inventory.hcl and secrets.hcl, and read the rest once.
+
+# Each part is a runbook in the file of its name. One plan covers them all.
+runbook "site" {
+  description = "Everything that must be true of the cluster"
+  cluster     = cluster.office
+
+  task "nodes" "nodes" {}
+  task "security" "security" {}
+  task "storages" "storages" {}
+  task "guests" "guests" {}
+  task "people" "people" {}
+  task "mail" "mail" {}
+}
+
+schedule "upgrade" {
+  runbook   = runbook.rolling_upgrade
+  cron      = "sat 03:00"
+  timezone  = local.timezone
+  window    = "4h"
+  arguments = { bring_home = "moved" }
+}
+
+# Changes nothing. It reports what differs from these files, and objects that they do not declare.
+schedule "drift" {
+  runbook    = runbook.site
+  action     = "drift"
+  undeclared = true
+  cron       = "23:00"
+  timezone   = local.timezone
+}
