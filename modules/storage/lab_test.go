@@ -433,7 +433,7 @@ func TestPlanBeforeTheClusterIsFormed(t *testing.T) {
 		changes, err := target.Plan(storageModule(), nas+`nodes = ["pve1", "pve2"]`)
 		require.NoError(t, err)
 		require.Equal(t, []string{"add storage nas (nfs 192.0.2.9:/export/pve)"}, testkit.Summaries(changes))
-		require.Equal(t, "pve2 becomes a member in an earlier task", changes[0].Predicted)
+		require.Equal(t, "the cluster is created by an earlier task", changes[0].Predicted)
 		target.Earlier = append(target.Earlier, module.Planned{Module: "storage", Change: changes[0]})
 		changes, err = target.Plan(backupJob(), "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"nas\"\nall = true")
 		require.NoError(t, err)
