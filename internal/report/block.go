@@ -20,6 +20,13 @@ func (t transcript) turn(e event.Event) []string {
 			text += t.paint(dim, ", about "+Duration(b.Takes))
 		}
 		return []string{text}
+	case event.ChangeStarted: // the paragraph of its task comes only after the last host
+		inTurn := slices.ContainsFunc(t.turns, func(h *turnState) bool { return h.host == e.Host })
+		if !inTurn || !t.brief() || routine(e) {
+			return nil
+		}
+		mark, r := symbol(b.Change)
+		return t.marked(t.paint(r, mark), headline(Clean(b.Change.Text())))
 	case event.NodeDone:
 		text := fmt.Sprintf("%s %s %s", t.statusSymbol(b.Status), t.paint(strong, e.Host), statusWord(b.Status))
 		if b.Reason != "" {

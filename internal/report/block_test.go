@@ -94,3 +94,33 @@ func TestTerminalShowsWhereHostsOfARollingBlockAre(t *testing.T) {
 		require.NoError(t, sink.Close())
 	})
 }
+
+func TestATurnShowsItsChangesAsTheyStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		o := options(report.Normal)
+		o.Width = 70
+		sink := report.NewTerminal(&out, o)
+		defer sink.Close()
+		say := func(step, host string, body event.Body) {
+			e := event.Event{Run: "01RUN", Step: step, Host: host, Time: time.Now(), Body: body}
+			require.NoError(t, sink.Handle(t.Context(), e))
+		}
+		hosts := []string{"pve1"}
+		say("", "", event.RunStarted{Command: "apply", Runbook: "weekly", Hosts: hosts, Tasks: 1})
+		say("", "", event.BlockPlanned{})
+		say("", "pve1", event.NodeStarted{Block: "nodes", Index: 1, Of: 1, Takes: 6 * time.Minute})
+		say("weekly/upgrade", "", event.StepStarted{Index: 1, Module: "upgrade", Hosts: hosts})
+		for _, c := range []module.Change{
+			{Action: module.Update, Summary: "record the guests", Impact: module.Impact{Routine: true}},
+			{Action: module.Update, Summary: "upgrade packages: 16 upgraded"},
+		} {
+			say("weekly/upgrade", "pve1", event.ChangeStarted{Change: c})
+		}
+		time.Sleep(time.Second) // the fake clock
+		synctest.Wait()
+		shown := screen(t, bytes.Clone(out.Bytes()))
+		require.Contains(t, shown, "▸ pve1 (1 of 1), about 6m00s\n~ upgrade packages: 16 upgraded\n─")
+		require.Contains(t, shown, "upgrade packages: 16 upgraded  0:00  in all 0:00\n", "the estimate gives way")
+	})
+}

@@ -163,11 +163,14 @@ func (t transcript) turnRows(now time.Time) []string {
 			}
 		}
 		lasts := "  in all " + since(h.began, now)
-		if h.takes > 0 {
-			lasts += " of about " + since(now, now.Add(h.takes))
-		}
+		doing = t.activity(h.host, doing)
 		room := t.Width - width - steps - len(elapsed) - len(lasts) - 7
-		rows = append(rows, fmt.Sprintf("  %s  %s  %s", t.paint(strong, pad(h.host, width)), pad(t.turnStep(h), steps), t.fit(t.activity(h.host, doing), max(room, 12)))+t.paint(dim, elapsed+lasts))
+		estimate := " of about " + since(now, now.Add(h.takes))
+		// The turn's heading has the estimate too, so it gives way to what the host does.
+		if h.takes > 0 && (t.Width == 0 || room-len(estimate) >= textWidth(doing)) {
+			lasts += estimate
+		}
+		rows = append(rows, fmt.Sprintf("  %s  %s  %s", t.paint(strong, pad(h.host, width)), pad(t.turnStep(h), steps), t.fit(doing, max(room, 12)))+t.paint(dim, elapsed+lasts))
 	}
 	return rows
 }

@@ -134,16 +134,18 @@ func (t transcript) remark(e event.Event, r role, text string) []string {
 	if e.Host != "" {
 		text = e.Host + ": " + text
 	}
-	lines := wrap(Clean(WithFlags(text, t.Flags)), t.Width-4)
+	mark := "!"
+	if r == dim {
+		mark = t.pick("·", "-")
+	}
+	return t.marked(t.paint(r, mark), Clean(WithFlags(text, t.Flags)))
+}
+
+// marked wraps a text behind a mark of one column.
+func (t transcript) marked(mark, text string) []string {
+	lines := wrap(text, t.Width-4)
 	for i, line := range lines {
-		mark := " "
-		if i == 0 {
-			mark = t.paint(r, "!")
-			if r == dim {
-				mark = t.paint(dim, t.pick("·", "-"))
-			}
-		}
-		lines[i] = mark + " " + line
+		lines[i], mark = mark+" "+line, " "
 	}
 	return lines
 }
