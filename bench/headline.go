@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"slices"
 )
@@ -14,9 +13,6 @@ const longRounds = 3
 
 // headline measures many tasks, large output, the start of the program and a large plan, with only the clients that their targets name.
 func (r *report) headline(ctx context.Context, dir string) error {
-	if r.options.program == "" {
-		return errors.New("these measurements need the built program")
-	}
 	w := twenty(100)
 	f, err := newFarm(ctx, dir, netip.MustParseAddr("127.77.0.2"), w.hosts)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Command bench compares pxrun with a client that does nothing but the work, and with other tools that are installed.
+// Command bench compares pxrun with a client that does nothing but the work, and with Ansible and pvesh.
 // It starts its own OpenSSH servers on loopback, so that nothing but this machine is measured, and prints medians and
 // ratios. Only ratios within one run mean much: servers and clients share the processors.
 //
 // The bare client does the same work in three forms: a session for each step, one shell that gets step after step, and
-// everything as one command. "transport" is pxrun's connection without its language and engine.
+// everything as one command.
 package main
 
 import (
@@ -67,13 +67,7 @@ func worker(ctx context.Context, args []string) (err error) {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	if form, ok := strings.CutPrefix(args[1], "bare "); ok {
-		return bare(ctx, &f, w, form)
-	}
-	if args[1] == "OpenSSH mux" {
-		return mux(ctx, &f, w)
-	}
-	return overTransport(ctx, &f, w)
+	return bare(ctx, &f, w, strings.TrimPrefix(args[1], "bare "))
 }
 
 // options are the command line.
@@ -85,34 +79,31 @@ type options struct {
 	best     bool
 	peers    bool
 	only     string
-	site     string
+	node     string
 	rtt      time.Duration
 }
 
 func compare(ctx context.Context, args []string) error {
 	var o options
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.StringVar(&o.program, "pxrun", "../pxrun", "the built program; without it only the transport is measured")
+	flags.StringVar(&o.program, "pxrun", "../pxrun", "the built program")
 	flags.StringVar(&o.baseline, "baseline", "", "absolute path of another build of pxrun to compare with")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each client does each workload")
 	flags.IntVar(&o.most, "hosts", 100, "leave out rows with more hosts")
 	flags.BoolVar(&o.best, "best", false, "judge by the best round instead of the median: for a machine that has other work")
-	flags.BoolVar(&o.peers, "peers", true, "measure other tools that are installed")
+	flags.BoolVar(&o.peers, "peers", true, "measure pvesh too, and Ansible if it is installed")
 	flags.DurationVar(&o.rtt, "rtt", 10*time.Millisecond, "round trip of the row at a distance")
-	flags.StringVar(&o.only, "only", "", "measure only the rows whose name contains this text; \""+headlineRow+"\" is the first table of docs/performance.md")
-	flags.StringVar(&o.site, "site", "../examples/three-nodes/site.hcl", "the site that is planned a second time in a lab")
+	flags.StringVar(&o.only, "only", "", "only rows whose name contains this; or the table "+waitsRow+" or "+headlineRow)
+	flags.StringVar(&o.node, "node", "", "root@ADDRESS of a test cluster, in which "+waitsRow+" creates users and VMs")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if !has(o.program) {
-		fmt.Fprintf(os.Stderr, "bench: %s is not there: make build\n", o.program)
-		o.program = ""
+		return fmt.Errorf("%s is not there: make build", o.program)
 	}
 	var err error
-	if o.program != "" {
-		if o.program, err = filepath.Abs(o.program); err != nil {
-			return err
-		}
+	if o.program, err = filepath.Abs(o.program); err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp("", "pxrun-bench-")
 	if err != nil {
@@ -130,8 +121,11 @@ func compare(ctx context.Context, args []string) error {
 
 // measureAll measures what the options ask for.
 func measureAll(ctx context.Context, o options, dir string, r *report) error {
-	if o.only == headlineRow {
+	switch o.only {
+	case headlineRow:
 		return r.headline(ctx, dir)
+	case waitsRow:
+		return r.waits(ctx, dir)
 	}
 	if err := r.proofs(ctx); err != nil {
 		return err
@@ -141,9 +135,6 @@ func measureAll(ctx context.Context, o options, dir string, r *report) error {
 	}
 	if o.only != statusRow && o.only != upgradeRow {
 		if err := measureFarm(ctx, o, dir, r); err != nil {
-			return err
-		}
-		if err := r.planning(ctx, dir); err != nil {
 			return err
 		}
 	}
@@ -178,7 +169,7 @@ func measureFarm(ctx context.Context, o options, dir string, r *report) error {
 	if err := far(ctx, o, f, r); err != nil {
 		return err
 	}
-	if o.program == "" || !strings.Contains(outputRow, o.only) {
+	if !strings.Contains(outputRow, o.only) {
 		return nil
 	}
 	if err := r.output(ctx, f); err != nil {

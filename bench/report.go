@@ -59,6 +59,12 @@ func (r *report) compare(ctx context.Context, f *farm, w workload, name string, 
 			got[c.name] = append(got[c.name], m)
 		}
 	}
+	r.record(name, order, got)
+	return nil
+}
+
+// record keeps and prints what the clients of a row took.
+func (r *report) record(name string, order []string, got map[string]series) {
 	if r.options.best {
 		for c, s := range got {
 			got[c] = s.best()
@@ -76,7 +82,6 @@ func (r *report) compare(ctx context.Context, f *farm, w workload, name string, 
 	if len(got["baseline"]) > 0 && len(got["pxrun"]) > 0 {
 		r.note("%s: %.3f × the wall time of the baseline", name, got["pxrun"].ratio(got["baseline"], wall))
 	}
-	return nil
 }
 
 func (r *report) note(format string, args ...any) {
@@ -106,13 +111,12 @@ func (r *report) targets() {
 		{"unchanged/32", "pxrun", "bare batch", wall, "wall", 1.3},
 	} {
 		row := r.rows[t.row]
-		for _, client := range []string{t.client, "transport"} {
-			if len(row[client]) == 0 {
-				continue
-			}
-			ratio := row[client].ratio(row[t.to], t.of)
-			fmt.Fprintf(r.out, "%-20s %-10s %s × %s: %.2f (target %.2f) %s\n", t.row, client, t.unit, t.to, ratio, t.limit, verdict(ratio <= t.limit))
+		if len(row[t.client]) == 0 || len(row[t.to]) == 0 {
+			continue
 		}
+		ratio := row[t.client].ratio(row[t.to], t.of)
+		fmt.Fprintf(r.out, "%-20s %-10s %s × %s: %.2f (target %.2f) %s\n",
+			t.row, t.client, t.unit, t.to, ratio, t.limit, verdict(ratio <= t.limit))
 	}
 	if s := r.rows["tasks/100"]["pxrun"]; len(s) > 0 {
 		fmt.Fprintf(r.out, "%-20s %-10s memory: %.1f MiB (target 35) %s; %.1f MiB without the pages of the program file\n", "tasks/100", "pxrun",

@@ -26,7 +26,7 @@ const (
 // status measures `pxrun status` of a large cluster, formed by pxrun itself in a lab that another process serves.
 func (r *report) status(ctx context.Context, dir string) error {
 	o := r.options
-	if o.program == "" || !strings.Contains(statusRow, o.only) || o.most < statusNodes {
+	if !strings.Contains(statusRow, o.only) || o.most < statusNodes {
 		return nil
 	}
 	s := site{o.program, filepath.Join(dir, "large"), filepath.Join(dir, "large-state")}

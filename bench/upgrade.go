@@ -29,7 +29,7 @@ var (
 // own.
 func (r *report) upgrades(ctx context.Context, dir string) error {
 	o := r.options
-	if o.program == "" || !strings.Contains(upgradeRow, o.only) || o.most < upgradeNodes {
+	if !strings.Contains(upgradeRow, o.only) || o.most < upgradeNodes {
 		return nil
 	}
 	dir = filepath.Join(dir, upgradeRow)

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
-
-	"github.com/sourcegraph/conc/pool"
 )
 
 // way is one client: how it does a workload, as command lines that run one after the other.
@@ -26,20 +23,12 @@ func ways(self, program, baseline string) []way {
 			return [][]string{{self, "worker", f.path("farm.json"), name, w.key()}}
 		}}
 	}
-	list := []way{worker("bare session"), worker("bare shell"), worker("bare batch"), worker("transport")}
-	if program != "" {
-		list = append(list, way{name: "pxrun", argv: func(f *farm, w workload) [][]string { return pxrun(program, f, w) }})
+	list := []way{
+		worker("bare session"), worker("bare shell"), worker("bare batch"),
+		{name: "pxrun", argv: func(f *farm, w workload) [][]string { return pxrun(program, f, w) }},
 	}
 	if baseline != "" {
 		list = append(list, way{name: "baseline", argv: func(f *farm, w workload) [][]string { return pxrun(baseline, f, w) }})
-	}
-	if has("ssh") {
-		mux := worker("OpenSSH mux")
-		mux.peer = true
-		list = append(list, mux)
-	}
-	if has("clush") {
-		list = append(list, way{name: "clush", argv: clush, peer: true})
 	}
 	if has("ansible-playbook") {
 		list = append(list, way{name: "Ansible", argv: ansible, peer: true})
@@ -85,49 +74,12 @@ func pxrun(program string, f *farm, w workload) [][]string {
 	return [][]string{append([]string{program, "apply", path, "--auto-approve"}, common...)}
 }
 
-// mux does the work with OpenSSH's client and one shared connection per host.
-func mux(ctx context.Context, f *farm, w workload) error {
-	p := pool.New().WithContext(ctx)
-	steps := w.steps(f)
-	for i, address := range f.Addresses[:w.hosts] {
-		p.Go(func(ctx context.Context) error {
-			socket := f.path(fmt.Sprintf("mux_%d", i))
-			ssh := func(args ...string) error {
-				argv := append([]string{"-F", f.path("ssh_config"), "-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-o", "ControlPath=" + socket}, args...)
-				out, err := exec.CommandContext(ctx, "ssh", argv...).CombinedOutput() //nolint:gosec // the benchmark's own command line
-				if err != nil {
-					return fmt.Errorf("ssh: %w: %s", err, out)
-				}
-				return nil
-			}
-			for _, step := range steps {
-				if err := ssh(address, step); err != nil {
-					return err
-				}
-			}
-			return ssh("-O", "exit", address)
-		})
-	}
-	return p.Wait()
-}
-
-// clush runs each step on all hosts with ClusterShell.
-func clush(f *farm, w workload) [][]string {
-	var lines [][]string
-	for _, step := range w.steps(f) {
-		lines = append(lines, []string{
-			"clush", "-S", "-q", "-f", fmt.Sprint(w.hosts), "-o", "-F " + f.path("ssh_config"), "-w", strings.Join(f.Addresses[:w.hosts], ","), step,
-		})
-	}
-	return lines
-}
-
-// maxAnsible is the largest number of hosts that Ansible is measured with: more takes minutes on a small machine.
-const maxAnsible = 10
+// maxAnsible bounds hosts × tasks of what Ansible is measured with: more takes minutes on a small machine.
+const maxAnsible = 200
 
 // ansible writes a playbook and an inventory, tuned: pipelining, a process for each host, a shared connection.
 func ansible(f *farm, w workload) [][]string {
-	if w.hosts > maxAnsible {
+	if w.hosts*(len(w.files)+len(w.tasks)) > maxAnsible {
 		return nil
 	}
 	var book strings.Builder
