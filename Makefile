@@ -35,7 +35,7 @@ API_RELEASE := fe67627
 APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 
 .DEFAULT_GOAL := help
-.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e demo demo-night clean
+.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -105,7 +105,7 @@ cover: ## show the coverage of each package
 	$(GO) test -short -coverprofile=cover.prof ./...
 	$(GO) tool cover -func=cover.prof | tail -n 1
 
-bench: build ## measure pxrun against plain SSH clients on this machine
+bench: build ## measure pxrun against plain SSH clients and Ansible on this machine
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 	$(GO) -C bench run .
 
@@ -117,6 +117,11 @@ demo: build ## pxrun demo: three simulated nodes are upgraded while their guests
 
 demo-night: build ## three controllers share a scheduled upgrade and one is killed, in a simulated lab
 	@$(PLAIN) GO='$(GO)' ./examples/demo-night.sh
+
+# script, of util-linux, gives the demo a terminal. It is narrow, so that the picture can be read on a phone.
+picture: build ## draw docs/demo.svg from the output of pxrun demo
+	TERM=xterm LC_ALL=C.UTF-8 NO_COLOR= script -qc 'stty cols 68 rows 50; ./pxrun demo' /dev/null </dev/null | \
+	  $(PLAIN) $(GO) run ./tools/picture docs/demo.svg
 
 clean: ## remove what the targets made
 	rm -rf pxrun cover.prof dist

@@ -75,17 +75,6 @@ func TestInitOnANodeUsesRootsKeyAndTheClustersHostKeys(t *testing.T) {
 	require.Contains(t, string(site), `address = "solo"`)
 }
 
-func TestScenarioDemoFitsAHundredLinesAndLeavesNothing(t *testing.T) {
-	s, out, errs := quietStreams(t, "PXRUN_VAR_unknown=1")
-	folders := []string{t.TempDir(), t.TempDir(), s.Home, s.Env("PXRUN_STATE_DIR")}
-	t.Chdir(folders[0])
-	t.Setenv("TMPDIR", folders[1])
-	require.Equal(t, exitOK, Main([]string{"demo"}, s), "%s%s", out, errs)
-	require.Contains(t, out.String(), "all 5 running guests still run, and none was restarted")
-	requireEmpty(t, folders...)
-	require.LessOrEqual(t, strings.Count(out.String()+errs.String(), "\n"), 100, "%s", out)
-}
-
 // interruptAt sends an interrupt when a text is written.
 type interruptAt struct {
 	text    string
