@@ -131,6 +131,14 @@ func (i Info) Status() string {
 	return string(i.State)
 }
 
+// Elapsed is the time from the start of a run to its end, with all attempts and what lay between them; 0 until it has ended.
+func (i Info) Elapsed() time.Duration {
+	if i.Ended == nil {
+		return 0
+	}
+	return max(i.Ended.At.Sub(i.Created), i.Ended.Duration)
+}
+
 // NotFoundError is a run that does not exist, or an abbreviation that several have.
 type NotFoundError struct {
 	Prefix  string

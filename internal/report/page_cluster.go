@@ -13,9 +13,11 @@ type ClusterPage struct {
 	// State and Upkeep are pairs of a name and a text.
 	State, Upkeep [][2]string
 	Problems, Due []pve.Finding
-	// Critical and Warnings name the checks that have such findings.
-	Critical, Warnings []string
-	Sections           []pageSection
+	// Serious are the critical ones of both, and then the warnings.
+	Serious []pve.Finding
+	// Nodes is a table whose rows begin with a node's name.
+	Nodes    pageTable
+	Sections []pageSection
 }
 
 // NewClusterPage lays out the status of a cluster.
@@ -26,9 +28,13 @@ func NewClusterPage(r health.Report) ClusterPage {
 	if r.Upkeep != nil {
 		p.Due = mergedFindings(r.Upkeep)
 	}
-	all := slices.Concat(p.Problems, p.Due)
-	p.Critical, p.Warnings = checksOf(all, pve.Critical), checksOf(all, pve.Warning)
-	p.Sections = pageFilled(l.nodes(r).section("nodes", "Nodes"), l.quorumGrid(r.Quorum).section("quorum", "Quorum"))
+	for _, severity := range []pve.Severity{pve.Critical, pve.Warning} {
+		p.Serious = append(p.Serious, slices.DeleteFunc(slices.Concat(p.Problems, p.Due), func(f pve.Finding) bool { return f.Severity != severity })...)
+	}
+	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()
+	if len(r.Quorum.Rows) > 1 { // the state has the first
+		p.Sections = pageFilled(l.quorumGrid(r.Quorum).section("quorum", "Quorum"))
+	}
 	return p
 }
 

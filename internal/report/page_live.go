@@ -6,8 +6,9 @@ import (
 )
 
 // LiveView is View for a page that follows the run. While that runs, its temporary changes are normal: they do not push the timeline
-// down, and nobody is advised to revert them. A reason for which many tasks were not done is given once.
-func (p *Page) LiveView() PageView {
+// down, and nobody is advised to revert them. A reason for which many tasks were not done is given once. took is the
+// run's duration as lists show it.
+func (p *Page) LiveView(took time.Duration) PageView {
 	brief := *p
 	brief.NotDone = slices.Clone(p.NotDone)
 	for i := 1; i < len(p.NotDone); i++ {
@@ -19,6 +20,12 @@ func (p *Page) LiveView() PageView {
 		brief.reopen(p.Attempts[len(p.Attempts)-1])
 	}
 	v := brief.View()
+	if len(p.Attempts)+len(p.Waits) < 2 { // it would only repeat the facts
+		v.Sections = slices.DeleteFunc(v.Sections, func(s pageSection) bool { return s.ID == "attempts" })
+	}
+	if took > 0 {
+		v.Facts[0][1] = Duration(took)
+	}
 	if !p.Running {
 		return v
 	}

@@ -18,6 +18,10 @@ type Report struct {
 	HA     *HA         `json:"ha,omitempty"`
 	Ceph   *Ceph       `json:"ceph,omitempty"`
 	Guests Guests      `json:"guests"`
+	// GuestList is sorted by ID.
+	GuestList []Guest `json:"-"`
+	// OutOfService has the nodes that a run has drained and not released.
+	OutOfService map[string]bool `json:"-"`
 	// Storages are those of storage.cfg.
 	Storages []Storage `json:"storages,omitempty"`
 	// Stale is the node whose memory HA, storages and guests are told from, because no node that answered is quorate; "" while one is. What it
@@ -82,6 +86,20 @@ type Guests struct {
 	Locked  int `json:"locked"`
 }
 
+// Guest is a VM or container, as the cluster last heard of it.
+type Guest struct {
+	ID   int    `json:"id"`
+	Type string `json:"type"` // vm or ct
+	Name string `json:"name,omitempty"`
+	Node string `json:"node"`
+	// Status is template, unknown, or what its node reports, such as running. HA is its state in the HA manager.
+	Status string `json:"status"`
+	HA     string `json:"ha,omitempty"`
+	Lock   string `json:"lock,omitempty"`
+	CPUs   int    `json:"cpus,omitempty"`
+	Memory int64  `json:"memory_bytes,omitempty"`
+}
+
 // Storage is one entry of storage.cfg, as the nodes use it.
 type Storage struct {
 	ID       string   `json:"id"`
@@ -90,11 +108,34 @@ type Storage struct {
 	Missing  []string `json:"missing,omitempty"` // nodes that have said nothing of it for five minutes
 	Total    int64    `json:"total_bytes,omitempty"`
 	Used     int64    `json:"used_bytes,omitempty"`
+	Shared   bool     `json:"-"`
+	// Fullest is the node on which the largest share is used.
+	Fullest StorageUse `json:"-"`
+}
+
+// StorageUse is what a node reports of a storage, in bytes.
+type StorageUse struct {
+	Node        string
+	Total, Used int64
+}
+
+// Percent is the share that is used.
+func (u StorageUse) Percent() int64 { return 100 * u.Used / max(u.Total, 1) }
+
+// Severity says whether it is too full; "" if not.
+func (u StorageUse) Severity() pve.Severity {
+	switch {
+	case u.Percent() >= fullCritical:
+		return pve.Critical
+	case u.Percent() >= fullWarning:
+		return pve.Warning
+	}
+	return ""
 }
 
 // Judge makes the report of a snapshot.
 func Judge(s Snapshot, w pve.Wanted) Report {
-	r := Report{Report: pve.Status(s.States(), w)}
+	r := Report{Report: pve.Status(s.States(), w), OutOfService: map[string]bool{}}
 	members := pve.MembersOf(s.States(), w.Cluster)
 	if conf := pve.NewestConf(members); conf != nil {
 		r.Quorum = quorumTable(conf, r.Votes)

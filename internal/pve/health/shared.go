@@ -1,13 +1,16 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	pvestorage "github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // guests counts guests and reports those that hold a lock.
@@ -18,19 +21,19 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 			r.Guests.Running++
 		}
 	}
-	text, err := n.text("h_locks", 1)
-	if err != nil {
-		return
-	}
+	text, _ := n.text("h_locks", 1) // what cannot be read shows no lock
 	var locked []string
+	locks := map[string]string{}
 	for line := range strings.Lines(text) {
 		path, lock, ok := strings.Cut(strings.TrimSpace(line), ":lock:")
 		if !ok {
 			continue
 		}
 		id := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".conf")
-		locked = append(locked, fmt.Sprintf("%s (%s)", id, strings.TrimSpace(lock)))
+		locks[id] = strings.TrimSpace(lock)
+		locked = append(locked, fmt.Sprintf("%s (%s)", id, locks[id]))
 	}
+	r.GuestList = listGuests(s, locks)
 	slices.Sort(locked)
 	if r.Guests.Locked = len(locked); len(locked) > 0 {
 		r.add(pve.Finding{
@@ -38,6 +41,27 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 			Remedy: "wait for the task that holds the lock; use qm unlock only if that task is known to be dead",
 		})
 	}
+}
+
+func listGuests(s *ha.State, locks map[string]string) (all []Guest) {
+	for _, g := range s.Guests {
+		kind, number, _ := strings.Cut(g.SID, ":")
+		id, _ := strconv.Atoi(number)
+		size := s.GuestUsage[id].Max
+		guest := Guest{
+			ID: id, Type: kind, Name: g.Name, Node: g.Node, Status: cmp.Or(g.Running, "unknown"), Lock: locks[number],
+			CPUs: int(size.CPUs), Memory: int64(size.Memory),
+		}
+		if g.Template {
+			guest.Status = "template"
+		}
+		if s.Manager != nil {
+			guest.HA = s.Manager.Services[g.SID].State
+		}
+		all = append(all, guest)
+	}
+	slices.SortFunc(all, func(a, b Guest) int { return a.ID - b.ID })
+	return all
 }
 
 // storages compares what should be there with what the nodes have told of it.
@@ -48,7 +72,7 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 	}
 	sections, _ := config.ParseSections([]byte(text))
 	for _, s := range sections {
-		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable")}
+		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s)}
 		allowed := s.List("nodes")
 		for _, m := range members {
 			told, fresh := loads.storages[s.ID][m.Hostname]
@@ -58,6 +82,9 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 			if !fresh {
 				storage.Missing = append(storage.Missing, m.Hostname)
 				continue
+			}
+			if use := (StorageUse{m.Hostname, told.total, told.used}); storage.Fullest.Total == 0 || use.Percent() > storage.Fullest.Percent() {
+				storage.Fullest = use
 			}
 			if told.total > storage.Total {
 				storage.Total, storage.Used = told.total, told.used
@@ -83,15 +110,9 @@ func (r *Report) storage(s Storage, follows string) {
 		return
 	}
 	f := pve.Finding{Check: "storage", Saw: fmt.Sprintf("%s is %d %% full", s.ID, 100*s.Used/s.Total), Look: "pvesm status --storage " + s.ID, Remedy: "remove what is not needed, or make it larger"}
-	switch percent := 100 * s.Used / s.Total; {
-	case percent >= fullCritical:
-		f.Severity = pve.Critical
-	case percent >= fullWarning:
-		f.Severity = pve.Warning
-	default:
-		return
+	if f.Severity = (StorageUse{Total: s.Total, Used: s.Used}).Severity(); f.Severity != "" {
+		r.add(f)
 	}
-	r.add(f)
 }
 
 // statistics: a node that tells nothing has no pvestatd.

@@ -22,9 +22,16 @@ func (h handlers) siteOperations() []operation {
 			func(r *http.Request, _ none) (fleet.Site, error) { return h.Fleet.Site(r.PathValue("site")) }),
 		typed(get("/clusters", "listClusters", "The last reading of each cluster: quorum, health and what is due."),
 			func(*http.Request, none) (clusterList, error) { return clusterList{h.Fleet.Clusters()}, nil }),
-		typed(get("/sites/{site}/clusters/{cluster}", "getCluster", "The last reading of one cluster."),
+		typed(get("/sites/{site}/clusters/{cluster}", "getCluster", "The last reading of one cluster, with its guests."),
 			func(r *http.Request, _ none) (fleet.Cluster, error) {
 				return h.Fleet.Cluster(r.PathValue("site"), r.PathValue("cluster"))
+			}),
+		typed(post("/sites/{site}/compare", "compareSite", "site.compare", "Start to look for drift. The result is the comparison of each cluster.").async(),
+			func(r *http.Request, _ none) (fleet.Site, error) {
+				if err := h.Fleet.Compare(caller(r), r.PathValue("site")); err != nil {
+					return fleet.Site{}, err
+				}
+				return h.Fleet.Site(r.PathValue("site"))
 			}),
 	}
 }

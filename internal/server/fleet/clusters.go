@@ -15,6 +15,8 @@ const (
 	readWithin = 30 * time.Second
 	// leastPause spares the nodes when runs follow each other quickly.
 	leastPause = 5 * time.Second
+	// A cluster is read every busyPause while a run works on its site, and for settleTime after: HA follows an order with a delay.
+	busyPause, settleTime = 10 * time.Second, 40 * time.Second
 )
 
 // Clusters lists the clusters of all sites that load.
@@ -23,31 +25,10 @@ func (f *Fleet) Clusters() []Cluster {
 	for _, s := range f.sites.list() {
 		s.mu.Lock()
 		for _, c := range s.clusters {
-			c.Drift = driftOf(c.Name, s.schedules)
+			c.Drift, c.Comparison = driftOf(c.Name, s.schedules), s.compared.of(c.Name)
 			all = append(all, c)
 		}
 		s.mu.Unlock()
-	}
-	return all
-}
-
-// driftOf gives what was read from the board, where it is stored without secrets.
-func driftOf(cluster string, schedules []scheduleState) (all []Drift) {
-	for _, s := range schedules {
-		found := s.Found
-		if found == nil || s.Cluster != cluster {
-			continue
-		}
-		d := Drift{
-			Schedule: s.Name, Runbook: s.Runbook, Status: "ok", Summary: found.Summary(), Count: found.Count(), Checked: found.Checked,
-			Complete: found.Complete, Differences: found.Differences, Unknown: found.Unknown, Caveats: found.Caveats,
-		}
-		if d.Count > 0 {
-			d.Status = "drift"
-		} else if found.Unknowns > 0 {
-			d.Status = "unknown"
-		}
-		all = append(all, d)
 	}
 	return all
 }
@@ -56,19 +37,26 @@ func driftOf(cluster string, schedules []scheduleState) (all []Drift) {
 func (f *Fleet) Cluster(site, name string) (Cluster, error) {
 	for _, c := range f.Clusters() {
 		if c.Site == site && c.Name == name {
+			if c.Report != nil {
+				c.Guests = c.Report.GuestList
+			}
 			return c, nil
 		}
 	}
 	return Cluster{}, fail(ErrNotFound, "site %q has no cluster %q", site, name)
 }
 
-// refresh calls read until ctx ends: at once, after each pause, and when a run of the site begins or ends.
+// refresh calls read until ctx ends: at once, after each pause, and when a run of the site begins, asks or ends.
 func (f *Fleet) refresh(ctx context.Context, s *site, read func()) {
+	f.refreshEvery(ctx, s, func() time.Duration { return f.cfg.Refresh }, read)
+}
+
+func (f *Fleet) refreshEvery(ctx context.Context, s *site, interval func() time.Duration, read func()) {
 	for least := min(leastPause, f.cfg.Refresh); ctx.Err() == nil; {
 		wake := s.activity.next()
 		read()
 		pause(ctx, least, nil)
-		pause(ctx, f.cfg.Refresh-least, wake)
+		pause(ctx, interval()-least, wake)
 	}
 }
 
@@ -76,7 +64,13 @@ func (f *Fleet) watchClusters(ctx context.Context, s *site) {
 	m := f.controller().Monitor(controller.Site{Name: s.info.Name, Request: s.request})
 	m.Timeout, m.Pending = readWithin, f.pending
 	defer func() { _ = m.Close() }() // it has only read
-	f.refresh(ctx, s, func() {
+	interval := func() time.Duration {
+		if time.Since(time.Unix(0, s.worked.Load())) < settleTime {
+			return min(busyPause, f.cfg.Refresh)
+		}
+		return f.cfg.Refresh
+	}
+	f.refreshEvery(ctx, s, interval, func() {
 		err := within(ctx, 2*readWithin, func(ctx context.Context) error { // the first reading also runs the commands for secrets
 			m.Read(ctx, func(status controller.ClusterStatus) { f.setCluster(s, status) })
 			return ctx.Err()

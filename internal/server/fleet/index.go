@@ -116,11 +116,17 @@ func (f *Fleet) reread(i int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.entries[i] = e
-	if reflect.DeepEqual(old.Run, e.Run) {
+	if !reflect.DeepEqual(old.Run, e.Run) {
+		f.changes.notify()
+	}
+	s, err := f.sites.find(e.Site)
+	if err != nil {
 		return
 	}
-	f.changes.notify()
-	if s, err := f.sites.find(e.Site); err == nil && old.State != e.State {
+	if e.Status == string(journal.Running) || old.Status != e.Status && old.Status != "" {
+		s.worked.Store(time.Now().UnixNano())
+	}
+	if old.Status != e.Status {
 		s.activity.notify()
 	}
 }

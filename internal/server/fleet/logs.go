@@ -47,12 +47,16 @@ func (f *Fleet) readLog(id, host string, at, length int64, backward bool) (LogWi
 	if i < 0 {
 		return LogWindow{}, fail(ErrNotFound, "this controller has no log of host %q in run %s", host, id)
 	}
-	file, err := os.Open(f.store.LogFile(id, host))
+	return f.openLog(id, logs[i], at, length, backward)
+}
+
+func (f *Fleet) openLog(id string, log HostLog, at, length int64, backward bool) (LogWindow, error) {
+	file, err := os.Open(f.store.LogFile(id, log.Host))
 	if err != nil {
 		return LogWindow{}, f.public(err)
 	}
 	defer func() { _ = file.Close() }()
-	w, err := window(file, logs[i], at, min(cmp.Or(max(length, 0), defaultWindow), maxWindow), backward)
+	w, err := window(file, log, at, min(cmp.Or(max(length, 0), defaultWindow), maxWindow), backward)
 	return w, f.public(err)
 }
 

@@ -55,6 +55,7 @@ func (f *Fleet) StartPlan(person string, wanted PlanRequest) (Plan, error) {
 	}
 	p := &heldPlan{Plan: Plan{ID: rand.Text(), PlanRequest: wanted, By: person, Created: f.now(), Expires: f.now().Add(planLifetime), State: PlanQueued}}
 	p.Runbook, p.Cluster, p.Arguments = r.Runbook, r.Cluster, shownArguments(r.Arguments, nil)
+	p.Values = f.publicArguments(wanted)
 	if wanted.Schedule != "" {
 		p.Warnings = []string{"Applying this plan ignores the schedule's window, blackouts and pause. To heed them, start the schedule."}
 	}

@@ -51,7 +51,7 @@ func (f *Fleet) runOf(info journal.Info) Run {
 		By: info.By(), State: info.State, Status: info.Status(), Created: info.Created, Lab: info.Lab, Remote: info.Remote != nil && !info.Remote.Diverged,
 	}
 	if info.Ended != nil {
-		r.Duration, r.Changes = info.Ended.Duration, info.Ended.Changes
+		r.Duration, r.Elapsed, r.Changes = info.Ended.Duration, info.Elapsed(), info.Ended.Changes
 	}
 	if info.State != journal.Running {
 		return r

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/scheduler"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // namedSites gives each site absolute paths, and a name that fits into one segment of a URL.
@@ -77,8 +76,9 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 		return s
 	}
 	s.notifies = len(doc.Notifies) > 0
+	s.info.Nodes = map[string][]string{}
 	for _, c := range doc.Site.Clusters {
-		s.info.Clusters = append(s.info.Clusters, c.Name)
+		s.info.Clusters, s.info.Nodes[c.Name] = append(s.info.Clusters, c.Name), c.Nodes
 		s.clusters = append(s.clusters, Cluster{Site: found.Name, Name: c.Name, Health: HealthUnknown, Summary: errNotRead.Error()})
 	}
 	for _, d := range doc.Schedules {
@@ -143,7 +143,7 @@ func (f *Fleet) builtIn(ctx context.Context, s *site, name string) Runbook {
 func (f *Fleet) runbookOf(r runbooks.RunbookInfo) Runbook {
 	book := Runbook{Name: r.Name, Description: f.redact(r.Description), Cluster: r.Cluster, BuiltIn: r.BuiltIn}
 	for _, a := range r.Arguments {
-		book.Arguments = append(book.Arguments, Argument{Name: a.Name, Description: f.redact(a.Description), Type: a.Type, Required: a.Default.Type() == cty.NilType})
+		book.Arguments = append(book.Arguments, redacted(f, argumentOf(a)))
 	}
 	return book
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/controller"
@@ -32,10 +33,13 @@ type site struct {
 	stop     context.CancelFunc
 	// activity says that a run has begun or ended, so the clusters are worth reading early.
 	activity broadcast
+	// worked is when a run was last seen working, in Unix nanoseconds.
+	worked atomic.Int64
 
 	mu           sync.Mutex
 	clusters     []Cluster
 	schedules    []scheduleState
+	compared     comparison
 	recordsError string
 	tickError    string
 }
@@ -145,6 +149,9 @@ func (s *site) inherit(old *site) *site {
 		if i := slices.Index(s.info.Clusters, was.Name); i >= 0 {
 			s.clusters[i] = was
 		}
+	}
+	if s.stamp == old.stamp { // else it has compared other files
+		s.compared = comparison{states: old.compared.states}
 	}
 	for _, was := range old.schedules {
 		s.setSchedule(was)

@@ -27,6 +27,8 @@ type Site struct {
 	RecordsError string    `json:"records_error,omitempty"`
 	Clusters     []string  `json:"clusters,omitempty"`
 	Runbooks     []Runbook `json:"runbooks,omitempty"`
+	// Nodes are those of each cluster.
+	Nodes map[string][]string `json:"nodes,omitempty"`
 	// Paths are its own file or folder, and then those that it shares with other sites.
 	Paths []string `json:"-"`
 }
@@ -38,14 +40,6 @@ type Runbook struct {
 	Cluster     string     `json:"cluster,omitempty"`
 	BuiltIn     bool       `json:"built_in,omitempty"`
 	Arguments   []Argument `json:"arguments,omitempty"`
-}
-
-// Argument is an argument of a runbook.
-type Argument struct {
-	Name        string `json:"name"`
-	Description string `json:"description,omitempty"`
-	Type        string `json:"type,omitempty"`
-	Required    bool   `json:"required,omitempty"`
 }
 
 // Health sums a cluster up.
@@ -77,11 +71,22 @@ type Cluster struct {
 	Left []event.Pending `json:"left,omitempty"`
 	// Drift is what its drift schedules have found.
 	Drift []Drift `json:"drift,omitempty"`
+	// Comparison is the last that a person has asked this server for.
+	Comparison *Comparison `json:"comparison,omitempty"`
+	// Guests are those of Report, by ID. A list of clusters leaves them out.
+	Guests []health.Guest `json:"guests,omitempty"`
 	// Latest is the result of the last attempt, even if no node answered.
 	Latest report.Cluster `json:"-"`
 }
 
-// Drift is the last comparison of a schedule.
+// Comparison is a search for drift outside of a schedule. While it is busy, or after an error, Drift is that of the one before.
+type Comparison struct {
+	Busy  bool   `json:"busy,omitempty"`
+	Error string `json:"error,omitempty"`
+	Drift *Drift `json:"drift,omitempty"`
+}
+
+// Drift is the result of a comparison. Schedule and Runbook are "" unless a schedule has made it.
 type Drift struct {
 	Schedule string `json:"schedule"`
 	Runbook  string `json:"runbook"`
@@ -113,8 +118,10 @@ type Run struct {
 	Status   string        `json:"status"`
 	Created  time.Time     `json:"created"`
 	Duration time.Duration `json:"duration_ns,omitempty"`
-	Changes  int           `json:"changes"`
-	Lab      bool          `json:"lab,omitempty"`
+	// Elapsed is the time from its start to its end. Duration is only the part in which its last attempt applied.
+	Elapsed time.Duration `json:"elapsed_ns,omitempty"`
+	Changes int           `json:"changes"`
+	Lab     bool          `json:"lab,omitempty"`
 	// Remote marks another controller's run. Its host logs and its plan are only there.
 	Remote   bool      `json:"remote,omitempty"`
 	Question *Question `json:"question,omitempty"`
@@ -243,6 +250,8 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Plan is nil until it is made, and in lists. Its Blocks have the evacuation.
 	Plan *engine.Plan `json:"plan,omitempty"`
+	// Values are those of its arguments that are not sensitive, by name.
+	Values map[string]string `json:"-"`
 	// Run is the run that applies it.
 	Run string `json:"run,omitempty"`
 }

@@ -14,6 +14,8 @@ type action func(r *http.Request, person string) (destination, error)
 type destination struct {
 	path   string
 	notice notice
+	// form is shown again with an error, so that nothing typed is lost. May be nil.
+	form *view
 }
 
 // notice confirms an action. It travels in the URL as a key, so a link cannot put its own words on a page.
@@ -46,7 +48,12 @@ func (p *Pages) form(a action) http.HandlerFunc {
 		next, err := a(r, access.PersonOf(r.Context()).Name)
 		if err != nil {
 			access.Note(r.Context(), "error", err.Error())
-			p.write(w, r, statusOf(err), errorView(statusOf(err), err.Error(), next.path))
+			v := errorView(statusOf(err), err.Error(), next.path)
+			if next.form != nil {
+				v = next.form.forPerson(r)
+				v.Problem = err.Error()
+			}
+			p.write(w, r, statusOf(err), v)
 			return
 		}
 		if next.notice != "" {
@@ -61,10 +68,10 @@ func answer(r *http.Request, path string, give func(yes bool) error) (destinatio
 	switch r.PostForm.Get("answer") {
 	case "approve":
 		access.Note(r.Context(), "approve", "true")
-		return destination{path, approved}, give(true)
+		return destination{path: path, notice: approved}, give(true)
 	case "refuse":
 		access.Note(r.Context(), "approve", "false")
-		return destination{path, refused}, give(false)
+		return destination{path: path, notice: refused}, give(false)
 	}
 	return destination{path: path}, requestError{http.StatusBadRequest, "The answer must be approve or refuse."}
 }

@@ -5,11 +5,14 @@ import (
 	"html/template"
 	"maps"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/schedule"
 )
 
 func templateFuncs(a assets) template.FuncMap {
@@ -18,8 +21,9 @@ func templateFuncs(a assets) template.FuncMap {
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
-		"date":     func(t time.Time) string { return date(t, time.Now()) },
-		"stamp":    func(t time.Time) string { return t.Format(time.RFC3339Nano) },
+		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },
+		"zone":     func() string { return zone(time.Now()) }, "localTimes": localTimes, "sentence": sentence, "finding": finding,
+		"stamp": func(t time.Time) string { return t.Format(time.RFC3339Nano) },
 	}
 }
 
@@ -86,9 +90,50 @@ func date(t, now time.Time) string {
 	return t.Format("Mon 2 Jan 15:04 MST")
 }
 
+// zone names the time zone of all pages, which is the server's.
+func zone(now time.Time) string {
+	if _, offset := now.Zone(); offset == 0 && now.Format("MST") == "UTC" {
+		return "UTC"
+	}
+	return now.Format("MST (UTC-07:00)")
+}
+
+var scheduleTime = regexp.MustCompile(`\b[A-Z][a-z]{2} \d{4}-\d\d-\d\d \d\d:\d\d (?:[A-Z]+|[+-]\d+)`)
+
+// localTimes converts the times in a text that a schedule has written in its own zone, perhaps long ago on another controller.
+func localTimes(timezone, text string) string {
+	location, err := time.LoadLocation(timezone)
+	if err != nil {
+		return text
+	}
+	return scheduleTime.ReplaceAllStringFunc(text, func(stamp string) string {
+		t, err := time.ParseInLocation(schedule.TimeLayout, stamp, location)
+		if err != nil || t.In(location).Format(schedule.TimeLayout) != stamp { // it is of another zone
+			return stamp
+		}
+		return date(t.Local(), time.Now())
+	})
+}
+
+// sentence ends a text with a full stop, unless it has one.
+func sentence(text string) string {
+	if text == "" || strings.ContainsAny(text[len(text)-1:], ".?!") {
+		return text
+	}
+	return text + "."
+}
+
+// finding is what was seen, and where. Its first word may be a name, so it gets no capital.
+func finding(f pve.Finding) string {
+	if f.Node == "" || strings.HasPrefix(f.Saw, f.Node) {
+		return sentence(f.Saw)
+	}
+	return f.Node + ": " + sentence(f.Saw)
+}
+
 func size(bytes int64) string {
-	for i, unit := range []string{"GiB", "MiB", "KiB"} {
-		if one := int64(1) << (30 - 10*i); bytes >= one {
+	for i, unit := range []string{"TiB", "GiB", "MiB", "KiB"} {
+		if one := int64(1) << (40 - 10*i); bytes >= one {
 			return fmt.Sprintf("%.1f %s", float64(bytes)/float64(one), unit)
 		}
 	}

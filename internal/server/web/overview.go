@@ -73,16 +73,3 @@ func (p *Pages) recentRuns(q fleet.RunQuery) []fleet.Run {
 	}
 	return runs
 }
-
-func (p *Pages) cluster(r *http.Request) (view, error) {
-	c, err := p.fleet.Cluster(r.PathValue("site"), r.PathValue("name"))
-	if err != nil {
-		return view{}, err
-	}
-	schedules := slices.DeleteFunc(p.fleet.Schedules(), func(s fleet.Schedule) bool { return s.Site != c.Site || s.Cluster != c.Name })
-	return view{template: "cluster", Tab: "overview", Title: c.Name, Data: struct {
-		fleet.Cluster
-		Schedules []fleet.Schedule
-		Runs      []fleet.Run
-	}{c, schedules, p.recentRuns(fleet.RunQuery{Site: c.Site, Cluster: c.Name})}}, nil
-}

@@ -21,32 +21,6 @@ func (p *Pages) plans(r *http.Request) (view, error) {
 	}{p.fleet.Plans(), sites, query.Get("cluster")}}, nil
 }
 
-func (p *Pages) runbook(r *http.Request) (view, error) {
-	site, err := p.fleet.Site(r.PathValue("site"))
-	if err != nil {
-		return view{}, err
-	}
-	name := r.PathValue("name")
-	i := slices.IndexFunc(site.Runbooks, func(b fleet.Runbook) bool { return b.Name == name })
-	if i < 0 {
-		return view{}, requestError{http.StatusNotFound, fmt.Sprintf("Site %s has no runbook %q.", site.Name, name)}
-	}
-	d := struct {
-		fleet.Runbook
-		Site               fleet.Site
-		Chosen             string
-		Required, Optional []fleet.Argument
-	}{Runbook: site.Runbooks[i], Site: site, Chosen: r.URL.Query().Get("cluster")}
-	for _, a := range d.Arguments {
-		if a.Required {
-			d.Required = append(d.Required, a)
-		} else {
-			d.Optional = append(d.Optional, a)
-		}
-	}
-	return view{template: "runbook", Tab: "plans", Title: name, Data: d, static: true}, nil
-}
-
 func (p *Pages) plan(r *http.Request) (view, error) {
 	plan, err := p.fleet.Plan(r.PathValue("plan"))
 	return view{template: "plan", Tab: "plans", Title: fmt.Sprintf("%s: plan of %s", plan.State, plan.Runbook), Data: plan, Busy: plan.State.Busy()}, err
@@ -61,17 +35,31 @@ func (p *Pages) createPlan(r *http.Request, person string) (destination, error) 
 		return value
 	}
 	wanted := fleet.PlanRequest{Site: noted("site"), Runbook: noted("runbook"), Cluster: noted("cluster"), Schedule: noted("schedule")}
-	for _, field := range slices.Sorted(maps.Keys(r.PostForm)) {
-		if name, ok := strings.CutPrefix(field, "arg."); ok && r.PostForm.Get(field) != "" {
-			wanted.Arguments = append(wanted.Arguments, name+"="+r.PostForm.Get(field))
-		}
+	site, _ := p.fleet.Site(wanted.Site) // the fleet refuses what does not exist
+	book, _ := site.Runbook(wanted.Runbook)
+	values := postedValues(r.PostForm, book.Arguments)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
 	}
 	if len(wanted.Arguments) > 0 && !access.PersonOf(r.Context()).May(access.Administer) {
 		return destination{path: "/plans"}, requestError{http.StatusForbidden, "Passing arguments needs the role administer."}
 	}
+	again := func(problems map[string]string, err error) (destination, error) {
+		if book.Name == "" {
+			return destination{path: "/plans"}, err
+		}
+		return destination{form: new(launchView(site, book, wanted.Cluster, values, problems))}, err
+	}
+	problems, err := p.fleet.CheckArguments(r.Context(), wanted)
+	if err == nil && len(problems) > 0 {
+		err = requestError{http.StatusBadRequest, "Nothing was planned. Correct " + strings.Join(slices.Sorted(maps.Keys(problems)), ", ") + "."}
+	}
+	if err != nil {
+		return again(problems, err)
+	}
 	plan, err := p.fleet.StartPlan(person, wanted)
 	if err != nil {
-		return destination{path: "/plans"}, err
+		return again(nil, err)
 	}
 	access.Note(r.Context(), "plan", plan.ID)
 	if len(plan.Arguments) > 0 {

@@ -32,9 +32,13 @@ func load(s screen, r *http.Request) (view, int) {
 	if err != nil {
 		return errorView(statusOf(err), err.Error(), ""), statusOf(err)
 	}
+	return v.forPerson(r), http.StatusOK
+}
+
+func (v view) forPerson(r *http.Request) view {
 	person := access.PersonOf(r.Context())
 	v.Operate, v.Administer = person.May(access.Operate), person.May(access.Administer)
-	return v, http.StatusOK
+	return v
 }
 
 func (p *Pages) write(w http.ResponseWriter, r *http.Request, status int, v view) {

@@ -53,8 +53,16 @@ type runData struct {
 	fleet.RunDetail
 	Report report.PageView
 	Logs   []fleet.HostLog
+	Output fleet.Output
 	// Reading is the last of its cluster, which an approval should take into account.
 	Reading *fleet.Cluster
+}
+
+// Commanded reports whether the run has commands of its author's own. The output of others, such as apt, is folded.
+func (d runData) Commanded() bool {
+	return d.Command != "apply" || slices.ContainsFunc(d.Report.Page.Tasks, func(t report.PageTask) bool {
+		return t.Module == "command" || t.Module == "script" || t.Module == "lua"
+	})
 }
 
 func (p *Pages) run(r *http.Request) (view, error) {
@@ -66,8 +74,12 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+	output, err := p.fleet.Output(run.ID)
+	if err != nil {
+		return view{}, err
+	}
 	logs, err := p.fleet.Logs(run.ID)
-	d := runData{RunDetail: run, Report: page.LiveView(), Logs: logs}
+	d := runData{RunDetail: run, Report: page.LiveView(run.Elapsed), Logs: logs, Output: output}
 	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil && !c.Checked.IsZero() {
 		d.Reading = &c
 	}
@@ -104,7 +116,7 @@ func (p *Pages) cancelRun(r *http.Request, person string) (destination, error) {
 	if now {
 		access.Note(r.Context(), "now", "true")
 	}
-	return destination{pathOf("runs", id), cancelled}, p.fleet.Cancel(r.Context(), person, id, now)
+	return destination{path: pathOf("runs", id), notice: cancelled}, p.fleet.Cancel(r.Context(), person, id, now)
 }
 
 func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {

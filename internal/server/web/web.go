@@ -40,6 +40,8 @@ type screen func(*http.Request) (view, error)
 type view struct {
 	Title, Tab string
 	Data       any
+	// Problem is why a form is shown again.
+	Problem string
 	// Busy makes a browser without script reload.
 	Busy bool
 	// Operate and Administer say which forms to offer.
@@ -80,6 +82,7 @@ func (p *Pages) Routes() []access.Route {
 	accept("/runs/{run}/answer", "run.answer", access.Operate, p.answerRun)
 	accept("/runs/{run}/cancel", "run.cancel", access.Operate, p.cancelRun)
 	accept("/runs/{run}/resume", "run.resume", access.Operate, p.resumeRun)
+	accept("/clusters/{site}/{name}/compare", "site.compare", access.Operate, p.compare)
 	accept("/plans", "plan.create", access.Operate, p.createPlan)
 	accept("/plans/{plan}/apply", "plan.apply", access.Administer, p.applyPlan)
 	accept("/schedules/{site}/{name}/answer", "schedule.answer", access.Operate, p.answerSchedule)

@@ -85,7 +85,7 @@ function alive() {
 
 async function lost() {
   source.close();
-  indicate("stale", `Not connected. This page is from ${heard.toLocaleString()}. Trying again…`);
+  indicate("stale", `Not connected. This page is ${Math.ceil((new Date() - heard) / 60_000)} min old. Trying again…`);
   later(connect, retryAfter * (1 + Math.random()));
   const response = await fetch(main.dataset.stream, { method: "HEAD", signal: AbortSignal.timeout(retryAfter) }).catch(() => null);
   if (response?.status === 401) location.reload(); // shows the sign-in page, which leads back here

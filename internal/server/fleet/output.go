@@ -1,0 +1,113 @@
+package fleet
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+const (
+	// maxPrinted is how many bytes of a run's prints are shown, from their end.
+	maxPrinted = 256 << 10
+	// The output of commands is the last commandLines in the last commandWindow bytes of a host's log.
+	commandLines, commandWindow = 40, 16 << 10
+)
+
+// Output is what the scripts and commands of a run have written.
+type Output struct {
+	// Printed has the prints of scripts and the results of tasks. Omitted counts earlier ones.
+	Printed  []Printed
+	Omitted  int
+	Commands []HostOutput
+}
+
+// Printed is consecutive lines of one task on one host, or of a Lua runbook.
+type Printed struct{ Task, Host, Text string }
+
+// HostOutput is the end of what commands wrote on a host. Cut says that its log may have more.
+type HostOutput struct {
+	Host    string
+	Printed []Printed
+	Cut     bool
+}
+
+// Output reads the output of a run. That of commands is only on the controller that ran it.
+func (f *Fleet) Output(id string) (Output, error) {
+	w, err := f.follower(id)
+	if err != nil {
+		return Output{}, err
+	}
+	run := w.snapshot()
+	out := printed(run.Events, run.Run.Runbook)
+	logs, err := f.Logs(id)
+	for _, log := range logs {
+		window, err := f.openLog(id, log, -1, commandWindow, true)
+		if err != nil {
+			return Output{}, err
+		}
+		if host := commandOutput(window, run.Run.Runbook); len(host.Printed) > 0 {
+			out.Commands = append(out.Commands, host)
+		}
+	}
+	return out, err
+}
+
+// printed leaves out the notes that pxrun makes for its own log. A script's prints are such notes where it is a task.
+func printed(events []event.Event, runbook string) (out Output) {
+	var lines []Printed
+	scripted := map[string]bool{}
+	for _, e := range events {
+		switch b := e.Body.(type) {
+		case event.StepStarted:
+			scripted[e.Step] = b.Module == "lua" || b.Module == "gate"
+		case event.Note:
+			if b.Result || scripted[e.Step] {
+				lines = append(lines, Printed{strings.TrimPrefix(e.Step, runbook+"/"), e.Host, b.Text})
+			}
+		}
+	}
+	room := maxPrinted
+	for out.Omitted = len(lines); out.Omitted > 0 && room > 0; out.Omitted-- {
+		line := &lines[out.Omitted-1]
+		if len(line.Text) > room {
+			line.Text = "…" + strings.ToValidUTF8(line.Text[len(line.Text)-room:], "")
+		}
+		room -= len(line.Text) + len(line.Task) + len(line.Host) + 1
+	}
+	out.Printed = joined(lines[out.Omitted:])
+	return out
+}
+
+// commandOutput picks the lines of commands from a log. Each belongs to the task that was named last.
+func commandOutput(log LogWindow, runbook string) HostOutput {
+	var lines []Printed
+	task := ""
+	for line := range strings.Lines(log.Text) {
+		_, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ") // its time
+		if strings.HasPrefix(text, "| ") || strings.HasPrefix(text, "! ") {
+			lines = append(lines, Printed{Task: task, Text: text[2:]})
+		} else if rest, ok := strings.CutPrefix(text, runbook+"/"); ok {
+			task, _, _ = strings.Cut(rest, ": ")
+		}
+	}
+	skipped := max(len(lines)-commandLines, 0)
+	return HostOutput{Host: log.Host, Printed: joined(lines[skipped:]), Cut: skipped > 0 || log.From > 0}
+}
+
+func joined(lines []Printed) (blocks []Printed) {
+	for len(lines) > 0 {
+		block := lines[0]
+		n := slices.IndexFunc(lines, func(p Printed) bool { return p.Task != block.Task || p.Host != block.Host })
+		if n < 0 {
+			n = len(lines)
+		}
+		texts := make([]string, n)
+		for i := range texts {
+			texts[i] = lines[i].Text
+		}
+		block.Text = strings.Join(texts, "\n")
+		blocks, lines = append(blocks, block), lines[n:]
+	}
+	return blocks
+}
