@@ -24,18 +24,23 @@ type ClusterPage struct {
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
-	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: r.Findings}
+	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: worstFirst(r.Findings)}
 	if r.Upkeep != nil {
 		p.Due = mergedFindings(r.Upkeep)
 	}
-	for _, severity := range []pve.Severity{pve.Critical, pve.Warning} {
-		p.Serious = append(p.Serious, slices.DeleteFunc(slices.Concat(p.Problems, p.Due), func(f pve.Finding) bool { return f.Severity != severity })...)
-	}
+	p.Serious = slices.DeleteFunc(worstFirst(slices.Concat(p.Problems, p.Due)), func(f pve.Finding) bool { return f.Severity == pve.Info })
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()
 	if len(r.Quorum.Rows) > 1 { // the state has the first
 		p.Sections = pageFilled(l.quorumGrid(r.Quorum).section("quorum", "Quorum"))
 	}
 	return p
+}
+
+func worstFirst(findings []pve.Finding) []pve.Finding {
+	order := []pve.Severity{pve.Critical, pve.Warning, pve.Info}
+	return slices.SortedStableFunc(slices.Values(findings), func(a, b pve.Finding) int {
+		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
+	})
 }
 
 func pagePairs(lines []string) (pairs [][2]string) {

@@ -20,8 +20,8 @@ func (p *Page) LiveView(took time.Duration) PageView {
 		brief.reopen(p.Attempts[len(p.Attempts)-1])
 	}
 	v := brief.View()
-	if len(p.Attempts)+len(p.Waits) < 2 { // it would only repeat the facts
-		v.Sections = slices.DeleteFunc(v.Sections, func(s pageSection) bool { return s.ID == "attempts" })
+	if len(p.Attempts) == 1 {
+		v.Sections = withoutAttempt(v.Sections)
 	}
 	if took > 0 {
 		v.Facts[0][1] = Duration(took)
@@ -35,6 +35,15 @@ func (p *Page) LiveView(took time.Duration) PageView {
 		v.Urgent = slices.Delete(v.Urgent, i, i+1)
 	}
 	return v
+}
+
+// withoutAttempt leaves only the pauses in the table of attempts, since a run's only attempt repeats its facts.
+func withoutAttempt(all []pageSection) []pageSection {
+	i := slices.IndexFunc(all, func(s pageSection) bool { return s.ID == "attempts" })
+	s := all[i]
+	s.Title, s.Tables[0].Columns[0].Name = "Pauses", "what"
+	s.Tables[0].Rows = slices.DeleteFunc(s.Tables[0].Rows, func(row []pageField) bool { return row[0].Text != "pause" })
+	return slices.Replace(all, i, i+1, pageFilled(s)...)
 }
 
 // reopen shows the unfinished work of the running attempt as under way, where a report ends it at the last event. It copies what it

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -29,8 +30,9 @@ func TestSchemaInDocsIsCurrent(t *testing.T) {
 func TestDocsListEveryOperationWithItsRole(t *testing.T) {
 	page := string(must(os.ReadFile("../../../docs/api.md")))
 	for _, op := range (handlers{}).operations() {
-		row := "| `" + strings.Replace(op.Pattern, prefix, "", 1) + "` | " + op.Role.String() + " |"
-		assert.True(t, op.media == "text/plain" || strings.Contains(page, row), "docs/api.md lacks %s", row)
+		method, path, _ := strings.Cut(strings.Replace(op.Pattern, prefix, "", 1), " ")
+		row := regexp.QuoteMeta("| "+op.Role.String()+" | "+method+" |") + ".*" + regexp.QuoteMeta("`"+path+"`")
+		assert.True(t, op.media == "text/plain" || regexp.MustCompile(row).MatchString(page), "docs/api.md lacks %s", op.Pattern)
 	}
 }
 

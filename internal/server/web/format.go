@@ -123,12 +123,19 @@ func sentence(text string) string {
 	return text + "."
 }
 
-// finding is what was seen, and where. Its first word may be a name, so it gets no capital.
+// plainStart matches a first word that can take a capital. Any other may be the name of a node, storage or program.
+var plainStart = regexp.MustCompile(`^(the|an?|no|it|its|in|run|guests?|nodes?|locked:) `)
+
+// finding is what was seen, and where.
 func finding(f pve.Finding) string {
-	if f.Node == "" || strings.HasPrefix(f.Saw, f.Node) {
-		return sentence(f.Saw)
+	text := sentence(f.Saw)
+	if f.Node != "" && !strings.HasPrefix(text, f.Node) {
+		return f.Node + ": " + text
 	}
-	return f.Node + ": " + sentence(f.Saw)
+	if plainStart.MatchString(text) {
+		return strings.ToUpper(text[:1]) + text[1:]
+	}
+	return text
 }
 
 func size(bytes int64) string {

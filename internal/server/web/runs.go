@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/server/access"
 	"github.com/pxrun/pxrun/internal/server/fleet"
@@ -56,6 +58,16 @@ type runData struct {
 	Output fleet.Output
 	// Reading is the last of its cluster, which an approval should take into account.
 	Reading *fleet.Cluster
+}
+
+// Concerns are the problems of Reading, but for notes and for what only tells of this run.
+func (d runData) Concerns() []pve.Finding {
+	if d.Reading.Error != "" {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.Reading.Report.Findings), func(f pve.Finding) bool {
+		return f.Severity == pve.Info || f.Severity == pve.Warning && strings.Contains(f.Saw, d.ID)
+	})
 }
 
 // Commanded reports whether the run has commands of its author's own. The output of others, such as apt, is folded.
