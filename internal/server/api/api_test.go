@@ -81,6 +81,9 @@ func onLab(t *testing.T, down *atomic.Bool) *client {
 func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := onLab(t, new(atomic.Bool))
+		c.call("POST /sites/north/compare", "", 202)
+		<-time.After(time.Second)
+		assert.Contains(t, c.get("/sites/north/clusters/prod")["comparison"], "drift")
 		planAndApply(t, c)
 		operateRun(t, c)
 		operateSchedule(t, c)

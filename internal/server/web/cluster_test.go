@@ -3,6 +3,8 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/server/access"
+	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -18,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestClusterPageOnTheLab(t *testing.T) {
+func TestScenarioClusterPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := labkit.New(t, 3, nil)
 		cluster.Form()
@@ -31,19 +34,22 @@ func TestClusterPageOnTheLab(t *testing.T) {
 		}
 		sh("qm create 100 --name web01 --memory 1024 && ha-manager add vm:100")
 		pass(time.Minute)
-		w := newWorld(t, fleettest.Hosts(cluster.Conn))
-		const path = "/clusters/north/prod"
+		w := newWorld(t, fleettest.Hosts(cluster.Conn), func(cfg *fleet.Config) {
+			site := strings.ReplaceAll(fleettest.Site, "prod", "lab")
+			require.NoError(t, os.WriteFile(filepath.Join(cfg.Sites.Files[0], "north", "site.hcl"), []byte(site), 0o600))
+		})
+		const path = "/clusters/north/lab"
 		assert.Regexp(t, `(?s)Guests.*vm 100</span> web01.*started.*1.0 GiB.*Storages.*local <small>dir.*has not been compared`, w.get(path))
-		assert.Contains(t, w.get("/"), "Guests in no enabled backup job: 100.")
+		assert.Contains(t, w.get("/"), "link 0 of pve1 is 10.0.1.1, wanted 192.0.2.11.")
 
 		w.submit(path, path+"/compare", "")
-		pass(time.Hour)
-		assert.Regexp(t, `(?s)3 differences.*Compared with the site.{1,5}s files (59|60)m ago.*/etc/motd`, w.get(path))
+		pass(150 * time.Second)
+		assert.Regexp(t, `(?s)3 differences.*Compared with the site.{1,5}s files 2m ago.*/etc/motd`, w.get(path))
 
 		assert.Contains(t, w.get(path), `name="arg.node" value="pve2"`)
 		form := w.formOn(w.get(path), "/plans", "arg.node=pve2")
 		plan := w.plan(form)
-		assert.Equal(t, []string{"maintenance", "prod", "pve2"}, []string{plan.Runbook, plan.Cluster, plan.Values["node"]})
+		assert.Equal(t, []string{"maintenance", "lab", "pve2"}, []string{plan.Runbook, plan.Cluster, plan.Values["node"]})
 		w.role = access.Operate
 		assert.NotContains(t, w.get(path), "arg.node")
 		assert.Equal(t, http.StatusForbidden, w.do(http.MethodPost, "/plans", form).Code)
