@@ -90,7 +90,7 @@ func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 	if n.Subscribed {
 		h.Subscription = "pve1c-0123456789"
 	}
-	h.Interfaces = interfaces(n)
+	h.Interfaces = interfacesOf(n)
 	if conf != nil {
 		if entry, ok := conf.Node(n.Name); ok {
 			for _, link := range entry.LinkNumbers() {
@@ -139,9 +139,9 @@ func level(flags []string) int {
 	return 4
 }
 
-// interfaces are those of a node, with the main address before others of its interface. A node whose address is on none of them
+// interfacesOf are those of a node, with the main address before others of its interface. A node whose address is on none of them
 // gets those that the lab makes.
-func interfaces(n snapshot.Node) []lab.Interface {
+func interfacesOf(n snapshot.Node) []lab.Interface {
 	var out []lab.Interface
 	found := false
 	for _, i := range n.Interfaces {

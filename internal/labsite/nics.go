@@ -2,14 +2,18 @@ package labsite
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -22,8 +26,9 @@ type device struct {
 }
 
 // addNICs gives the nodes the NICs that network tasks name, cabled as the tasks expect: a NIC carries the networks of the
-// addresses above it. Fresh nodes lack the further addresses that the tasks give them.
-func addNICs(spec *lab.Spec, doc *runbooks.Document, fresh bool) {
+// addresses above it. Fresh nodes lack the further addresses that the tasks give them. Nodes in service get them from the
+// wirings that it returns, or else on vmbr1, vmbr2 and so on.
+func addNICs(spec *lab.Spec, doc *runbooks.Document, fresh bool) (wirings []wiring) {
 	type blocks struct{ NICs, Bonds, Bridges, VLANs []device }
 	for _, task := range onNodes[blocks](doc, "network") {
 		b := task.args
@@ -32,9 +37,61 @@ func addNICs(spec *lab.Spec, doc *runbooks.Document, fresh bool) {
 				b.Bridges[i].Ports = []string{} // not a NIC, whatever its name
 			}
 		}
-		all := slices.Concat(b.NICs, b.Bonds, b.Bridges, b.VLANs)
-		cable(spec, &spec.Hosts[task.host], slices.DeleteFunc(all, func(d device) bool { return d.Ensure == "absent" }), fresh)
+		h, all := &spec.Hosts[task.host], slices.Concat(b.NICs, b.Bonds, b.Bridges, b.VLANs)
+		declarer, ok := task.all.(interface{ Declared() []interfaces.Declared })
+		early := ok && !fresh && ownsLinks(*h, all)
+		if early {
+			wirings = append(wirings, wiring{h.Name, declarer.Declared()})
+		}
+		cable(spec, h, slices.DeleteFunc(all, func(d device) bool { return d.Ensure == "absent" }), fresh || early)
 	}
+	return wirings
+}
+
+// ownsLinks reports whether a task has a further address of a host elsewhere than on the lab's own bridge for it. A task
+// that names that bridge moves the address, and needs it there.
+func ownsLinks(h lab.HostSpec, devices []device) bool {
+	further := slices.DeleteFunc(slices.Clone(h.Links), func(link string) bool { return link == h.Address })
+	for i, link := range further {
+		has := func(d device) bool {
+			return slices.ContainsFunc(d.addresses(h.Address), func(p netip.Prefix) bool { return p.Addr().String() == link })
+		}
+		named := func(d device) bool { return d.Name == fmt.Sprint("vmbr", i+1) }
+		if slices.ContainsFunc(devices, has) && !slices.ContainsFunc(devices, named) {
+			return true
+		}
+	}
+	return false
+}
+
+// wiring is a network task that a node in service has behind it.
+type wiring struct {
+	node     string
+	declared []interfaces.Declared
+}
+
+func (w wiring) apply(ctx context.Context, made *lab.Lab) error {
+	m := made.Machine(w.node)
+	text, err := m.FS.ReadFile(interfaces.Path)
+	if err != nil {
+		return err
+	}
+	file, err := interfaces.Parse(string(text))
+	if err == nil {
+		file, err = file.Merge(w.declared)
+	}
+	if err == nil {
+		err = m.FS.WriteFile(interfaces.Path, []byte(file.String()), 0o644)
+	}
+	if err != nil {
+		return err
+	}
+	var out strings.Builder
+	reload := machine.Proc{Argv: []string{"/usr/sbin/ifreload", "-a"}, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}
+	if m.Exec(ctx, reload) != 0 {
+		return fmt.Errorf("ifreload: %s", strings.TrimSpace(out.String()))
+	}
+	return nil
 }
 
 func cable(spec *lab.Spec, h *lab.HostSpec, devices []device, fresh bool) {

@@ -47,8 +47,17 @@ func TestNodesAreCabledAsNetworkTasksExpect(t *testing.T) {
 	doc, problems := runbooks.Load(t.Context(), []string{file}, runbooks.Options{Modules: modules})
 	require.False(t, problems.HasErrors(), problems)
 
-	require.Equal(t, []string{"10.0.1.1"}, siteSpec(doc, Options{}, false).Hosts[0].Links, "a cluster in service has its links")
-	spec := siteSpec(doc, Options{Release: DefaultRelease}, true)
+	formed, err := Formed(t.Context(), doc, doc.Site.Clusters[0], Setup{}, Options{Release: DefaultRelease, Speed: 1000})
+	require.NoError(t, err)
+	defer formed.Close()
+	holders := map[string][]netip.Prefix{}
+	for _, one := range formed.Machine("pve1").Interfaces() {
+		holders[one.Name] = one.Addrs
+	}
+	require.Equal(t, []netip.Prefix{netip.MustParsePrefix("10.0.1.1/24")}, holders["bond0.20"], "a node in service has its links")
+	require.NotContains(t, holders, "vmbr1")
+
+	spec := FreshSpec(doc, Options{Release: DefaultRelease})
 	trunk := map[int][]netip.Prefix{0: {netip.MustParsePrefix("192.0.2.0/24")}, 20: {netip.MustParsePrefix("10.0.1.0/24")}}
 	require.Equal(t, []hardware.NIC{
 		{Name: "eno1", Networks: trunk}, {Name: "eno2", Networks: trunk}, {Name: "eno3", Networks: map[int][]netip.Prefix{}},

@@ -31,25 +31,33 @@ type Options struct {
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
 func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	return start(ctx, "inventory", siteSpec(doc, o, true))
+	return start(ctx, "inventory", FreshSpec(doc, o), nil)
+}
+
+// FreshSpec describes the lab that Fresh starts.
+func FreshSpec(doc *runbooks.Document, o Options) lab.Spec {
+	spec, _ := siteSpec(doc, o, true)
+	return spec
 }
 
 // Formed starts a lab in which one cluster of the site is in service.
 func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s Setup, o Options) (*lab.Lab, error) {
-	g, err := grow(siteSpec(doc, o, false), doc.Site, c, s, o.Release)
+	spec, wirings := siteSpec(doc, o, false)
+	g, err := grow(spec, doc.Site, c, s, o.Release)
 	if err != nil {
 		return nil, err
 	}
-	return start(ctx, "inventory", g.spec, g.formed)
+	return start(ctx, "inventory", g.spec, wirings, g.formed)
 }
 
 // Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
 func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	spec, clusters, err := sampleSpec(siteSpec(doc, o, false), doc.Site, o)
+	spec, wirings := siteSpec(doc, o, false)
+	spec, clusters, err := sampleSpec(spec, doc.Site, o)
 	if err != nil {
 		return nil, err
 	}
-	return start(ctx, "inventory", spec, clusters...)
+	return start(ctx, "inventory", spec, wirings, clusters...)
 }
 
 // Copy starts a lab in the state of a snapshot, with the site's other hosts. notes say what it lacks of the original.
@@ -67,7 +75,7 @@ func Copy(
 	if o.SkipFindings {
 		c.surveyed = nil
 	}
-	made, err := start(ctx, "cluster", c.spec, c.formed)
+	made, err := start(ctx, "cluster", c.spec, nil, c.formed)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -79,19 +87,19 @@ func Copy(
 }
 
 // siteSpec describes the hosts of a site, with what its storage and network tasks need.
-func siteSpec(doc *runbooks.Document, o Options, fresh bool) lab.Spec {
+func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring) {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
 	addDisks(&spec, doc)
-	addNICs(&spec, doc, fresh)
+	wirings := addNICs(&spec, doc, fresh)
 	for i := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates
 	}
-	return spec
+	return spec, wirings
 }
 
 // start makes a lab, starts it and forms its clusters. source names what spec was made of, for errors.
-func start(ctx context.Context, source string, spec lab.Spec, clusters ...lab.Formed) (*lab.Lab, error) {
+func start(ctx context.Context, source string, spec lab.Spec, wirings []wiring, clusters ...lab.Formed) (*lab.Lab, error) {
 	made, err := lab.New(spec)
 	if err != nil {
 		return nil, controller.Invalid("the %s cannot be simulated: %w", source, err)
@@ -99,6 +107,12 @@ func start(ctx context.Context, source string, spec lab.Spec, clusters ...lab.Fo
 	if err := made.Start(ctx); err != nil {
 		made.Close()
 		return nil, err
+	}
+	for _, w := range wirings {
+		if err := w.apply(ctx, made); err != nil {
+			made.Close()
+			return nil, controller.Invalid("the network of %s cannot be simulated: %w", w.node, err)
+		}
 	}
 	for _, c := range clusters {
 		if err := made.Form(ctx, c); err != nil {

@@ -14,6 +14,7 @@ type onNode[A any] struct {
 	host int // its place in the inventory, and so in the lab
 	task string
 	args A
+	all  any // the module's own arguments
 }
 
 // onNodes evaluates the tasks of a module for each of their nodes, as far as that is possible without a run. A has
@@ -28,8 +29,8 @@ func onNodes[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
 			for _, host := range nodesOf(task, rb) {
 				for _, scope := range scopesOf(task) {
 					scope.Host = &rb.Site.Hosts[host]
-					if args, known := argsOf[A](task, scope); known {
-						all = append(all, onNode[A]{host, cmp.Or(task.Label, task.Name), args})
+					if one := (onNode[A]{host: host, task: cmp.Or(task.Label, task.Name)}); one.evaluate(task, scope) {
+						all = append(all, one)
 					}
 				}
 			}
@@ -54,13 +55,14 @@ func nodesOf(task *engine.Task, rb *engine.Runbook) (places []int) {
 	return places
 }
 
-func argsOf[A any](task *engine.Task, scope engine.Scope) (part A, known bool) {
+func (o *onNode[A]) evaluate(task *engine.Task, scope engine.Scope) (known bool) {
 	args, unknown, problems := task.Args(scope)
 	if problems.HasErrors() || unknown != nil {
-		return part, false
+		return false
 	}
+	o.all = args
 	text, err := json.Marshal(args)
-	return part, err == nil && json.Unmarshal(text, &part) == nil
+	return err == nil && json.Unmarshal(text, &o.args) == nil
 }
 
 func tasksOf(module string, steps []engine.Step) []*engine.Task {

@@ -96,7 +96,7 @@ func (w *rewiring) read(ctx context.Context) error {
 
 func (w *rewiring) merge() {
 	w.Old, w.Links = w.with(w.file), w.links
-	w.declared = interfaces.Respell(w.args.declared(), w.Old, w.links)
+	w.declared = interfaces.Respell(w.args.Declared(), w.Old, w.links)
 	for i, d := range w.declared {
 		if path := w.definedIn(d.Name); path != "" {
 			w.refuse(interfaces.Problem{
@@ -172,7 +172,7 @@ func (w *rewiring) restartsPmxcfs() bool { return w.newHosts != w.hosts && w.sta
 func (networkModule) Declares(t module.Target, args any) (ids []string) {
 	a, _ := args.(*networkArgs)
 	ids = []string{t.Host().Name + "/network"}
-	for _, d := range a.declared() {
+	for _, d := range a.Declared() {
 		ids = append(ids, interfaceID(t.Host().Name, d.Name))
 	}
 	return ids

@@ -194,15 +194,15 @@ func declaredBy[B declarer](blocks []B) (all []interfaces.Declared) {
 	return all
 }
 
-// declared lists the interfaces in the order in which Proxmox VE writes them.
-func (a *networkArgs) declared() []interfaces.Declared {
+// Declared lists the interfaces in the order in which Proxmox VE writes them. A lab uses it too.
+func (a *networkArgs) Declared() []interfaces.Declared {
 	return slices.Concat(declaredBy(a.NICs), declaredBy(a.Bonds), declaredBy(a.Bridges), declaredBy(a.VLANs))
 }
 
 // Validate refuses a name that two blocks have.
 func (a *networkArgs) Validate() error {
 	seen := map[string]bool{}
-	for _, d := range a.declared() {
+	for _, d := range a.Declared() {
 		if seen[d.Name] {
 			return fmt.Errorf("%s is declared twice", d.Name)
 		}
