@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -98,7 +99,36 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		t.Log(w.Actors[0], fmt.Sprintf("backup job %s is younger than %s: its guests are given the time for their first backup", a.ID, a.NewestWithin))
 		return nil
 	}
+	found.stale = slices.DeleteFunc(found.stale, func(id int) bool {
+		_, hasOne := found.newest[id]
+		return !hasOne && w.awaitsFirstRun(ctx, t, a, id)
+	})
+	if len(found.stale) == 0 {
+		return nil
+	}
 	return w.stale(t, a, gate(found.tell()))
+}
+
+// awaitsFirstRun reports whether a guest's config is recent, and newer than the job's last run on its node. Proxmox VE
+// keeps no date of creation. A backup that fails writes the config too, but before the job's state. In doubt it is false.
+func (w *world) awaitsFirstRun(ctx context.Context, t module.Target, a backupJobArgs, id int) bool {
+	g := w.Guests[slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(id) })]
+	conn, err := t.Conn(ctx, g.Node)
+	if err != nil {
+		return false
+	}
+	r, err := conn.Run(ctx, transport.Command{
+		Script: `stat -c %Y "/var/lib/pve-manager/jobs/vzdump-$1.json" /etc/pve/local/*/"$2.conf"`, Argv: []string{a.ID, g.ID},
+		Timeout: 15 * time.Second,
+	})
+	if err != nil {
+		return false
+	}
+	var ran, written int64
+	if _, err := fmt.Sscan(string(r.Stdout), &ran, &written); err != nil {
+		return false
+	}
+	return written > ran && w.Now.Sub(time.Unix(written, 0)) < a.NewestWithin
 }
 
 func (w *world) stale(t module.Target, a backupJobArgs, refusal *module.Refusal) error {

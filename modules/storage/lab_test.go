@@ -399,6 +399,8 @@ func TestBackupJobs(t *testing.T) {
 		require.Empty(t, target.Converge(m, aged))
 		target.Must("pve1", `printf '{"state":"stopped","upid":"x"}' >/var/lib/pve-manager/jobs/vzdump-nightly.json`)
 		refuses(t, target, m, aged, "guest 100 has none")
+		target.Must("pve1", "sleep 2; qm set 100 --description new")
+		require.Empty(t, target.Converge(m, aged), "the job has not run since the guest came")
 		target.Must("pve1", "echo old >/mnt/pve/nas/dump/vzdump-qemu-100-2020_01_01-00_00_00.vma.zst")
 		refuses(t, target, m, aged, "the newest of guest 100 is")
 		require.Empty(t, target.Converge(m, aged+`on_stale = "warn"`))
