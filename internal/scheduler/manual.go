@@ -135,6 +135,9 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if err != nil {
 		return err
 	}
+	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
+		defer w.outbox.Flush(ctx)
+	}
 	return w.perform(ctx, claim)
 }
 
