@@ -9,7 +9,7 @@ runbook "guests" {
   }
 
   task "container" "dns" {
-    id       = 100
+    id       = 200
     image    = task.container_image.volume
     ssh_keys = [file("admin.pub")]
     on_boot  = true
@@ -31,7 +31,7 @@ runbook "guests" {
   }
 
   task "vm" "apps" {
-    id      = 101
+    id      = 201
     cpu     = "host" # it never migrates, so it can have all of the CPU's features
     cores   = 2
     memory  = "4G"

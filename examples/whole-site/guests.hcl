@@ -1,9 +1,9 @@
 locals {
   # A VM's ID is also the last part of its address.
   vms = {
-    web1 = { id = 101, role = "web", memory = "2G", disk = "16G" }
-    web2 = { id = 102, role = "web", memory = "2G", disk = "16G" }
-    db   = { id = 110, role = "db", memory = "4G", disk = "64G" }
+    web1 = { id = 201, role = "web", memory = "2G", disk = "16G" }
+    web2 = { id = 202, role = "web", memory = "2G", disk = "16G" }
+    db   = { id = 210, role = "db", memory = "4G", disk = "64G" }
   }
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testkit/distance"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -67,6 +68,7 @@ type site struct {
 	cutBy     func() int       // what cutAfter counts instead of requests
 	signals   chan<- os.Signal // of the command that runs
 	pipes     conc.WaitGroup
+	sent      output // the notifications
 }
 
 // newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
@@ -128,13 +130,32 @@ func (s *site) declare(tasks string) {
 func (s *site) run(args ...string) (int, string) {
 	s.t.Helper()
 	var out output
-	code := cli.Main(args, cli.Streams{
-		Modules: builtIn, In: strings.NewReader(""), Out: &out, Err: &out, Home: s.home, Now: time.Now, Dial: s.dial,
-		Signals: func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) },
-		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
-	})
+	streams := s.streams(&out)
+	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
+	code := cli.Main(args, streams)
 	s.noSecretIn("the output of "+args[0], out.text.String())
 	return code, out.text.String()
+}
+
+// streams run what a command spawns when it waits for that.
+func (s *site) streams(out *output) cli.Streams {
+	return cli.Streams{
+		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
+		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
+		Signals: func(chan<- os.Signal) func() { return func() {} },
+		Send: func(_ context.Context, _ secret.String, title, body string) error {
+			_, err := fmt.Fprintln(&s.sent, title, body)
+			return err
+		},
+		Spawn: func(args []string, _ string) (func() error, error) {
+			return func() error {
+				if code := cli.Main(args, s.streams(out)); code != 0 {
+					return fmt.Errorf("exit status %d", code)
+				}
+				return nil
+			}, nil
+		},
+	}
 }
 
 // expect runs a command line that must end with a code.
@@ -157,8 +178,13 @@ func (s *site) dial(_ context.Context, _, address string) (net.Conn, error) {
 // shell runs a script on pve1.
 func (s *site) shell(script string) {
 	s.t.Helper()
+	s.shellOn("pve1", script)
+}
+
+func (s *site) shellOn(node, script string) {
+	s.t.Helper()
 	var out output
-	code := s.lab.Machine("pve1").Exec(s.t.Context(), machine.Proc{
+	code := s.lab.Machine(node).Exec(s.t.Context(), machine.Proc{
 		Argv: []string{"/bin/sh", "-ec", script}, Env: map[string]string{"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 	})
