@@ -89,8 +89,11 @@ func Write(dir string, files Files) (err error) {
 			}
 		}
 	}()
-	const folderMode, fileMode = 0o755, 0o644
 	for _, name := range files.Names() {
+		folderMode, fileMode := fs.FileMode(0o755), fs.FileMode(0o644)
+		if strings.HasPrefix(name, "secrets/") { // placeholders, which will be overwritten with passwords
+			folderMode, fileMode = 0o700, 0o600
+		}
 		all := steps(name)
 		for _, folder := range all[:len(all)-1] {
 			path := filepath.Join(dir, folder)

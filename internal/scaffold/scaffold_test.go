@@ -3,6 +3,7 @@ package scaffold_test
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -60,4 +61,12 @@ func TestFailedWriteRemovesWhatItCreated(t *testing.T) {
 	tooLong := "z/" + strings.Repeat("z", 300)
 	require.ErrorContains(t, scaffold.Write(".", scaffold.Files{"gates/x/b.lua": "b", "site.hcl": "c", tooLong: ""}), "open")
 	require.Equal(t, []string{"."}, listing(t))
+}
+
+func TestOnlyTheOwnerCanReadSecrets(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, scaffold.Write(dir, scaffold.Files{"secrets/pbs": "placeholder"}))
+	info, err := os.Stat(filepath.Join(dir, "secrets", "pbs"))
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 }
