@@ -36,7 +36,7 @@ runbook "security" {
   task "acme" "default" {
     directory    = "https://acme-v02.api.letsencrypt.org/directory"
     contact      = ["ops@${local.domain}"]
-    accept_terms = true
+    accept_terms = true # the plan links to them
     plugin       = { id = "cloudflare", api = "cf", data = "CF_Token=${secret.dns}" }
     domains      = { for node in cluster.nodes : node.name => ["${node.name}.${local.domain}"] }
   }

@@ -9,7 +9,7 @@
 #   pxrun schedule run upgrade --lab
 #   pxrun lab down
 #
-# For your own cluster, change inventory.hcl and secrets.hcl, and read the rest once.
+# For your own cluster, change inventory.hcl and secrets.hcl, put your key into admin.pub, and read the rest once.
 
 # Each part is a runbook in the file of its name. One plan covers them all.
 runbook "site" {

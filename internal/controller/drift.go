@@ -125,9 +125,12 @@ func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
 	return nil
 }
 
-// compare plans the runbooks of SecretsOf, one after the other. It returns all of the site.
+// compare plans the runbooks of SecretsOf, one after the other. It returns all of the site but their parts.
 func (s *session) compare(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
+		if isPart(s.doc, info) && info.Name != s.req.Runbook {
+			continue
+		}
 		book, _ := s.doc.Runbook(info.Name)
 		if book == nil { // it needs an argument, so its tasks are not known
 			book = &engine.Runbook{Name: info.Name}

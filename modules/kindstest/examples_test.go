@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/examples"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/lab"
@@ -69,10 +70,13 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 				out = pxrun("status")
 				require.Contains(t, out, "No problems found.")
 				require.NotContains(t, out, labsite.DefaultRelease)
-				require.Contains(t, pxrun("drift"), "Compared", "the upgrade has left the site as declared")
+				require.Contains(t, pxrun("drift"), "No drift.")
 
 				require.Empty(t, s.sent.text.String())
 				s.shellOn(doc.Site.Hosts[0].Name, "pvesh set /cluster/backup/nightly --schedule 12:00")
+				out = s.expect(engine.ExitChanges, "drift", "--undeclared", "-i", s.dir)
+				require.Equal(t, 1, strings.Count(out, "backup_job/nightly"), "a part of the site is compared once\n%s", out)
+				require.NotContains(t, out, "not compared")
 				require.Contains(t, pxrun("schedule run drift"), ": 1 difference.")
 				require.Contains(t, s.sent.text.String(), "nightly")
 			})
