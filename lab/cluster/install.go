@@ -169,9 +169,13 @@ func (n *Node) firstBoot(ctx context.Context, o NodeOptions) error {
 
 // baseConfig writes what the installer leaves in /etc/pve.
 func (n *Node) baseConfig(o NodeOptions) error {
+	content := "iso,vztmpl,backup"
+	if o.Release.Major() >= 9 {
+		content += ",import"
+	}
 	files := map[string]string{
 		"/etc/pve/datacenter.cfg": "keyboard: en-us\n",
-		"/etc/pve/storage.cfg":    "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\nlvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n",
+		"/etc/pve/storage.cfg":    "dir: local\n\tpath /var/lib/vz\n\tcontent " + content + "\n\nlvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n",
 		"/etc/pve/user.cfg":       "user:root@pam:1:0:::admin@example.com:::\n",
 		"/etc/pve/vzdump.cron":    "# cluster wide vzdump cron schedule\n# Automatically generated file - do not edit\n\nPATH=\"/usr/sbin:/usr/bin:/sbin:/bin\"\n\n",
 	}

@@ -18,7 +18,7 @@ const (
 var modules = map[string]map[string]string{
 	"zfs": {"zfs_arc_max": "0", "zfs_arc_min": "0"}, "kvm": {"ignore_msrs": "N"}, "vfio": nil, "vfio_iommu_type1": nil, "vfio_pci": nil,
 	"nouveau": nil, "softdog": nil, "ipmi_watchdog": nil, "bonding": nil, "8021q": nil, "br_netfilter": nil, "dm_multipath": nil,
-	"dm_thin_pool": nil, "iscsi_tcp": nil,
+	"dm_thin_pool": nil, "iscsi_tcp": nil, "kvm_intel": {"nested": "Y"}, "msr": nil, "cpuid": nil,
 }
 
 // earlyModules are loaded by the initramfs, with its own copy of modprobe.d.

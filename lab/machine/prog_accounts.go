@@ -101,7 +101,11 @@ func runGroupadd(_ context.Context, p *Proc) int {
 		}
 		return p.Fail(9, "group '%s' already exists", names[0])
 	}
-	gid := cmp.Or(opts.last("g"), strconv.Itoa(3000+len(names[0])))
+	free := 3000
+	for p.Machine.groupName(free) != strconv.Itoa(free) {
+		free++
+	}
+	gid := cmp.Or(opts.last("g"), strconv.Itoa(free))
 	if err := p.Machine.setRecord("/etc/group", names[0], names[0]+":x:"+gid+":"); err != nil {
 		return p.Fail(1, "%v", err)
 	}

@@ -54,6 +54,8 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 	case "list-timers", "list-jobs", "list-sockets", "daemon-reexec", "set-property", "set-environment", "import-environment":
 		return 0
 	case "daemon-reload":
+		_ = p.Machine.FS.MkdirAll("/run/systemd", 0o755)
+		_ = p.Machine.FS.WriteFile("/run/systemd/systemd-units-load", nil, 0o444) // only its time matters
 		return p.Machine.loadUnitFiles()
 	case "get-default":
 		p.Println("multi-user.target")
@@ -89,7 +91,11 @@ func (s *systemctl) units(names []string) []UnitState {
 			}
 			continue
 		}
-		u, _ := s.p.Machine.Unit(name)
+		u, known := s.p.Machine.Unit(name)
+		if _, err := s.p.Machine.FS.Lstat("/etc/systemd/system/" + u.Name); !known && err == nil {
+			s.p.Machine.loadUnitFiles() // systemd loads a unit when it is first asked for
+			u, _ = s.p.Machine.Unit(name)
+		}
 		list = append(list, u)
 	}
 	return list

@@ -160,6 +160,9 @@ func (s *systemctl) enable(verb string, names []string) int {
 }
 
 func (m *Machine) maskUnit(name string, on bool) {
+	if on && m.units.find(name) == nil {
+		m.AddUnit(Unit{Name: name})
+	}
 	if u := m.units.find(name); u != nil {
 		m.setState(u, func(s *UnitState) {
 			s.Load = "loaded"
