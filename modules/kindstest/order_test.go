@@ -38,3 +38,47 @@ task "user" "on" {
 		require.NotContains(t, apply(false), "another value")
 	})
 }
+
+func TestAPoolCanHoldTheStorageThatCephIsAboutToAdd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		s.declare(`
+task "ceph_init" "ceph" {
+  network    = "192.0.2.0/24"
+  repository = "no-subscription"
+  fs "files" { storage = true }
+}
+task "pool" "prod" { storages = ["files"] }
+task "backup_job" "nightly" {
+  schedule = "02:00"
+  storage  = "files"
+  all      = true
+}`)
+		require.Contains(t, s.expect(0, "plan", "site", "-i", s.dir), "an earlier task adds storage files")
+	})
+}
+
+func TestAStorageIsProvedOnTheNodeThatAddsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		s.declare(`
+task "storage" "second" {
+  for_each = ["one", "two"]
+  id       = each.value
+  type     = "dir"
+  path     = "/srv/${each.value}"
+  nodes    = [cluster.lab.pve2]
+}
+task "storage" "later" {
+  type  = "dir"
+  path  = "/srv/later"
+  nodes = [cluster.lab.pve2]
+}`)
+		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+		s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
+	})
+}

@@ -15,8 +15,8 @@ import (
 )
 
 // again reads the world and decides anew: between plan and apply a guest may have moved.
-func again(ctx context.Context, t module.Target, a replicationArgs) (*world, decision, error) {
-	w, err := look(ctx, t, a.gate())
+func again(ctx context.Context, t module.Target, a replicationArgs, writer string) (*world, decision, error) {
+	w, err := lookFrom(ctx, t, a.gate(), writer)
 	if err != nil {
 		return nil, decision{}, err
 	}
@@ -28,7 +28,7 @@ func again(ctx context.Context, t module.Target, a replicationArgs) (*world, dec
 }
 
 func createReplication(ctx context.Context, t module.Target, a replicationArgs, id string) error {
-	w, d, err := again(ctx, t, a)
+	w, d, err := again(ctx, t, a, "")
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func createReplication(ctx context.Context, t module.Target, a replicationArgs, 
 	if _, err := members.Run(ctx, t, actor, "pvesr create-local-job "+id, replicate([]string{"create-local-job", id, d.target}, a.wanted(), nil)); err != nil {
 		return err
 	}
-	if w, d, err = again(ctx, t, a); err != nil {
+	if w, d, err = again(ctx, t, a, actor); err != nil {
 		return err
 	}
 	if !d.exists || len(d.diffs) > 0 {
@@ -71,7 +71,7 @@ func awaitFirstSync(ctx context.Context, t module.Target, a replicationArgs, d d
 }
 
 func updateReplication(ctx context.Context, t module.Target, a replicationArgs, id string, planned []storage.Difference) error {
-	w, d, err := again(ctx, t, a)
+	w, d, err := again(ctx, t, a, "")
 	switch {
 	case err != nil:
 		return err
@@ -88,7 +88,7 @@ func updateReplication(ctx context.Context, t module.Target, a replicationArgs, 
 	if _, err := members.Run(ctx, t, actor, "pvesr update "+id, replicate([]string{"update", id}, set, gone)); err != nil {
 		return err
 	}
-	_, after, err := again(ctx, t, a)
+	_, after, err := again(ctx, t, a, actor)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func removeReplication(ctx context.Context, t module.Target, a replicationArgs, 
 	return t.WaitFor(ctx, module.Condition{
 		Name: "replication job " + job.ID + " is gone", Timeout: a.Within, Every: 10 * time.Second,
 		Check: func(ctx context.Context) error {
-			w, err := look(ctx, t, a.gate())
+			w, err := lookFrom(ctx, t, a.gate(), actor)
 			if err != nil {
 				return err
 			}

@@ -146,7 +146,7 @@ const updateTries = 5
 // was looked at: what the plan did not show is not changed.
 func update(ctx context.Context, t module.Target, host string, a storageArgs, planned []storage.Difference, staleThen []string) error {
 	for try := 1; ; try++ {
-		w, err := look(ctx, t, gateOf(a.ID))
+		w, err := lookFrom(ctx, t, gateOf(a.ID), host)
 		if err != nil {
 			return err
 		}
@@ -234,7 +234,7 @@ func changedMeanwhile(gate, saw, look string) error {
 
 // prove reads what stands in storage.cfg now, and waits until the storage is active where it may be used.
 func prove(ctx context.Context, t module.Target, host string, a storageArgs) error {
-	w, err := look(ctx, t, gateOf(a.ID))
+	w, err := lookFrom(ctx, t, gateOf(a.ID), host)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func awaitActive(ctx context.Context, t module.Target, a storageArgs, nodes []st
 
 // remove takes the entry away once more after a look at who needs it: guests may have come since the plan.
 func remove(ctx context.Context, t module.Target, host, id string) error {
-	w, err := look(ctx, t, "remove storage "+id)
+	w, err := lookFrom(ctx, t, "remove storage "+id, host)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func remove(ctx context.Context, t module.Target, host, id string) error {
 	if _, err := members.Run(ctx, t, host, "pvesm remove "+id, c); err != nil {
 		return err
 	}
-	if w, err = look(ctx, t, "remove storage "+id); err != nil {
+	if w, err = lookFrom(ctx, t, "remove storage "+id, host); err != nil {
 		return err
 	}
 	if _, there := w.Storage(id); there {

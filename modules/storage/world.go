@@ -44,7 +44,7 @@ func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
 		w.Site = withGuests(*site, w.earlier)
 	}
 	for _, p := range t.Planned() {
-		if id, ok := strings.CutPrefix(p.ID, "storage/"); ok && p.Module == "storage" && p.Action == module.Create {
+		if id := members.StorageOf(&p.Change); id != "" && p.Action == module.Create {
 			w.coming = append(w.coming, id)
 		}
 	}
@@ -83,12 +83,21 @@ func withGuests(site storage.Site, earlier members.Guests) *storage.Site {
 
 // look reads the world from the first node that may be acted on and whose /etc/pve answers.
 func look(ctx context.Context, t module.Target, gate string) (*world, error) {
+	return lookFrom(ctx, t, gate, "")
+}
+
+// lookFrom is look that asks the node of a write first: what was fetched ahead from the others is older than the write.
+func lookFrom(ctx context.Context, t module.Target, gate, writer string) (*world, error) {
 	view, err := members.Look(ctx, t, gate)
 	if err != nil {
 		return nil, err
 	}
 	var failed []string
-	for _, host := range view.Actors {
+	hosts := slices.Clone(view.Actors)
+	if at := slices.Index(hosts, writer); at > 0 {
+		hosts[0], hosts[at] = hosts[at], hosts[0]
+	}
+	for _, host := range hosts {
 		conn, err := t.Conn(ctx, host)
 		var site *storage.Site
 		if err == nil {

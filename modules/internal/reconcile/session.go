@@ -121,7 +121,7 @@ func (s *Session) complete(ctx context.Context, c *Collection, key string, liste
 func (s *Session) Planned(c *Collection, key string) *module.Change {
 	id, earlier := c.ID(s.Node, key), s.Target.Planned()
 	for i := len(earlier) - 1; i >= 0; i-- {
-		if earlier[i].ID == id {
+		if earlier[i].ID == id || "storage/"+members.StorageOf(&earlier[i].Change) == id {
 			return &earlier[i].Change
 		}
 	}
