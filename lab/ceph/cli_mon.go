@@ -12,7 +12,7 @@ func monCommands() map[string]handler {
 	return map[string]handler{
 		"mon stat": (*call).monStat, "mon dump": (*call).monDump, "quorum_status": (*call).quorumStatus, "mon ok-to-stop": (*call).monOKToStop, "mon metadata": (*call).monMetadata, "mon versions": (*call).versions,
 		"mon remove": (*call).monRemove, "mon rm": (*call).monRemove, "mon enable-msgr2": func(*call) error { return nil },
-		"mgr dump": (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail, "mgr module ls": (*call).mgrModules, "mgr module enable": func(*call) error { return nil }, "mgr module disable": func(*call) error { return nil },
+		"mgr dump": (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail, "mgr module ls": (*call).mgrModules, "mgr module enable": (*call).mgrEnable, "mgr module disable": (*call).mgrDisable,
 		"mgr versions": (*call).versions, "mgr metadata": (*call).mgrMetadata,
 		"mds stat": (*call).mdsStat, "mds ok-to-stop": (*call).mdsOKToStop, "mds metadata": (*call).mdsMetadata, "fs ls": (*call).fsList, "fs dump": (*call).fsDump, "fs status": (*call).fsStatus, "fs get": (*call).fsDump, "fs set": (*call).fsSet,
 	}
@@ -163,7 +163,7 @@ func (k *call) mgrDump() error {
 	}
 	return k.print(object{
 		"epoch": k.c.mgrEpoch, "flags": 0, "active_gid": 14000, "active_name": name, "active_addr": "-", "active_addrs": object{"addrvec": []object{}}, "active_change": k.stamp(0), "available": available, "standbys": k.mgrStandbys(),
-		"modules": []string{"iostat", "nfs"}, "available_modules": []object{}, "services": object{}, "always_on_modules": object{},
+		"modules": k.c.enabledModules(), "available_modules": []object{}, "services": object{}, "always_on_modules": object{},
 	}, nil)
 }
 
@@ -185,8 +185,22 @@ func (k *call) mgrFail() error {
 	return nil
 }
 
+func (c *Cluster) enabledModules() []string { return append([]string{"iostat", "nfs"}, c.modules...) }
+
+func (k *call) mgrEnable() error {
+	if !slices.Contains(k.c.enabledModules(), k.arg(0)) {
+		k.c.modules = append(k.c.modules, k.arg(0))
+	}
+	return k.need(1)
+}
+
+func (k *call) mgrDisable() error {
+	k.c.modules = slices.DeleteFunc(k.c.modules, func(name string) bool { return name == k.arg(0) })
+	return k.need(1)
+}
+
 func (k *call) mgrModules() error {
-	return k.print(object{"always_on_modules": []string{"balancer", "crash", "devicehealth", "orchestrator", "pg_autoscaler", "progress", "rbd_support", "status", "telemetry", "volumes"}, "enabled_modules": []string{"iostat", "nfs"}, "disabled_modules": []object{}}, nil)
+	return k.print(object{"always_on_modules": []string{"balancer", "crash", "devicehealth", "orchestrator", "pg_autoscaler", "progress", "rbd_support", "status", "telemetry", "volumes"}, "enabled_modules": k.c.enabledModules(), "disabled_modules": []object{}}, nil)
 }
 
 func (k *call) mdsStat() error {

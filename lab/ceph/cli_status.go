@@ -108,7 +108,7 @@ func (k *call) statusObject() object {
 	up, in, since := c.countOSDs()
 	t := c.tally()
 	release := releaseOf(c.monVersion)
-	modules := []string{"iostat", "nfs"}
+	modules := c.enabledModules()
 	if release.name != "tentacle" {
 		modules = append(modules, "restful")
 	}

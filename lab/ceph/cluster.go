@@ -39,7 +39,9 @@ type Cluster struct {
 	fs      []*filesystem
 	fsEpoch int
 
-	config  []setting
+	config []setting
+	// modules are those of the manager that were enabled besides the defaults.
+	modules []string
 	crashes []crash
 	muted   map[string]bool
 	// defaultSize is osd_pool_default_size as the monitors read it at their start.

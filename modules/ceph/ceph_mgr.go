@@ -3,8 +3,14 @@ package ceph
 import (
 	"context"
 	_ "embed"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -12,8 +18,29 @@ import (
 var mgrDoc string
 
 type mgrArgs struct {
-	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a manager (default: the hosts of the task; in ceph_init those with a monitor). One is active, the others stand by." example:"cluster.lab.nodes"`
-	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
+	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a manager (default: the hosts of the task; in ceph_init those with a monitor). One is active, the others stand by." example:"cluster.lab.nodes"`
+	Modules []string       `hcl:"modules,optional" doc:"Modules of the manager to enable. Others stay as they are." example:"[\"prometheus\"]"`
+	Ensure  string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
+}
+
+var (
+	mgrModuleName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+	alwaysOn      = strings.Fields("balancer crash devicehealth orchestrator pg_autoscaler progress rbd_support status telemetry volumes")
+)
+
+// Validate checks the modules.
+func (a mgrArgs) Validate() error {
+	for _, name := range a.Modules {
+		switch {
+		case a.Ensure == "absent":
+			return schema.At("modules", errors.New(`it does not go with ensure = "absent". Leave it out`))
+		case !mgrModuleName.MatchString(name):
+			return schema.At("modules", fmt.Errorf("%q is not the name of a module. ceph mgr module ls lists them", name))
+		case slices.Contains(alwaysOn, name):
+			return schema.At("modules", fmt.Errorf("%s is always on. Leave it out", name))
+		}
+	}
+	return nil
 }
 
 func cephMgr() module.Module {
@@ -31,7 +58,7 @@ func cephMgr() module.Module {
 			if args.Ensure == "absent" {
 				return w.done(t, w.withoutManagers(args.Nodes, hosts))
 			}
-			return w.done(t, w.managers(hosts))
+			return w.done(t, append(w.managers(hosts), w.managerModules(args.Modules)...))
 		},
 		Read: func(ctx context.Context, t module.Target, _ mgrArgs) (cephOut, error) { return outputs(ctx, t) },
 	})
@@ -43,6 +70,26 @@ func (w *world) managers(hosts []string) []module.Change {
 		first = "" // the first monitor brought its manager along long ago
 	}
 	return w.daemons("mgr", hosts, func(host string) bool { return w.will.mgrs[host] || host == first })
+}
+
+// managerModules plans to enable modules.
+func (w *world) managerModules(names []string) (changes []module.Change) {
+	if len(names) == 0 || !w.answers("enable modules of the manager") {
+		return nil
+	}
+	actor := w.actor()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if w.Answers && slices.Contains(w.Status.Mgr.Modules, name) {
+			continue
+		}
+		changes = append(changes, module.Change{
+			ID: actor + "/ceph-mgr-module/" + name, Host: actor, Action: module.Update, Summary: "enable the manager's module " + name,
+			Apply: func(ctx context.Context, t module.Target) error {
+				return tell(ctx, t, actor, "mgr", "module", "enable", name)
+			},
+		})
+	}
+	return changes
 }
 
 // withoutManagers plans to take managers away, but never the last.

@@ -139,6 +139,10 @@ func TestLabKeepsACluster(t *testing.T) {
 		tgt := labSmall(t, nil)
 		labkit.Step(t, "drift", func() { driftIsMended(t, tgt) })
 		labkit.Step(t, "flags", func() { flagsAreSet(t, tgt) })
+		labkit.Step(t, "modules", func() {
+			tgt.Converge(cephMgr(), `modules = ["prometheus", "iostat"]`)
+			require.Contains(t, tgt.Must("pve1", "ceph mgr module ls -f json"), `"nfs","prometheus"]`)
+		})
 		labkit.Step(t, "lost", func() { confIsLost(t, tgt) })
 		labkit.Step(t, "hang", func() { aCephThatHangs(t, tgt) })
 	})

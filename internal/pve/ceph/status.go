@@ -44,6 +44,8 @@ type Status struct {
 	Mgr struct {
 		Available bool `json:"available"`
 		Standbys  int  `json:"num_standbys"`
+		// Modules are the enabled ones, without those that are always on.
+		Modules []string `json:"modules"`
 	} `json:"mgrmap"`
 }
 
