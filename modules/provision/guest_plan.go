@@ -75,6 +75,9 @@ func (p *planning) refuse(saw, want, fix string) *module.Refusal {
 }
 
 func (p *planning) decide() ([]module.Change, error) {
+	if err := p.checkOptions(); err != nil {
+		return nil, err
+	}
 	g, there := p.Guest(p.ID)
 	switch {
 	case !there && p.Ensure == "absent":
@@ -106,6 +109,22 @@ func (p *planning) decide() ([]module.Change, error) {
 		return p.planRemoval(g, config.Bool(have.Current["protection"]))
 	}
 	return p.planUpdate(g, have, marked)
+}
+
+// checkOptions refuses a misspelt option. Other unknown ones may be newer than pxrun, as are those that the guest has.
+func (p *planning) checkOptions() error {
+	for _, key := range p.want.Options {
+		known, similar := guest.KnownOption(p.kind, key)
+		switch {
+		case known, p.Ensure == "absent", guestconf.Parse(p.kind, p.texts[p.ID]).Next[key] != "":
+		case similar != "":
+			return p.refuse(fmt.Sprintf("options has the unknown key %s. Did you mean %q?", key, similar), "an option of Proxmox VE",
+				fmt.Sprintf("correct the name. If the option is new, set it once with: %s set %d --%s VALUE", p.kind.Tool(), p.ID, key))
+		default:
+			p.t.Warn("", fmt.Sprintf("pxrun does not know the option %s of %s. If Proxmox VE does not either, the task fails", key, p.lifecycle))
+		}
+	}
+	return nil
 }
 
 // identify refuses a guest that is not the task's.
