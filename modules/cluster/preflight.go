@@ -118,6 +118,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		return err
 	}
 	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: states}
+	site.joining = slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "node_join" })
 	for _, name := range names {
 		h, ok := t.Site().Host(name)
 		if !ok {
@@ -237,6 +238,7 @@ type siteView struct {
 	wanted  pve.Wanted
 	hosts   []inventory.Host
 	states  []pve.NodeState
+	joining bool // an earlier task of the plan joins nodes
 }
 
 // clock is what a node's clock said, compared with the controller's.

@@ -303,6 +303,9 @@ func (v siteView) running(majorUpgrade bool) []problem {
 			p := problem{check: checkCluster, host: s.Host, saw: j.Saw, want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy}
 			if j.Phase == pve.PhaseFresh {
 				p.cure, p.noOverride = "join it to the cluster, or give it a cluster block of its own", majorUpgrade
+				if v.joining {
+					p.cure = "this check needs the cluster that earlier tasks have yet to form: put its task in a runbook of its own"
+				}
 			}
 			found = append(found, p)
 		}

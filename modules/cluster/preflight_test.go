@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
@@ -24,6 +26,15 @@ func TestPreflightPassesFreshNodesAndTheClusterTheyBecome(t *testing.T) {
 	require.Empty(t, testkit.Plan(t, m, w.target(), ``))
 	require.Empty(t, testkit.Plan(t, m, w.target(), `for = "running"`))
 	require.Empty(t, w.ran("ping"))
+}
+
+func TestPreflightSaysThatItCannotBuildOnAPlannedJoin(t *testing.T) {
+	target := newWorld(t, "pve1", "pve2").target()
+	target.Earlier = []module.Planned{{Module: "node_join"}}
+	_, err := testkit.TryPlan(t, preflight(time.Now), target, `for = "running"`)
+	refusals, _ := errors.AsType[module.Refusals](err)
+	require.NotEmpty(t, refusals, err)
+	require.Contains(t, refusals[0].Fix, "a runbook of its own")
 }
 
 func TestPreflightRefuses(t *testing.T) {

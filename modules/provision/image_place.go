@@ -111,7 +111,11 @@ func (s imageStore) refuse(f imageFile) *module.Refusal {
 		held := storage.Content(s.Section)
 		r.Saw = fmt.Sprintf("storage %s holds only %s", s.ID, strings.Join(held, ", "))
 		held = append(slices.DeleteFunc(slices.Clone(held), func(c string) bool { return c == "none" }), f.content)
-		r.Fix = fmt.Sprintf(`in an earlier task "storage" %q, of type %s, write content = ["%s"]`, s.ID, s.Type, strings.Join(held, `", "`))
+		kind := "of type " + s.Type
+		if s.Type == "dir" {
+			kind = fmt.Sprintf(`with type = "dir" and path = %q`, s.root())
+		}
+		r.Fix = fmt.Sprintf(`in an earlier task "storage" %q, %s, write content = ["%s"]`, s.ID, kind, strings.Join(held, `", "`))
 	default:
 		return nil
 	}

@@ -65,7 +65,7 @@ func (a *storageArgs) Validate() error {
 		return nil
 	}
 	if a.Type == "" {
-		return schema.At("type", errors.New("a storage needs a type"))
+		return schema.At("type", errors.New(`a storage needs a type, even if it exists. For local, write type = "dir" and path = "/var/lib/vz"`))
 	}
 	return errors.Join(a.checkOptions(), a.checkContent(), a.checkRemove())
 }
