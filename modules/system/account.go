@@ -18,15 +18,16 @@ import (
 var accountDoc string
 
 type accountArgs struct {
-	Name        string   `hcl:"name" doc:"The Linux user." example:"ann"`
-	Groups      []string `hcl:"groups,optional" doc:"All its supplementary groups, which must exist; left alone when not given."`
-	Shell       string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash."`
-	SSHKeys     []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
-	RevokedKeys []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
-	OtherKeys   string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
-	Sudo        *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
-	Ensure      string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
-	RemoveHome  bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
+	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
+	Groups       []string `hcl:"groups,optional" doc:"All its supplementary groups; left alone when not given."`
+	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create those of groups that do not exist." default:"false"`
+	Shell        string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash."`
+	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
+	RevokedKeys  []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
+	OtherKeys    string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
+	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
+	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
+	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
 }
 
 var accountName = regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,31}$`)
@@ -80,17 +81,40 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if a.Ensure == "absent" {
 		return append(sudo, a.removal(host, s)...), nil
 	}
-	coming := ""
-	if missing := s.facts["missing"]; missing != "" {
-		if coming = mayBring(t, missing); coming == "" {
-			return nil, &module.Refusal{
-				Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
-				Fix: "correct the name, or create it with an earlier task",
-			}
-		}
+	groups, coming, err := a.planNeeds(t, s)
+	if err != nil {
+		return nil, err
 	}
 	keys, err := a.planKeys(t, s)
-	return slices.Concat(forecast(a.planUser(host, s), coming), keys, sudo), err
+	return slices.Concat(groups, forecast(a.planUser(host, s), coming), keys, sudo), err
+}
+
+// planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
+func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []module.Change, coming string, err error) {
+	host, missing, override := t.Host().Name, s.facts["missing"], ""
+	for group := range strings.FieldsSeq(s.facts["missing_groups"]) {
+		id := host + "/group " + group
+		switch {
+		case slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id }):
+		case a.CreateGroups:
+			changes = append(changes, module.Change{
+				ID: id, Host: host, Summary: "create the group " + group, Action: module.Create,
+				Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "groupadd", "-f", group) },
+			})
+		default:
+			missing, override = "the group "+group, "create_groups = true"
+		}
+	}
+	if missing == "" {
+		return changes, "", nil
+	}
+	if coming = mayBring(t, missing); coming != "" {
+		return changes, coming, nil
+	}
+	return nil, "", &module.Refusal{
+		Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
+		Fix: "correct the name, or create it with an earlier task", Override: override,
+	}
 }
 
 // planUser creates the user, or corrects its shell and groups.

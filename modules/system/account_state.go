@@ -43,7 +43,9 @@ fi
 if [ -n "$2" ] && [ ! -x "$2" ]; then echo "missing the shell $2"; fi
 user=$1
 shift 2
-for g in "$@"; do [ "$g" = "$user" ] || getent group "$g" >/dev/null || echo "missing the group $g"; done
+groups=
+for g in "$@"; do [ "$g" = "$user" ] || getent group "$g" >/dev/null || groups="$groups $g"; done
+echo "missing_groups $groups"
 `
 
 // usualHome is where the keys are looked for in the first round trip.

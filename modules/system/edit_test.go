@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/stretchr/testify/require"
@@ -56,7 +57,7 @@ func TestOnlyChangedLinesAreShown(t *testing.T) {
 func TestOnlyLaterSysctlFilesOverride(t *testing.T) {
 	files := laterFiles("\x00/etc/sysctl.d/99-a.conf\nx\x00/etc/sysctl.d/zzz.conf\n\x00/usr/lib/sysctl.d/zzz.conf\nx")
 	require.Equal(t, []textFile{{path: "/etc/sysctl.d/zzz.conf", exists: true}}, files)
-	a := sysctlArgs{Values: map[string]string{"net.conf.b/20.x": "1 2"}}
+	a := sysctlArgs{Values: map[string]config.Scalar{"net.conf.b/20.x": "1 2"}}
 	for text, want := range map[string]string{
 		"net.conf.b/20.x=1\t2": "", "#net.conf.b/20.x=3": "", "a.b=1\n -net/conf/b.20/x = 3\n": "3",
 	} {

@@ -19,17 +19,18 @@ import (
 var fileDoc string
 
 type fileArgs struct {
-	Path    string      `hcl:"path" doc:"The absolute path on the host."`
-	State   string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
-	Content secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
-	Source  schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have."`
-	Target  string      `hcl:"target,optional" doc:"What a link points at."`
-	Mode    fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
-	Owner   string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
-	Group   string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
-	Parents bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
-	Backup  bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
-	Force   bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
+	Path      string      `hcl:"path" doc:"The absolute path on the host."`
+	State     string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
+	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
+	Source    schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have."`
+	Target    string      `hcl:"target,optional" doc:"What a link points at."`
+	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
+	Owner     string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
+	Group     string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
+	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
+	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
+	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
+	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 }
 
 // Validate checks what the tags can't say.
@@ -50,6 +51,9 @@ func (a fileArgs) Validate() error {
 		wrong("source", "give either content or source")
 	case hasText && a.State != "file":
 		wrong("state", "only a file has content, not a %s one", a.State)
+	}
+	if a.Validator != "" && (!hasText || !strings.Contains(a.Validator, "%s")) {
+		wrong("validate", "it needs content or source, and must contain %%s, the file to check")
 	}
 	if (a.State == "link") != (a.Target != "") {
 		wrong("target", "it belongs to state = \"link\", and is required there")
@@ -97,6 +101,13 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	facts := map[string]string{"state": a.State}
+	if a.Validator != "" {
+		facts["validate"] = a.Validator
+		if want.size > validateLimit {
+			return nil, fmt.Errorf("%s is too large for validate, which takes up to 1 MiB: leave validate out", a.Path)
+		}
+	}
 	have, err := readState(ctx, t, a.probe())
 	if err != nil {
 		return nil, err
@@ -117,7 +128,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	warnOfLockout(t, a.Path)
 	return []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
-		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, map[string]string{"state": a.State}},
+		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
 		Before: before, After: after, Intent: a.intent(want),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}, nil

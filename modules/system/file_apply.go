@@ -3,7 +3,9 @@ package system
 import (
 	"context"
 	"fmt"
+	"io"
 	"io/fs"
+	"path"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -19,6 +21,11 @@ if [ "$3" = yes ] && [ -f "$1" ]; then cp -p "$1" "$1.pxrun~"; fi
 
 // apply brings a path into its state, in as few commands as it can.
 func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want content) error {
+	if w.content && a.Validator != "" {
+		if err := a.check(ctx, t, want); err != nil {
+			return module.Untouched(err)
+		}
+	}
 	if a.Parents && w.action == module.Create || a.Backup && (w.content || w.replace) {
 		if err := a.change(ctx, t, prepare, a.Path, yes(a.Parents && w.action == module.Create), yes(a.Backup)); err != nil {
 			return err
@@ -42,6 +49,23 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 	return w.permissions(ctx, t, a, a.Mode)
 }
 
+// validateLimit bounds the content that is held in memory for validate.
+const validateLimit = 1 << 20
+
+// check has the host judge the new content.
+func (a fileArgs) check(ctx context.Context, t module.Target, want content) error {
+	from, err := want.open()
+	if err != nil {
+		return err
+	}
+	defer from.Close() //nolint:errcheck // only read
+	text, err := io.ReadAll(from)
+	if err != nil {
+		return err
+	}
+	return edit{path: a.Path, validate: placeholder.Replace(a.Validator)}.check(ctx, t, string(text))
+}
+
 // put sends the content, with mode and owner in the same step: a secret is never readable by others for a moment.
 func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want content) error {
 	conn, err := t.Conn(ctx, t.Host().Name)
@@ -56,6 +80,10 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 	mode := a.newMode(w, want)
 	f := transport.File{Path: a.Path, Mode: mode.Perm(), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
 	if err := conn.Put(ctx, f); err != nil {
+		if r, failed := look(ctx, t, exists(path.Dir(a.Path))); failed == nil && r.Exit == 1 {
+			return module.Untouched(fmt.Errorf("the directory %s does not exist: correct the path, or create it "+
+				"with a file task that has parents = true", path.Dir(a.Path)))
+		}
 		return fmt.Errorf("write %s: %w", a.Path, err)
 	}
 	if mode != mode.Perm() { // set-user-id and its like are lost by a change of owner, so they come last

@@ -81,7 +81,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		return nil, r
 	}
 	listed, err := edit{
-		path: fstab, summary: "update " + fstab, change: byLines(a.editTable), after: []string{"systemctl", "daemon-reload"},
+		path: fstab, summary: "update " + fstab, change: byLines(a.editTable), after: daemonReload(),
 	}.plan(t, s.table)
 	if err != nil {
 		return nil, err
@@ -89,23 +89,43 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	if len(listed) > 0 && a.Ensure != "absent" && unstableDevice.MatchString(a.Source) {
 		t.Warn(host, a.Source+" can be another disk after a reboot. Write UUID=… or a path in /dev/disk/by-id")
 	}
+	edited := len(listed) > 0
+	if !edited {
+		listed = planReload(t, s)
+	}
 	c := module.Change{Host: host, Action: module.Update}
 	switch mounted := s.source != ""; {
 	case a.Ensure == "absent" && mounted:
 		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
 		c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "umount", a.Path) }
-	case a.Ensure != "absent" && !mounted && s.automatic && len(listed) == 0:
-		return nil, nil // it is mounted at the next access
+	case a.Ensure != "absent" && !mounted && s.automatic && !edited:
+		return listed, nil // it is mounted at the next access
 	case a.Ensure != "absent" && !mounted:
 		c.ID, c.Summary, c.Action, c.Apply = host+"/mount "+a.Path, "mount "+a.Path, module.Create, a.mount
 		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
 	default:
-		if mounted && len(listed) > 0 {
+		if mounted && edited {
 			t.Warn(host, a.Path+" stays mounted as it is. Changed options take effect when it is mounted again")
 		}
 		return listed, nil
 	}
 	return append([]module.Change{c}, listed...), nil // what cannot be mounted never reaches the file
+}
+
+func daemonReload() []string { return []string{"systemctl", "daemon-reload"} }
+
+// planReload finishes an edit of /etc/fstab that systemd has not read, unless an earlier task does.
+func planReload(t module.Target, s mountState) []module.Change {
+	host := t.Host().Name
+	id := host + "/daemon-reload"
+	reloads := func(p module.Planned) bool { return p.Module == "mount" && (p.ID == id || p.ID == host+"/"+fstab) }
+	if s.facts["unloaded"] == "" || slices.ContainsFunc(t.Planned(), reloads) {
+		return nil
+	}
+	return []module.Change{{
+		ID: id, Host: host, Summary: "make systemd read " + fstab, Action: module.Update, Intent: edit{},
+		Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, daemonReload()...) },
+	}}
 }
 
 // optionsNow leaves out nofail, with which mount reports success for a missing device.

@@ -28,6 +28,8 @@ type mountState struct {
 // readMountPoint prints facts about the path $1 and the source $2. With $3 = absent it asks who uses the mount.
 const readMountPoint = `# inspect a mount point
 echo "real $(readlink -m -- "$1")"
+loaded=/run/systemd/systemd-units-load
+if [ -e $loaded ] && [ /etc/fstab -nt $loaded ]; then echo "unloaded yes"; fi
 if ! mountpoint -q "$1"; then
 	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
 elif [ "$3" = absent ]; then

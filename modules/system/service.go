@@ -22,6 +22,7 @@ type serviceArgs struct {
 	Name    string `hcl:"name" doc:"The systemd unit; .service is added to a bare name." example:"chrony"`
 	State   string `hcl:"state,optional" doc:"The desired state; restarted and reloaded act on every run." oneof:"started stopped restarted reloaded"`
 	Enabled *bool  `hcl:"enabled,optional" doc:"Whether it starts with the host; left alone when not given."`
+	Masked  *bool  `hcl:"masked,optional" doc:"Whether nothing can start it; left alone when not given."`
 }
 
 var unitName = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)
@@ -32,10 +33,20 @@ func (a serviceArgs) Validate() error {
 	if !unitName.MatchString(a.Name) {
 		errs = append(errs, schema.At("name", fmt.Errorf("%q is not a valid unit name", a.Name)))
 	}
-	if a.State == "" && a.Enabled == nil {
-		errs = append(errs, errors.New("give state, enabled or both"))
+	if a.State == "" && a.Enabled == nil && a.Masked == nil {
+		errs = append(errs, errors.New("give state, enabled or masked"))
+	}
+	if a.masks() && a.needsUnit() {
+		errs = append(errs, schema.At("masked", errors.New("a masked unit cannot be started, reloaded or enabled")))
 	}
 	return errors.Join(errs...)
+}
+
+func (a serviceArgs) masks() bool { return a.Masked != nil && *a.Masked }
+
+// needsUnit reports whether the unit is to run, now or at boot.
+func (a serviceArgs) needsUnit() bool {
+	return a.State != "" && a.State != "stopped" || a.Enabled != nil && *a.Enabled
 }
 
 func newService() module.Module {
@@ -131,8 +142,8 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		return nil, err
 	}
 	predicted := ""
-	if u.load == "not-found" {
-		if a.State == "stopped" && (a.Enabled == nil || !*a.Enabled) || a.State == "" && !*a.Enabled {
+	if u.load == "not-found" && !a.masks() {
+		if !a.needsUnit() {
 			return nil, nil // what does not exist neither runs nor starts
 		}
 		if predicted = a.mayAppear(t); predicted == "" {
@@ -173,8 +184,13 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb) },
 		})
 	}
-	if u.load == "masked" && (a.State == "started" || a.State == "restarted" || a.Enabled != nil && *a.Enabled) {
-		return nil, fmt.Errorf("%s is masked, so it can't be started or enabled: unmask it first", a.unit())
+	masked := u.load == "masked"
+	unmask := masked && a.Masked != nil && !*a.Masked
+	switch {
+	case unmask:
+		add("unmask", module.RiskNone, false, nil, nil)
+	case masked && a.needsUnit() && a.State != "reloaded":
+		return nil, fmt.Errorf("%s is masked, so it can't be started or enabled: unmask it with masked = false", a.unit())
 	}
 	if a.Enabled != nil {
 		enabled := strings.HasPrefix(u.file, "enabled") || u.file == "alias"
@@ -184,7 +200,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 			return nil, fmt.Errorf("%s is %s: other units start it, it can't be enabled. Leave out enabled", a.unit(), u.file)
 		case *a.Enabled && !enabled:
 			add("enable", module.RiskNone, false, map[string]any{"enabled": u.file}, map[string]any{"enabled": "enabled"})
-		case !*a.Enabled && enabled:
+		case !*a.Enabled && (enabled || unmask): // a mask hides whether it is enabled
 			add("disable", module.RiskNone, false, map[string]any{"enabled": u.file}, map[string]any{"enabled": "disabled"})
 		}
 	}
@@ -198,6 +214,9 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 		add("restart", module.RiskDisruptive, true, nil, nil)
 	case a.State == "reloaded":
 		add("reload", module.RiskNone, true, nil, nil)
+	}
+	if a.masks() && !masked {
+		add("mask", module.RiskNone, false, nil, nil)
 	}
 	if u.reload && len(changes) > 0 {
 		changes[0].Apply = afterDaemonReload(changes[0].Apply)
@@ -227,7 +246,7 @@ func (a serviceArgs) systemctl(ctx context.Context, t module.Target, verb string
 	if _, err := run(ctx, t, c); err != nil {
 		return fmt.Errorf("%w; see journalctl -u %s", err, a.unit())
 	}
-	if verb == "enable" || verb == "disable" {
+	if slices.Contains([]string{"enable", "disable", "mask", "unmask"}, verb) {
 		return nil
 	}
 	if verb == "start" || verb == "restart" {

@@ -67,7 +67,7 @@ func parseActivity(out string) activity {
 // refuse says no to what reference §14 forbids. What could not be read counts as active.
 func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r transport.Result) error {
 	verb, _, _ := strings.Cut(c.Summary, " ")
-	if verb != "stop" && verb != "restart" && verb != "disable" {
+	if verb != "stop" && verb != "restart" && verb != "disable" && verb != "mask" {
 		return nil
 	}
 	host := t.Host().Name
@@ -77,6 +77,10 @@ func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r tra
 			Host: host, Gate: verb + " " + a.unit(), Saw: "pxrun reaches the host through it", Want: "a host that can still be reached",
 			Look: "systemctl status " + a.unit(),
 		}
+	}
+	if verb == "mask" && slices.Contains(clusterUnits, a.bare()) {
+		return a.no(host, verb, "the node would boot without its cluster or its HA", "a unit that Proxmox VE can do without",
+			"systemctl status "+a.unit(), "leave out masked")
 	}
 	if !a.guarded() || verb == "disable" {
 		return nil

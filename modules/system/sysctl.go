@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -23,8 +24,8 @@ var sysctlDoc string
 const sysctlFile = "/etc/sysctl.d/zz-pxrun.conf"
 
 type sysctlArgs struct {
-	Values map[string]string `hcl:"values,optional" doc:"The settings and their values, as strings." example:"{ \"vm.swappiness\" = \"10\" }"`
-	Unset  []string          `hcl:"unset,optional" doc:"Settings to take out of the file. Their running values stay until the next boot."`
+	Values map[string]config.Scalar `hcl:"values,optional" doc:"The settings and their values." example:"{ \"vm.swappiness\" = 10 }"`
+	Unset  []string                 `hcl:"unset,optional" doc:"Settings to take out of the file. Their running values stay until the next boot."`
 }
 
 var sysctlKey = regexp.MustCompile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
@@ -36,7 +37,7 @@ func (a sysctlArgs) Validate() error {
 		errs = append(errs, errors.New("give values, unset or both"))
 	}
 	for _, key := range a.keys() {
-		if value := a.Values[key]; !sysctlKey.MatchString(key) || words(value) == "" || strings.ContainsAny(value, "\r\n") {
+		if value := string(a.Values[key]); !sysctlKey.MatchString(key) || words(value) == "" || strings.ContainsAny(value, "\r\n") {
 			errs = append(errs, schema.At("values", fmt.Errorf("%q must be a name like vm.swappiness, with a value of one line", key)))
 		}
 	}
@@ -109,7 +110,7 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]m
 	var changes []module.Change
 	host := t.Host().Name
 	for i, key := range a.keys() {
-		now, want := words(values[i].Out()), words(a.Values[key])
+		now, want := words(values[i].Out()), words(string(a.Values[key]))
 		c := module.Change{
 			ID: host + "/" + key, Host: host, Summary: "set " + key, Action: module.Update, After: want, Intent: edit{},
 			Apply: func(ctx context.Context, t module.Target) error { return setRunning(ctx, t, key, want) },
@@ -148,7 +149,7 @@ func (a sysctlArgs) editFile(lines []string) ([]string, error) {
 	for _, key := range append(a.keys(), a.Unset...) {
 		line := ""
 		if value, set := a.Values[key]; set {
-			line = key + " = " + words(value)
+			line = key + " = " + words(string(value))
 		}
 		lines = keepLine(lines, func(l string) bool { name, _ := parseSetting(l); return name == key }, line)
 	}
@@ -171,7 +172,7 @@ func laterFiles(out string) (files []textFile) {
 func (a sysctlArgs) overridden(text string) (key, value string) {
 	for line := range strings.Lines(text) {
 		key, value := parseSetting(line)
-		if want, ours := a.Values[key]; ours && words(want) != value {
+		if want, ours := a.Values[key]; ours && words(string(want)) != value {
 			return key, value
 		}
 	}

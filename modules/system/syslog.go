@@ -83,7 +83,7 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 	e := edit{path: syslogFile, summary: "stop forwarding the log", change: a.config, own: true, validate: `rsyslogd -N1 -f "$1"`}
 	if a.Ensure == "absent" {
 		if unit.active == "active" {
-			e.after = []string{"systemctl", "restart", service.unit()}
+			e.before = []string{"sh", "-c", restartWithout, "sh", syslogFile}
 		}
 		return e.plan(t, have)
 	}
@@ -107,5 +107,8 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 	started, err := service.decide(host, unit)
 	return append(append(changes, written...), started...), err
 }
+
+// restartWithout restarts rsyslog before the file $1 is removed. What is left of it tells a later run to repeat that.
+const restartWithout = `echo '# pxrun is removing this file.' >"$1" && systemctl restart rsyslog.service`
 
 const stopRsyslog = "systemctl stop syslog.socket 2>/dev/null; systemctl stop rsyslog.service"

@@ -16,23 +16,31 @@ import (
 var templateDoc string
 
 type templateArgs struct {
-	Path    string      `hcl:"path" doc:"The absolute path on the host."`
-	Source  schema.Path `hcl:"source" doc:"The local template."`
-	Vars    cty.Value   `hcl:"vars,optional" doc:"An object with the names that the template may use; secret values make the whole file secret."`
-	Mode    fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
-	Owner   string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
-	Group   string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
-	Parents bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
-	Backup  bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten beside it, with the ending .pxrun~." default:"false"`
-	Force   bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
+	Path      string      `hcl:"path" doc:"The absolute path on the host."`
+	Source    schema.Path `hcl:"source" doc:"The local template."`
+	Vars      cty.Value   `hcl:"vars,optional" doc:"An object with the names that the template may use; secret values make the whole file secret."`
+	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
+	Owner     string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
+	Group     string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
+	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
+	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten beside it, with the ending .pxrun~." default:"false"`
+	Force     bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
+	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 }
 
 // Validate checks what the tags can't say.
-func (a templateArgs) Validate() error { return a.file().Validate() }
+func (a templateArgs) Validate() error {
+	f := a.file()
+	f.Source = a.Source
+	return f.Validate()
+}
 
 // file is the file that the template becomes, without its content.
 func (a templateArgs) file() fileArgs {
-	return fileArgs{Path: a.Path, State: "file", Mode: a.Mode, Owner: a.Owner, Group: a.Group, Parents: a.Parents, Backup: a.Backup, Force: a.Force}
+	return fileArgs{
+		Path: a.Path, State: "file", Mode: a.Mode, Owner: a.Owner, Group: a.Group,
+		Parents: a.Parents, Backup: a.Backup, Force: a.Force, Validator: a.Validator,
+	}
 }
 
 func newTemplate() module.Module {
