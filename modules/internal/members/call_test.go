@@ -62,3 +62,15 @@ func TestATaskWithWarningsWarns(t *testing.T) {
 	require.Len(t, target.Warnings(), 1)
 	require.Contains(t, target.Warnings()[0], "the task ended with WARNINGS: 1; log: WARN: no carrier"+taskLook)
 }
+
+func TestACallWhoseTaskDidNotStartIsRepeated(t *testing.T) {
+	conn := testkit.NewConn(t, "pve1").
+		On("pvesh set /nodes/pve2/network --output-format json",
+			testkit.Reply{Exit: 255, Stderr: "got no worker upid - start worker failed\n"},
+			testkit.Reply{Stdout: `"` + upid + `"`}).
+		On(taskPath+"/status --output-format json", ended("OK"))
+	c := api.Call{Method: http.MethodPut, Path: "/nodes/pve2/network"}
+	var answer string
+	require.NoError(t, Call(t.Context(), testkit.NewTarget(t, "pve1", conn), "pve1", c, &answer))
+	require.Equal(t, upid, answer)
+}

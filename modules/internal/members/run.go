@@ -15,6 +15,10 @@ import (
 // repeating for a little longer (reference §1.8).
 const lockWait = 130 * time.Second
 
+// noWorker is the answer when Proxmox VE loses a task as it starts it, which happens now and then while other tasks end.
+// Such a task has done nothing.
+const noWorker = "got no worker upid"
+
 // Run runs a command of Proxmox on a host and repeats it while a lock of pmxcfs is taken. name is what it is called in
 // messages. It is for commands that work in the foreground and whose exit status can be relied on when they fail.
 func Run(ctx context.Context, t module.Target, host, name string, c transport.Command) (transport.Result, error) {
@@ -27,8 +31,8 @@ func Run(ctx context.Context, t module.Target, host, name string, c transport.Co
 	})
 }
 
-// whileLocked runs a command again for as long as judge says that it has failed for a lock. A command whose end is not
-// known is never run again.
+// whileLocked runs a command again for as long as judge says that it has failed for a lock, or that its task did not
+// start. A command whose end is not known is never run again.
 func whileLocked(ctx context.Context, t module.Target, host, name string, c transport.Command, judge func(transport.Result) error) (transport.Result, error) {
 	var result transport.Result
 	err := retry(ctx, t, host+": "+name, func(waiting context.Context) (again bool, err error) {
@@ -41,7 +45,7 @@ func whileLocked(ctx context.Context, t module.Target, host, name string, c tran
 			return false, err
 		}
 		err = judge(result)
-		return err != nil && Locked(err.Error()), err
+		return err != nil && (Locked(err.Error()) || strings.Contains(err.Error(), noWorker)), err
 	})
 	return result, err
 }
