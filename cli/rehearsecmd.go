@@ -162,14 +162,6 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if err := a.announce(s, from, notes, len(faults)); err != nil {
 		return err
 	}
-	asked := map[int]string{}
-	for i, f := range faults {
-		id, err := made.AddFault(f)
-		if err != nil {
-			return controller.Fail(exitInvalid, err)
-		}
-		asked[id] = o.faults[i]
-	}
 	access, err := made.Access(filepath.Join(dir, "lab"))
 	if err != nil {
 		return err
@@ -180,6 +172,19 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 		lab: true, rehearsal: labsite.NewAccess(doc.Site, access, made.Dial), clock: clock,
 	}
 	o.run.Rehearsal, o.run.AutoApprove = true, true
+	if startsCluster(doc, o.run.Runbook) {
+		if err := a.stopLab(ctx, made, o.run, clock, signals); err != nil {
+			return err
+		}
+	}
+	asked := map[int]string{}
+	for i, f := range faults {
+		id, err := made.AddFault(f)
+		if err != nil {
+			return controller.Fail(exitInvalid, err)
+		}
+		asked[id] = o.faults[i]
+	}
 	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
 	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report))
 }

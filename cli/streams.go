@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"os/user"
 	"strings"
 	"syscall"
 	"time"
@@ -84,7 +85,7 @@ func SystemStreams(registries ...module.Registry) Streams {
 			}
 			return height
 		},
-		Environ: environ, Home: Streams{Environ: environ}.Env("HOME"), Root: "/", Now: time.Now,
+		Environ: environ, Home: homeOf(environ), Root: "/", Now: time.Now,
 		ReadSecret: func(prompt func() error) (string, error) { return readHidden(int(os.Stdin.Fd()), prompt) },
 		Raw: func() (func() error, error) {
 			fd := int(os.Stdin.Fd())
@@ -116,4 +117,15 @@ func (s Streams) utf8() bool {
 		}
 	}
 	return false
+}
+
+// homeOf is HOME, or else the account's home: a UPS daemon or a system service passes no environment.
+func homeOf(environ []string) string {
+	if home := (Streams{Environ: environ}).Env("HOME"); home != "" {
+		return home
+	}
+	if u, err := user.Current(); err == nil {
+		return u.HomeDir
+	}
+	return ""
 }

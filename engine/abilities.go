@@ -57,6 +57,7 @@ func (t *target) WallTime() time.Time {
 func (t *target) Situation() module.Situation {
 	s := module.Situation{
 		Beside: t.beside, Deferred: t.deferred, Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare, Step: t.key.step,
+		Urgent: t.e.cfg.Urgent, Elapsed: t.e.cfg.Clock.Now().Sub(t.e.cfg.Began),
 	}
 	if t.key.item != "" {
 		s.Step += "[" + t.key.item + "]"

@@ -262,7 +262,8 @@ func (r *run) steps(ctx context.Context, steps []Step, only []string) bool {
 func (r *run) step(ctx context.Context, s Step, only []string) bool {
 	switch s := s.(type) {
 	case *Task:
-		return r.task(ctx, r.b.byTask[s], only)
+		n := r.b.byTask[s]
+		return r.task(ctx, n, only) && (!n.spec.Wakes || r.relock())
 	case *Parallel:
 		goesOn := make([]bool, len(s.Steps))
 		work := pool.New().WithMaxGoroutines(max(len(s.Steps), 1))

@@ -49,6 +49,10 @@ type Config struct {
 	Tags, SkipTags []string
 	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.
 	BeginBy time.Time
+	// Began is when the command began, on Clock. Default: when the engine was made.
+	Began time.Time
+	// Urgent tells modules that the run is: see Runbook.Urgent.
+	Urgent bool
 	// FinishBegun says that no person has started this process. It finishes the hosts that an earlier process of the run was cut
 	// off at, whatever the time, and keeps to that process's failures, rejections and time limits.
 	FinishBegun bool
@@ -150,6 +154,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock.Now == nil {
 		c.Clock.Now = time.Now
+	}
+	if c.Began.IsZero() {
+		c.Began = c.Clock.Now()
 	}
 	if c.Clock.Sleep == nil {
 		c.Clock.Sleep = sleep

@@ -46,6 +46,22 @@ func (r *run) hold(ctx, work context.Context, patient bool) (release func(), err
 	return r.e.keep(ctx, lease, func(lost error) { r.stop(lost) }), nil
 }
 
+// relock takes the lease anew, on the hosts that answer now, and reports whether the run may go on.
+func (r *run) relock() bool {
+	if r.unlock == nil {
+		return true
+	}
+	retake := r.unlock()
+	if retake == nil {
+		return true
+	}
+	err := retake()
+	if err != nil {
+		r.stop(err)
+	}
+	return err == nil
+}
+
 // confirm refuses a change on a host when the lease cannot be proved to be held: somebody else may be at work.
 func (r *run) confirm(ctx context.Context, host string) error {
 	r.mu.Lock()
@@ -86,6 +102,9 @@ func (r *run) lock(ctx context.Context) (Lease, error) {
 	}
 	// Hosts that could not be reached are not worked on: a plan with such hosts is only performed without them.
 	hosts := slices.DeleteFunc(r.b.inventory(r.b.leased()), func(h inventory.Host) bool { return r.e.links.failed(h.Name) })
+	if len(hosts) == 0 && slices.ContainsFunc(r.b.nodes, func(n *node) bool { return n.spec.Wakes && n.left == "" }) {
+		return nil, nil // until relock
+	}
 	var ahead atomic.Pointer[func(string) ([]command, int)]
 	ahead.Store(new(func(host string) ([]command, int) { return r.upcoming(0, host, nil) }))
 	defer ahead.Store(nil)

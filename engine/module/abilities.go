@@ -1,6 +1,9 @@
 package module
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Companions is a Target that knows the whole of its task: for a module that works on each host alone and has to mind the others.
 type Companions interface {
@@ -78,7 +81,15 @@ type Situation struct {
 	// Approved are the task's changes in the approved plan, or while planning those of the saved plan that is to be applied.
 	// A module that is free to choose, such as the node of a new guest, keeps to them. They must not be modified.
 	Approved []Change
+	// Urgent says that the run has no lease and is about to be applied unread: see Urgency.
+	Urgent bool
+	// Elapsed is the time since the command began.
+	Elapsed time.Duration
 }
+
+// Urgency is implemented by the arguments of a task that may have to beat a power failure. A run that begins with an urgent
+// task takes no lease, and needs no approval if it has no other task.
+type Urgency interface{ Urgent() bool }
 
 // Situated is a Target that knows its Situation.
 type Situated interface{ Situation() Situation }

@@ -81,6 +81,8 @@ type Spec struct {
 	ItemsAtOnce bool
 	// InTurn says that the hosts of a PerHost task go one after another, and that none is begun after a failure.
 	InTurn bool
+	// Wakes says that hosts which did not answer may do so after its task. The lease is then taken anew, to cover them.
+	Wakes bool
 	// Purpose says whether the module's changes are drift.
 	Purpose Purpose
 }

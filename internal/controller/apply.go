@@ -11,12 +11,13 @@ import (
 
 // Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
 func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
+	began := c.Now()
 	s, err := c.prepare(ctx, r)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = closing(s, err) }()
-	if !r.AutoApprove && c.Prompter == nil {
+	if s.hurry(began); !s.req.AutoApprove && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
 	if r.Saved != nil {

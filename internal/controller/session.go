@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -37,6 +38,8 @@ type session struct {
 	source    string          // digest of the files; "" unless the plan is saved or recorded
 	recorded  bool            // the run is in the journal and ends with a summary
 	restarter *restarter      // nil until the engine is made
+	began     time.Time       // of the command; zero unless it is an apply
+	urgent    bool            // see hurry
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
 }
@@ -79,7 +82,10 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	}
 	s.recorded, s.run, s.source = true, run, source
 	s.mirror = s.mirrorTo(run)
-	sinks := []event.Sink{run, s.mirror}
+	sinks := []event.Sink{run}
+	if !s.urgent {
+		sinks = append(sinks, s.mirror)
+	}
 	if c.Detach != nil {
 		s.detacher = &detacher{s: s, detach: c.Detach, poll: cancelPoll}
 		sinks = append(sinks, s.detacher)
@@ -96,6 +102,9 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{})}
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
+	if cfg.Began, cfg.Urgent = s.began, s.urgent; s.urgent {
+		cfg.Locker, cfg.Dial = nil, s.dialInHaste
+	}
 	if cfg.Redial, _ = s.net.(engine.Redialer); cfg.Redial != nil && past != nil {
 		for host, address := range past.Addresses {
 			cfg.Redial.Reconnect(host, address)

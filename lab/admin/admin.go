@@ -31,8 +31,8 @@ func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	}})
 	onNode(pvetool.Route{Verb: "get", Path: "/tasks/{upid}/status", Do: taskStatus})
 	onNode(pvetool.Route{Verb: "get", Path: "/tasks/{upid}/log", Do: taskLog, Options: options{"start": number, "limit": number}})
-	node.Machine().Register("/usr/bin/pvenode", node.API().Tool(map[string]pvetool.Subcommand{
+	node.Machine().Register("/usr/bin/pvenode", withWake(node, node.API().Tool(map[string]pvetool.Subcommand{
 		"cert info": {Verb: "get", Path: "/nodes/localhost/certificates/info", Columns: strings.Fields("filename fingerprint subject issuer notbefore notafter san")},
 		"task list": {Verb: "get", Path: "/nodes/localhost/tasks", Columns: strings.Fields("upid type id user starttime endtime status")},
-	}))
+	})))
 }

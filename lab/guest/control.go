@@ -95,7 +95,7 @@ func shutdown(ctx context.Context, c *call) int {
 	if _, ok := c.o.Values["timeout"]; ok {
 		timeout = time.Duration(c.o.Int("timeout")) * time.Second
 	}
-	if !c.o.Is("skiplock") && c.managed(c.k, c.id) {
+	if c.managed(c.k, c.id) { // also with skiplock
 		return c.requestHA(ctx, "hashutdown", fmt.Sprintf("Requesting HA stop for %s %d", c.k.noun, c.id), "crm-command", "stop", c.sid(), strconv.Itoa(int(timeout.Seconds())))
 	}
 	if c.k == ct && !c.runs(c.id) {

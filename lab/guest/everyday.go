@@ -30,6 +30,7 @@ func (k *kind) everydayCommands() map[string]command {
 	if k == vm {
 		table["snapshot"].options["vmstate"], table["clone"].options["format"] = flag, text
 		table["agent"] = command{positional: []string{"vmid", "command"}, options: options{}, do: agentCommand}
+		table["monitor"] = command{positional: []string{"vmid"}, options: options{}, do: monitor}
 		table["guest cmd"], table["disk resize"] = table["agent"], table["resize"]
 	}
 	return table
@@ -88,6 +89,10 @@ func agentCommand(_ context.Context, c *call) int {
 	}
 	switch c.args[0] {
 	case "ping":
+	case "shutdown":
+		if i := c.instanceOf(c.id); i != nil {
+			c.pressButton(i)
+		}
 	case "get-host-name":
 		name := vm.nameOf(conf, c.id)
 		if m := c.w.inside(c.id); m != nil {

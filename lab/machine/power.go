@@ -161,10 +161,18 @@ func (m *Machine) Shutdown(reboot bool) {
 	}
 	m.power, m.rebooting = stopping, reboot
 	defer m.mu.Unlock()
+	boot := m.bootID
+	over := func() bool { // the power was cut and restored meanwhile
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return m.power == booting || m.bootID != boot
+	}
 	m.wg.Go(func() {
-		m.stopUnits(context.Background())
+		if m.stopUnits(context.Background(), over); over() {
+			return
+		}
 		m.unmountLocks()
-		if m.clock.Sleep(context.Background(), m.opt.ShutdownTime) != nil {
+		if m.clock.Sleep(context.Background(), m.opt.ShutdownTime) != nil || over() {
 			return
 		}
 		m.PowerOff()

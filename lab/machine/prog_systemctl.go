@@ -65,6 +65,10 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 			io.WriteString(p.Stderr, "Call to Reboot failed: Interactive authentication required.\n")
 			return 1
 		}
+		if verb == "poweroff" && opts.has("f") { // no unit is stopped
+			p.Machine.PowerOff()
+			return 0
+		}
 		p.Machine.Shutdown(verb == "reboot")
 		return 0
 	}

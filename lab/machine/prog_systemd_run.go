@@ -23,7 +23,7 @@ type transient struct {
 	stdin             *openFile
 	stdout, stderr    *openFile
 	delay             time.Duration
-	oneshot           bool
+	oneshot, outlasts bool
 	stopPost          string
 	tag               any
 }
@@ -215,6 +215,8 @@ func (t *transient) property(p *Proc, text string) error {
 		t.oneshot = value == "oneshot"
 	case "CollectMode":
 		t.collect = t.collect || value == "inactive-or-failed"
+	case "DefaultDependencies":
+		t.outlasts = value == "no"
 	case "ExecStopPost":
 		t.stopPost = value
 	case "Description":
@@ -259,6 +261,7 @@ func (m *Machine) startTransient(ctx context.Context, t *transient) (*unit, erro
 	}
 	u := &unit{job: make(jobLock, 1), UnitState: UnitState{
 		Unit: Unit{Name: t.name, Description: t.description, Oneshot: t.oneshot}, Active: "active", Sub: "running", Load: "loaded", Result: "success", Since: m.opt.Wall().Add(m.Skew()), Transient: true,
+		outlasts: t.outlasts,
 	}, done: make(chan struct{}), collect: t.collect}
 	if t.delay > 0 {
 		u.Active, u.Sub = "inactive", "dead"

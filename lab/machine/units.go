@@ -13,6 +13,7 @@ import (
 // UnitState is what systemctl shows of a unit.
 type UnitState struct {
 	Unit
+	outlasts    bool   // a shutdown does not stop it: DefaultDependencies=no
 	Active, Sub string // "active" "running"
 	Load        string // "loaded", "not-found", "masked"
 	Result      string // "success", "exit-code", "signal", "timeout"
@@ -411,11 +412,13 @@ func (u *units) lostSince(losses int) bool {
 }
 
 // stopUnits stops all active units in reverse order of boot.
-func (m *Machine) stopUnits(ctx context.Context) {
+func (m *Machine) stopUnits(ctx context.Context, over func() bool) {
 	list := m.Units()
 	slices.Reverse(list)
 	for _, u := range list {
-		_ = m.StopUnit(ctx, u.Name) // a shutdown goes on over units that refuse
+		if !u.outlasts && !over() {
+			_ = m.StopUnit(ctx, u.Name) // a shutdown goes on over units that refuse
+		}
 	}
 }
 

@@ -63,6 +63,7 @@ type site struct {
 	lab       *lab.Lab
 	dir, home string
 	inventory string
+	modules   module.Registry
 	env       []string         // NAME=SECRET
 	cutAfter  int              // see cutOff
 	cutBy     func() int       // what cutAfter counts instead of requests
@@ -79,7 +80,13 @@ func newSite(t testing.TB, speed float64, more ...lab.HostSpec) *site {
 
 func newSiteOf(t testing.TB, speed float64, nodes int, more ...lab.HostSpec) *site {
 	t.Helper()
-	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
+	return newSiteWith(t, speed, nodes, func(*lab.Spec, *lab.Formed) {}, more...)
+}
+
+// newSiteWith lets a test change the machines and what is on them.
+func newSiteWith(t testing.TB, speed float64, nodes int, adjust func(*lab.Spec, *lab.Formed), more ...lab.HostSpec) *site {
+	t.Helper()
+	s := &site{t: t, dir: t.TempDir(), home: t.TempDir(), modules: builtIn}
 	spec := lab.Spec{Seed: 1, Common: &common, Speed: speed}
 	var nodelist string
 	for i := 1; i <= nodes; i++ {
@@ -87,11 +94,13 @@ func newSiteOf(t testing.TB, speed float64, nodes int, more ...lab.HostSpec) *si
 		nodelist += fmt.Sprintf(corosyncNode, i, spec.Hosts[i-1].Address)
 	}
 	spec.Hosts = append(spec.Hosts, more...)
+	guests := map[string][]guest.Spec{"pve1": {{ID: 100, MemoryMiB: 512}, {ID: 101, MemoryMiB: 512}}}
+	formed := lab.Formed{Corosync: fmt.Sprintf(corosync, nodelist), Guests: guests}
+	adjust(&spec, &formed)
 	var err error
 	s.lab, err = lab.New(spec)
 	require.NoError(t, err)
-	guests := map[string][]guest.Spec{"pve1": {{ID: 100, MemoryMiB: 512}, {ID: 101, MemoryMiB: 512}}}
-	require.NoError(t, s.lab.Form(t.Context(), lab.Formed{Corosync: fmt.Sprintf(corosync, nodelist), Guests: guests}))
+	require.NoError(t, s.lab.Form(t.Context(), formed))
 	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
 	s.inventory = fmt.Sprintf("cluster \"lab\" {\n  ssh {\n    user = \"root\"\n    identity_file = %q\n  }\n", s.key())
 	var known []byte
@@ -140,7 +149,7 @@ func (s *site) run(args ...string) (int, string) {
 // streams run what a command spawns when it waits for that.
 func (s *site) streams(out *output) cli.Streams {
 	return cli.Streams{
-		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
+		Modules: s.modules, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, _ secret.String, title, body string) error {

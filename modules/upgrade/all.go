@@ -1,5 +1,5 @@
 // Package upgrade has the modules of a rolling upgrade: fetch and install packages, clear a node, restart it, prove it well and
-// give it back. Each is usable alone.
+// give it back. Those that stop and start a whole cluster share their parts. Each is usable alone.
 package upgrade
 
 import (
@@ -13,5 +13,8 @@ func All() []module.Module { return AllOn(os.ReadFile) }
 
 // AllOn is All for a pxrun whose own machine has the files that read gives.
 func AllOn(read func(name string) ([]byte, error)) []module.Module {
-	return []module.Module{drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(), upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read))}
+	return []module.Module{
+		drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(), upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read)),
+		powerOff(ownBootID(read), ownMachine(read)), powerOn(), powerRestore(),
+	}
 }

@@ -23,8 +23,7 @@ func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Ro
 	}
 	ids := strings.Fields(strings.ToLower(d.ownMachine()))
 	for _, g := range w.Site.Guests {
-		isOwn := slices.Contains(ids, g.UUID) || slices.ContainsFunc(g.MACs, func(mac string) bool { return slices.Contains(ids, mac) })
-		if running, _ := w.Site.Runs(g); isOwn && (own.Guest == 0 || running) { // a copy may have the same identity
+		if running, _ := w.Site.Runs(g); isOwn(g, ids) && (own.Guest == 0 || running) { // a copy may have the same identity
 			if own.Guest, own.Container = g.ID, g.Kind == guest.CT; own.Container {
 				own.Node = g.Node
 			}
@@ -41,6 +40,11 @@ func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Ro
 		}
 	}
 	return own
+}
+
+// isOwn reports whether a guest has one of the identities that ownMachine lists.
+func isOwn(g guest.Guest, ids []string) bool {
+	return slices.Contains(ids, g.UUID) || slices.ContainsFunc(g.MACs, func(mac string) bool { return slices.Contains(ids, mac) })
 }
 
 // announceOwn adds to a course what it does to the machine that pxrun runs on.

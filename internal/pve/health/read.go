@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -46,6 +47,7 @@ var nodeReads = []frame.Read{
 	read("h_ceph_installed", "sh -c "+shellescape.Quote(ceph.IfDaemons+`dpkg-query -W -f '${Version}' ceph-base`)),
 	read("h_jobs", detach.ListCommand("")),
 	read("h_service", `sh -c 'if [ -e "$1" ]; then cat "$1"; fi' sh `+OutOfService),
+	read("h_stop", "cat "+power.File),
 }
 
 // sharedReads are what every quorate node has alike. They are asked of two nodes, so that one may be away.

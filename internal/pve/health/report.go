@@ -147,6 +147,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 			r.node(n, work)
 		}
 	}
+	r.stopped(s.Nodes)
 	if s.shared >= 0 {
 		source := s.Nodes[s.shared]
 		r.stale(source)

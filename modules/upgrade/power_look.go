@@ -1,0 +1,255 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/sourcegraph/conc"
+)
+
+// powerNode is what a node says of itself without /etc/pve.
+type powerNode struct {
+	boot    string
+	running []string // "vm:100"
+	// monitor and ceph say what it has of Ceph; ha that an HA service has not ended, haOff that one is not active.
+	monitor, ceph, ha, haOff, ordered bool
+	record                            string
+}
+
+const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
+running_guests || exit 1
+for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
+[ ! -L /etc/ceph/ceph.conf ] || echo ceph
+[ ! -d ` + power.Orders + ` ] || echo ordered
+systemctl is-active pve-ha-lrm pve-ha-crm
+echo record
+[ ! -e ` + power.File + ` ] || cat ` + power.File
+
+func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode, error) {
+	var n powerNode
+	out, err := outputOf(ctx, t, node, "read guests and "+power.File, transport.Command{Script: powerNodeScript, Timeout: time.Minute})
+	if err != nil {
+		return n, err
+	}
+	head, record, _ := strings.Cut(out, "\nrecord\n")
+	lines := strings.Split(head, "\n")
+	has := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(lines, w) })
+	}
+	n = powerNode{
+		boot: strings.TrimPrefix(lines[0], "boot "), record: record, monitor: has("monitor"), ceph: has("ceph"), ordered: has("ordered"),
+		ha: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
+	}
+	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
+	return n, nil
+}
+
+func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return "", err
+	}
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return "", fmt.Errorf("%s: %s: %w", host, what, err)
+	}
+	if r.Exit != 0 {
+		return "", fmt.Errorf("%s: %s: %s", host, what, lastLine(r))
+	}
+	return string(r.Stdout), nil
+}
+
+// onEach works on all nodes at once, for a limited time.
+func onEach(ctx context.Context, nodes []string, within time.Duration, do func(ctx context.Context, node string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	errs := make([]error, len(nodes))
+	var all conc.WaitGroup
+	for i, node := range nodes {
+		all.Go(func() { errs[i] = do(ctx, node) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// runOnEach runs one command on all nodes at once.
+func runOnEach(ctx context.Context, t module.Target, nodes []string, what string, c transport.Command) error {
+	return onEach(ctx, nodes, c.Timeout+time.Minute, func(ctx context.Context, node string) error { return runOn(ctx, t, node, what, c) })
+}
+
+// powerView is as much of a cluster as could be read.
+type powerView struct {
+	nodes    map[string]powerNode // those that answer
+	up, away []string
+	why      error // of those that are away
+	record   power.Record
+	// site is that of a quorate node if there is one. It is empty if no node can read /etc/pve.
+	site *guest.Site
+}
+
+// lookAtNodes asks nodes, each for a limited time.
+func lookAtNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+	v := &powerView{nodes: map[string]powerNode{}, record: power.Record{}, site: &guest.Site{}}
+	var mu sync.Mutex
+	v.why = onEach(ctx, nodes, within, func(ctx context.Context, node string) error {
+		n, err := readPowerNode(ctx, t, node)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			v.nodes[node] = n
+			v.record.Add(n.record)
+		}
+		return err
+	})
+	for _, node := range nodes {
+		if _, answers := v.nodes[node]; answers {
+			v.up = append(v.up, node)
+		} else {
+			v.away = append(v.away, node)
+		}
+	}
+	return v
+}
+
+// lookAtCluster is lookAtNodes with the guests' configuration.
+func lookAtCluster(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+	v := lookAtNodes(ctx, t, nodes, within)
+	ctx, cancel := context.WithTimeout(ctx, 2*within)
+	defer cancel()
+	var mu sync.Mutex
+	_, _ = members.Ask(ctx, v.up, func(ctx context.Context, node string) (*guest.Site, error) { // an empty site tells of a failure
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		s, err := guest.Read(ctx, node, conn)
+		if err != nil {
+			return nil, err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if !v.quorate() && s.Members != nil {
+			v.site = s
+		}
+		if !v.quorate() {
+			return nil, errNoQuorum
+		}
+		return s, nil
+	})
+	return v
+}
+
+var errNoQuorum = errors.New("no node has quorum and can read /etc/pve")
+
+func (v *powerView) quorate() bool {
+	return v.site.Members != nil && (v.site.Quorate || v.site.Members.Cluster == nil)
+}
+
+// runs reports whether a guest runs: anywhere on the nodes that answer, or else as the cluster has heard.
+func (v *powerView) runs(g guest.Guest) bool {
+	if _, answers := v.nodes[g.Node]; !answers && v.site.Online(g.Node) {
+		if running, _ := v.site.Runs(g); running {
+			return true
+		}
+	}
+	return len(v.where(func(n powerNode) bool { return slices.Contains(n.running, g.SID()) })) > 0
+}
+
+func (v *powerView) where(is func(powerNode) bool) []string {
+	return slices.DeleteFunc(slices.Clone(v.up), func(node string) bool { return !is(v.nodes[node]) })
+}
+
+func (v *powerView) guests(is func(guest.Guest) bool) []guest.Guest {
+	return slices.DeleteFunc(slices.Clone(v.site.Guests), func(g guest.Guest) bool { return !is(g) })
+}
+
+// cephNodes are the nodes through which Ceph can be asked.
+func (v *powerView) cephNodes() []string {
+	if monitors := v.where(func(n powerNode) bool { return n.monitor }); len(monitors) > 0 {
+		return monitors
+	}
+	return v.where(func(n powerNode) bool { return n.ceph })
+}
+
+// askCeph returns Ceph's status and flags; nil if the cluster has no Ceph.
+func (v *powerView) askCeph(ctx context.Context, t module.Target) (*ceph.Cluster, error) {
+	if len(v.cephNodes()) == 0 {
+		return nil, nil
+	}
+	return members.Ask(ctx, v.cephNodes(), func(ctx context.Context, node string) (*ceph.Cluster, error) {
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		c, err := ceph.ReadCluster(ctx, node, conn)
+		switch {
+		case err != nil, c.Answers:
+			return c, err
+		case c.Conf == nil && len(c.Unread) == 0:
+			return nil, nil
+		}
+		return nil, errors.New("no answer from Ceph: " + c.Silence)
+	})
+}
+
+func nooutCommand(verb string) transport.Command {
+	return transport.Command{Script: ceph.Concurrent + " osd " + verb + " noout", Mutates: true, Timeout: time.Minute}
+}
+
+// wholeCluster returns the nodes of the runbook's cluster, none of which may be left out.
+func wholeCluster(t module.Target, gate string) ([]string, error) {
+	if t.Cluster() == nil {
+		return nil, errNoCluster
+	}
+	if out := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), t.Selected); len(out) > 0 {
+		return nil, members.LeftOut(gate, out)
+	}
+	return t.Cluster().Nodes, nil
+}
+
+// powerStep is a change that checks its own outcome.
+func powerStep(host, id, summary string, apply func(context.Context, module.Target) error) module.Change {
+	return module.Change{ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply}
+}
+
+// guestList names guests for a plan.
+func guestList(guests []guest.Guest) string {
+	names := make([]string, len(guests))
+	for i, g := range guests {
+		names[i] = g.String()
+	}
+	return strings.Join(names, ", ")
+}
+
+// byNode works on guests: on all nodes at once, and on each node in order.
+func byNode(ctx context.Context, guests []guest.Guest, do func(context.Context, guest.Guest) error) error {
+	var nodes []string
+	for _, g := range guests {
+		nodes = union(nodes, []string{g.Node})
+	}
+	return onEach(ctx, nodes, 24*time.Hour, func(ctx context.Context, node string) (err error) {
+		for _, g := range guests {
+			if g.Node == node && ctx.Err() == nil {
+				err = errors.Join(err, do(ctx, g))
+			}
+		}
+		return errors.Join(err, ctx.Err())
+	})
+}
+
+func setHAState(ctx context.Context, t module.Target, via, sid, state string) error {
+	c := transport.Command{Argv: []string{"ha-manager", "set", sid, "--state", state}, Timeout: time.Minute}
+	_, err := members.Run(ctx, t, via, "set "+sid+" to "+state, c)
+	return err
+}

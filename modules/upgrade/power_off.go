@@ -1,0 +1,317 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+//go:embed power_off.md
+var powerOffDoc string
+
+type powerOffArgs struct {
+	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"For a UPS: the nodes are off this long after the command began, whatever the gates say. 0s is a planned stop."`
+	Last      []int         `hcl:"last,optional" doc:"Guests that run until the run has ended, such as a router. The guest that pxrun runs in is one of them."`
+	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long the guests of one startup order may take in a planned stop. A longer down delay extends it."`
+	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
+	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests ceph" doc:"Gates that only warn. A deadline implies all."`
+}
+
+// Validate refuses a deadline that leaves no time for anything.
+func (a *powerOffArgs) Validate() error {
+	if a.Deadline != 0 && a.Deadline < time.Minute {
+		return schema.At("deadline", errors.New("a deadline must be at least 1m"))
+	}
+	return nil
+}
+
+// Urgent implements module.Urgency.
+func (a *powerOffArgs) Urgent() bool { return a.Deadline > 0 }
+
+func powerOff(ownBootID, ownMachine func() string) module.Module {
+	return module.Define(module.Spec{
+		Name: "power_off", Summary: "Record what runs in a cluster, shut down its guests in order, and power off its nodes", Doc: powerOffDoc,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure,
+	}, module.Funcs[powerOffArgs, struct{}]{
+		Plan: func(ctx context.Context, t module.Target, args powerOffArgs) ([]module.Change, error) {
+			nodes, err := wholeCluster(t, stopGate)
+			if err != nil {
+				return nil, err
+			}
+			s := &stopping{args: args, all: nodes, ownBoot: ownBootID(), ownIDs: strings.Fields(strings.ToLower(ownMachine()))}
+			if args.Urgent() {
+				return s.planUrgent(ctx, t)
+			}
+			return s.plan(ctx, t)
+		},
+	})
+}
+
+const stopGate = "stop the cluster"
+
+// stopping is one stop of a cluster.
+type stopping struct {
+	args    powerOffArgs
+	all     []string
+	ownBoot string
+	ownIDs  []string
+
+	*powerView
+	power.Stop
+}
+
+// look reads the cluster and lays out the stop.
+func (s *stopping) look(ctx context.Context, t module.Target, within time.Duration) {
+	s.powerView = lookAtCluster(ctx, t, s.all, within)
+	last := func(g guest.Guest) bool { return slices.Contains(s.args.Last, g.ID) || isOwn(g, s.ownIDs) }
+	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: s.site.HA.Armed() != ""}
+	s.Last = s.guests(func(g guest.Guest) bool { return s.runs(g) && last(g) })
+	s.Stages = power.Stages(s.guests(func(g guest.Guest) bool { return s.runs(g) && !last(g) }))
+	if slices.Reverse(s.Stages); len(s.Stages) == 0 {
+		s.Stages = [][]guest.Guest{nil}
+	}
+	waves := make([][]string, 3)
+	for _, node := range s.all {
+		wave := 0
+		if n := s.nodes[node]; n.boot != "" && n.boot == s.ownBoot {
+			wave = 2
+		} else if n.monitor {
+			wave = 1
+		}
+		waves[wave] = append(waves[wave], node)
+	}
+	s.Waves = slices.DeleteFunc(waves, func(nodes []string) bool { return len(nodes) == 0 })
+}
+
+// held reports whether a guest must not start before cluster_start.
+func (s *stopping) held(g guest.Guest) bool {
+	switch {
+	case !s.runs(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
+		return true
+	case s.args.Autostart, s.args.Urgent():
+		return false
+	}
+	return !slices.ContainsFunc(s.Last, func(l guest.Guest) bool { return l.ID == g.ID })
+}
+
+// holds are the guests whose onboot is turned off, and those that HA is told to leave stopped.
+func (s *stopping) holds() (onboots, resources []guest.Guest) {
+	return s.guests(func(g guest.Guest) bool { return g.Autostarts() && s.held(g) && slices.Contains(s.up, g.Node) }),
+		s.guests(func(g guest.Guest) bool { return g.Managed.State == "started" && s.held(g) })
+}
+
+// entries are what the record must hold before anything changes, with all that it held.
+func (s *stopping) entries() power.Record {
+	r := power.Record{}
+	r.Add(s.record.String())
+	add := func(kind, name string) { r[power.Entry{Stop: s.ID, Kind: kind, Name: name}] = false }
+	for _, node := range s.up {
+		if add(power.Stopped, node); s.HA && s.nodes[node].ha {
+			add(power.HAOff, node)
+		}
+		for _, sid := range s.nodes[node].running {
+			add(power.Ran, sid)
+		}
+	}
+	for _, g := range s.guests(s.runs) {
+		add(power.Ran, g.SID())
+	}
+	onboots, resources := s.holds()
+	for _, g := range onboots {
+		add(power.Onboot, g.SID())
+	}
+	for _, g := range resources {
+		add(power.HAState, g.SID())
+	}
+	return r
+}
+
+// closed are the gates that are closed, by name.
+func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all module.Refusals) {
+	add := func(name, saw, want, look string) {
+		names = append(names, name)
+		all.Add(&module.Refusal{Gate: stopGate, Saw: saw, Want: want, Look: look, Override: fmt.Sprintf("ignore = [%q]", name)})
+	}
+	if len(s.away) > 0 {
+		add("nodes", fmt.Sprintf("no answer from %s: %v", strings.Join(s.away, ", "), s.why), "all nodes answer", "pxrun status")
+	}
+	if others := slices.DeleteFunc(s.site.Names(), func(n string) bool { return slices.Contains(s.all, n) }); len(others) > 0 {
+		add("nodes", "the site does not declare "+strings.Join(others, ", "), "all members are in the site", "pvecm nodes")
+	}
+	if !s.quorate() {
+		add("quorum", errNoQuorum.Error(), "quorum", "pvecm status")
+	}
+	if why := s.site.Missing("configs"); why != "" {
+		add("guests", why, "all guests can be read", "pxrun status")
+	}
+	for _, g := range s.guests(s.runs) {
+		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
+			add("guests", fmt.Sprintf("%s is busy: %s", g, why), "no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
+		}
+	}
+	if silence != nil {
+		add("ceph", silence.Error(), "a healthy Ceph", "ceph -s")
+	} else if c != nil {
+		complaints := slices.DeleteFunc(append(c.Status.Complaints(), c.Status.Clean()), func(check string) bool {
+			name, _, _ := strings.Cut(check, ":")
+			return check == "" || gates.Harmless(name, false, nil)
+		})
+		if len(complaints) > 0 {
+			add("ceph", "Ceph: "+strings.Join(complaints, "; "), "a healthy Ceph", "ceph health detail")
+		}
+	}
+	return names, all
+}
+
+func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if s.look(ctx, t, 30*time.Second); len(s.up) == 0 {
+		return nil, s.why
+	}
+	c, silence := s.askCeph(ctx, t)
+	var refusals module.Refusals
+	names, closed := s.closed(c, silence)
+	for i, r := range closed {
+		if slices.Contains(s.args.Ignore, names[i]) {
+			t.Warn(s.up[0], "ignored: "+r.Saw)
+		} else {
+			refusals = append(refusals, r)
+		}
+	}
+	if len(refusals) > 0 {
+		return nil, refusals
+	}
+	return s.steps(c), nil
+}
+
+func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
+	add := func(id, summary string, apply func(context.Context, module.Target) error) {
+		out = append(out, powerStep(s.up[0], id, summary, apply))
+	}
+	add("record", "record on all nodes which guests run", func(ctx context.Context, t module.Target) error {
+		return runOnEach(ctx, t, s.up, "write the record", power.Append(s.entries()))
+	})
+	if s.HA {
+		add("ha", "stop the HA services, so that no guest moves and no node is fenced", func(ctx context.Context, t module.Target) error {
+			return runOnEach(ctx, t, s.up, "stop the HA services", s.StopHA())
+		})
+	}
+	for i, stage := range s.Stages {
+		if len(stage) > 0 {
+			add(stageName(stage), "shut down "+guestList(stage), func(ctx context.Context, t module.Target) error { return s.shutDown(ctx, t, i) })
+			out[len(out)-1].Impact = stopsOf(stage)
+		}
+	}
+	if onboots, resources := s.holds(); len(onboots)+len(resources) > 0 && s.quorate() {
+		add("hold", "keep onboot and HA from starting "+guestList(slices.Concat(onboots, resources))+" before cluster_start", s.hold)
+	}
+	if c != nil && !slices.Contains(c.Map.Flags, "noout") {
+		add("noout", "set Ceph's noout", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, c.From) })
+	}
+	add("off", s.ending(), func(ctx context.Context, t module.Target) error {
+		err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
+			return runOn(ctx, t, node, "order the power-off", s.Order(node, 0))
+		})
+		if err == nil {
+			s.farewell(t)
+		}
+		return err
+	})
+	out[len(out)-1].Risk, out[len(out)-1].Impact = module.RiskDisruptive, stopsOf(s.Last)
+	out[len(out)-1].Impact.Outages = []string{allNodes}
+	return out
+}
+
+const allNodes = "all nodes, until they are switched on"
+
+func stopsOf(guests []guest.Guest) (impact module.Impact) {
+	for _, g := range guests {
+		impact.Stops = append(impact.Stops, module.Stop{Guest: g.String()})
+	}
+	return impact
+}
+
+// stageName names a stage after its first guest's order.
+func stageName(guests []guest.Guest) string { return stage("guests", guests[0]) }
+
+func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) error {
+	within := s.args.Within
+	for _, g := range s.Stages[stage] {
+		within = max(within, g.Startup.Down)
+	}
+	if err := runOnEach(ctx, t, s.up, "shut down guests", s.Down(stage, within, s.args.Force)); err != nil {
+		return fmt.Errorf("%w\nNo node is powered off. To stop such guests hard: pxrun apply cluster_stop --arg force=true\n"+
+			"To start the others again: pxrun apply cluster_start", err)
+	}
+	if s.args.Force {
+		s.tellHard(t, lookAtNodes(ctx, t, s.up, time.Minute).record, s.Stages[stage])
+	}
+	return nil
+}
+
+func (s *stopping) tellHard(t module.Target, r power.Record, guests []guest.Guest) {
+	for _, g := range guests {
+		if _, hard := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; hard {
+			t.Warn(g.Node, g.String()+" did not shut down in time, and was stopped hard")
+		}
+	}
+}
+
+func (s *stopping) hold(ctx context.Context, t module.Target) error {
+	if !s.quorate() { // /etc/pve is read-only: the start deals with what the boot does
+		return nil
+	}
+	onboots, resources := s.holds()
+	err := byNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error {
+		return runOn(ctx, t, g.Node, "turn off onboot of "+g.String(), transport.Command{
+			Argv: append([]string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, skipLock(g)...), Mutates: true, Timeout: time.Minute,
+		})
+	})
+	for _, g := range resources {
+		err = errors.Join(err, setHAState(ctx, t, s.site.From, g.SID(), "stopped"))
+	}
+	return err
+}
+
+func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) error {
+	entry := power.Record{{Stop: s.ID, Kind: power.Flag, Name: "noout"}: false}
+	if err := runOn(ctx, t, via, "write the record", power.Append(entry)); err != nil {
+		return err
+	}
+	_ = onEach(ctx, s.up, urgentPatience, func(ctx context.Context, node string) error { // copies, in case that node stays off
+		return runOn(ctx, t, node, "write the record", power.Append(entry))
+	})
+	return runOn(ctx, t, via, "set noout", nooutCommand("set"))
+}
+
+// ending says what happens after the run.
+func (s *stopping) ending() string {
+	var waves []string
+	for i, nodes := range s.Waves {
+		waves = append(waves, fmt.Sprintf("%s after %s", strings.Join(nodes, ", "), humanize.Duration(s.Delay(i))))
+	}
+	if len(s.Last) > 0 {
+		return "end the run, shut down " + guestList(s.Last) + " and power off " + strings.Join(waves, "; ")
+	}
+	return "end the run and power off " + strings.Join(waves, "; ")
+}
+
+func (s *stopping) farewell(t module.Target) {
+	module.Tell(t, s.all[0], fmt.Sprintf("the nodes power off within %s. To start the cluster: pxrun apply cluster_start",
+		humanize.Duration(s.Delay(len(s.Waves)-1))))
+}

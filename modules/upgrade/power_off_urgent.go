@@ -1,0 +1,177 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/sourcegraph/conc"
+)
+
+// urgentPatience is how long a node may take to answer under a deadline.
+const urgentPatience = 5 * time.Second
+
+// planUrgent is one change that covers whatever is found when it is made: no plan may be stale under a deadline.
+func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
+	c := powerStep(s.all[0], "deadline", fmt.Sprintf("shut down all guests and power off %s within %s, whatever the gates and other runs say",
+		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline)), s.hurry)
+	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
+	if situation := module.SituationOf(t); !module.Performing(t) && !situation.Urgent { // somebody reads this plan
+		s.look(ctx, t, urgentPatience)
+		s.Within = s.args.Deadline
+		var course []string
+		for i, stage := range s.Stages {
+			course = append(course, fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage)))
+		}
+		c.Varies, c.After = true, map[string]any{"guests": course, "then": s.ending()}
+	}
+	return []module.Change{c}, nil
+}
+
+// hurrying is a stop under a deadline. The nodes have their orders, and the controller only spares them needless waits.
+type hurrying struct {
+	*stopping
+	t     module.Target
+	began time.Duration // since the command began
+
+	mu      sync.Mutex
+	ordered []string
+}
+
+func (h *hurrying) spent() time.Duration { return module.SituationOf(h.t).Elapsed - h.began }
+
+func (h *hurrying) withOrders() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.ordered)
+}
+
+func (s *stopping) hurry(ctx context.Context, t module.Target) error {
+	s.look(ctx, t, urgentPatience)
+	h := &hurrying{stopping: s, t: t, began: module.SituationOf(t).Elapsed}
+	s.Within = max(s.args.Deadline-h.began, 2*urgentPatience)
+	_, closed := s.closed(nil, nil)
+	for _, r := range closed {
+		t.Warn(s.all[0], "going on, although "+r.Saw)
+	}
+
+	beside, cancel := context.WithCancel(ctx)
+	var retries, chores conc.WaitGroup
+	defer retries.Wait()
+	defer chores.Wait()
+	defer cancel()
+	_ = onEach(ctx, s.up, 3*urgentPatience, h.order) // it is tried again
+	for _, node := range s.all {
+		retries.Go(func() {
+			for !slices.Contains(h.withOrders(), node) && t.Sleep(beside, time.Second) == nil {
+				_ = onEach(beside, []string{node}, 3*urgentPatience, h.order) // told below
+			}
+		})
+	}
+	done := make(chan struct{})
+	chores.Go(func() { defer close(done); h.chores(beside) })
+	for i := range s.Stages {
+		if err := h.follow(ctx, i, done); err != nil {
+			return fmt.Errorf("%w\nThe nodes go on by themselves. To keep them on: pxrun apply cluster_start", err)
+		}
+	}
+	ordered := h.withOrders()
+	if len(ordered) == 0 {
+		return errors.Join(errors.New("no node has taken its order to power off"), s.why)
+	}
+	for _, node := range s.all {
+		if !slices.Contains(ordered, node) {
+			t.Warn(node, "it has no order to power off. If it runs, it stays on")
+		}
+	}
+	s.farewell(t)
+	return nil
+}
+
+// order gives a node the record and its order.
+func (h *hurrying) order(ctx context.Context, node string) error {
+	if _, err := h.t.Conn(ctx, node); err != nil {
+		return err
+	}
+	if err := onEach(ctx, []string{node}, urgentPatience, func(ctx context.Context, node string) error {
+		return runOn(ctx, h.t, node, "write the record", power.Append(h.entries()))
+	}); err != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
+		h.t.Warn(node, "going on, although "+err.Error())
+	}
+	if err := runOn(ctx, h.t, node, "order the power-off", h.Order(node, h.spent())); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ordered = append(h.ordered, node)
+	return nil
+}
+
+// chores are what the next boot profits from, and no node waits for.
+func (h *hurrying) chores(ctx context.Context) {
+	var holding conc.WaitGroup
+	defer holding.Wait()
+	holding.Go(func() {
+		if err := h.hold(ctx, h.t); err != nil {
+			h.t.Warn(h.all[0], "going on, although "+err.Error())
+		}
+	})
+	c, silence := h.askCeph(ctx, h.t)
+	if c != nil && silence == nil && !slices.Contains(c.Map.Flags, "noout") {
+		silence = h.setNoout(ctx, h.t, c.From)
+	}
+	names, closed := h.closed(c, silence)
+	if i := slices.Index(names, "ceph"); i >= 0 {
+		h.t.Warn(h.all[0], "going on, although "+closed[i].Saw)
+	}
+}
+
+// follow waits until a stage is down or has had its time, and tells the nodes. The last one also waits for HA and the chores.
+func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}) error {
+	last, kept, seen := stage == len(h.Stages)-1, h.Kept(stage), power.Record{}
+	check := func(ctx context.Context) error {
+		if len(h.withOrders()) == 0 {
+			return errors.New("no node has its order")
+		}
+		v := lookAtNodes(ctx, h.t, union(h.up, h.withOrders()), urgentPatience)
+		seen.Add(v.record.String())
+		busy := v.where(func(n powerNode) bool {
+			return last && h.HA && n.ha || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
+		})
+		if busy = union(busy, v.away); len(busy) > 0 {
+			return errors.New("waiting for " + strings.Join(busy, ", "))
+		}
+		select {
+		case <-chores:
+		default:
+			if last {
+				return errors.New("waiting for Ceph's noout or for onboot")
+			}
+		}
+		return nil
+	}
+	const hardStop = 3 * time.Second
+	err := h.t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("guests are down (stage %d of %d)", stage+1, len(h.Stages)), Check: check, Every: time.Second,
+		Timeout: max(h.End(stage)+hardStop-h.spent(), time.Second),
+	})
+	h.tellHard(h.t, seen, h.Stages[stage])
+	if err != nil {
+		if stop := module.GoOn(ctx, h.t, h.all[0]); stop != nil {
+			return stop
+		}
+		h.t.Warn(h.all[0], "going on, although "+err.Error())
+		return nil // the nodes know the time
+	}
+	_ = onEach(ctx, h.withOrders(), urgentPatience, func(ctx context.Context, node string) error { // or the node waits for its time
+		return runOn(ctx, h.t, node, "signal the next stage", h.Signal(stage))
+	})
+	return nil
+}

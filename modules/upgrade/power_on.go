@@ -1,0 +1,104 @@
+package upgrade
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+//go:embed power_on.md
+var powerOnDoc string
+
+type powerOnArgs struct {
+	Within time.Duration `hcl:"within,optional" default:"15m" min:"10s" doc:"How long to wait for all nodes. After that, quorum is enough."`
+	Dead   []string      `hcl:"dead,optional" doc:"Nodes that stay off, and are not waited for."`
+}
+
+const (
+	startGate     = "start the cluster"
+	startPatience = 15 * time.Second
+)
+
+func powerOn() module.Module {
+	return module.Define(module.Spec{
+		Name: "power_on", Summary: "Wake the nodes of a stopped cluster, and wait for them and for quorum", Doc: powerOnDoc,
+		Scope: module.PerCluster, Purpose: module.Procedure, Wakes: true,
+	}, module.Funcs[powerOnArgs, struct{}]{Plan: planPowerOn})
+}
+
+// living are the nodes of the cluster but the dead ones.
+func living(t module.Target, dead []string) ([]string, error) {
+	nodes, err := wholeCluster(t, startGate)
+	for _, node := range dead {
+		if err == nil && !slices.Contains(nodes, node) {
+			err = fmt.Errorf("dead: %q is not a node of the cluster. It has %s", node, strings.Join(nodes, ", "))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(dead, node) }), err
+}
+
+func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]module.Change, error) {
+	nodes, err := living(t, args.Dead)
+	if err != nil {
+		return nil, err
+	}
+	v := lookAtCluster(ctx, t, nodes, startPatience)
+	ordered := v.where(func(n powerNode) bool { return n.ordered })
+	if len(ordered) == 0 && v.quorate() && (len(v.away) == 0 || v.record.Since() == "") {
+		return nil, nil
+	}
+	summary := "wait for all nodes and for quorum"
+	if len(v.away) > 0 {
+		summary = fmt.Sprintf("wake %s or wait until somebody switches them on; wait for quorum", strings.Join(v.away, ", "))
+	}
+	if len(ordered) > 0 {
+		summary = fmt.Sprintf("withdraw the order to power off from %s; %s", strings.Join(ordered, ", "), summary)
+	}
+	return []module.Change{powerStep(slices.Concat(v.up, t.Cluster().Nodes)[0], "on", summary, func(ctx context.Context, t module.Target) error {
+		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.Orders}, Mutates: true, Timeout: time.Minute}
+		if err := runOnEach(ctx, t, ordered, "withdraw the order to power off", withdraw); err != nil {
+			return err
+		}
+		return awaitNodes(ctx, t, nodes, args.Within)
+	})}, nil
+}
+
+// wakeScript wakes those of the nodes that have a MAC address in their options.
+const wakeScript = `for n in "$@"; do
+	if grep -qs '^wakeonlan:' "/etc/pve/nodes/$n/config"; then pvenode wakeonlan "$n" || failed=1; fi
+done
+[ -z "$failed" ]`
+
+func awaitNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) error {
+	warned := false
+	err := t.WaitFor(ctx, module.Condition{Name: "all nodes are on and have quorum", Timeout: within, Every: 10 * time.Second, Check: func(ctx context.Context) error {
+		v := lookAtCluster(ctx, t, nodes, startPatience)
+		if len(v.up) > 0 && len(v.away) > 0 {
+			wake := transport.Command{Script: wakeScript, Argv: v.away, Mutates: true, Timeout: time.Minute}
+			if err := runOn(ctx, t, v.up[0], "wake-on-LAN", wake); err != nil && !warned && ctx.Err() == nil {
+				warned = true
+				t.Warn(v.up[0], err.Error())
+			}
+		}
+		if len(v.away) > 0 {
+			return fmt.Errorf("no answer from %s: switch on what is off", strings.Join(v.away, ", "))
+		}
+		if !v.quorate() || slices.ContainsFunc(nodes, func(node string) bool { return !v.site.Online(node) }) {
+			return errors.New("not all nodes have joined the cluster")
+		}
+		return nil
+	}})
+	if err == nil || ctx.Err() != nil || !lookAtCluster(ctx, t, nodes, startPatience).quorate() {
+		return err
+	}
+	t.Warn(nodes[0], "going on with the nodes that have quorum: "+err.Error())
+	return nil
+}

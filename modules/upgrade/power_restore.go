@@ -1,0 +1,222 @@
+package upgrade
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+//go:embed power_restore.md
+var powerRestoreDoc string
+
+type powerRestoreArgs struct {
+	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long Ceph may take to serve all data. 0s does not wait for it."`
+	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long the guests of one startup order may take to run."`
+	Dead        []string      `hcl:"dead,optional" doc:"Nodes that you know to be off. HA may then recover their guests on other nodes."`
+	Skip        []int         `hcl:"skip,optional" doc:"Guests that stay stopped although they ran."`
+}
+
+func powerRestore() module.Module {
+	return module.Define(module.Spec{
+		Name: "power_restore", Summary: "Start the guests that ran before power_off, in order, and revert its settings", Doc: powerRestoreDoc,
+		Scope: module.PerCluster, Purpose: module.Procedure,
+	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
+}
+
+// restoring is one start of a cluster. A guest that fails is only a warning until the last step, so that the others start.
+type restoring struct {
+	args powerRestoreArgs
+	all  []string
+	*powerView
+}
+
+func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
+	nodes, err := living(t, args.Dead)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "power_on" || p.Module == "fence_device" }) {
+		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that the stop has recorded, and revert its settings",
+			func(context.Context, module.Target) error { return errors.New("a forecast cannot be applied") })
+		c.Predicted = "the record is read when the nodes are on"
+		return []module.Change{c}, nil
+	}
+	r := restoring{args, nodes, lookAtCluster(ctx, t, nodes, startPatience)}
+	switch {
+	case len(r.up) == 0:
+		return nil, errors.Join(errNoQuorum, r.why)
+	case r.record.Since() == "":
+		t.Warn(r.up[0], "no stop is on record on "+strings.Join(r.up, ", ")+": no guest is started")
+		return nil, nil
+	case !r.quorate() || r.site.Missing("configs") != "":
+		return nil, module.Refusals{{
+			Gate: startGate, Saw: "the guests cannot be read from a node with quorum", Want: "quorum", Look: "pvecm status", Fix: "switch more nodes on",
+		}}
+	}
+	for _, node := range args.Dead {
+		if r.site.Online(node) {
+			return nil, module.Refusals{{Gate: startGate, Saw: node + " is online", Want: "a dead node is off", Fix: "take it out of dead"}}
+		}
+	}
+	return r.steps(), nil
+}
+
+// wanted reports whether the record has a guest run. One that HA was stopping anyway stays stopped.
+func (r restoring) wanted(g guest.Guest) bool {
+	switch {
+	case slices.Contains(r.args.Skip, g.ID), g.Template:
+		return false
+	case g.ByHA():
+		return r.record.Has(power.HAState, g.SID()) || r.record.Has(power.Ran, g.SID()) && g.Managed.State == "started"
+	}
+	return r.record.Has(power.Ran, g.SID())
+}
+
+// owed reports whether a wanted guest is not yet as it was.
+func (r restoring) owed(g guest.Guest) bool {
+	return r.wanted(g) && (!r.runs(g) || g.ByHA() && g.Managed.State != "started")
+}
+
+func (r restoring) usable(node string) bool {
+	return slices.Contains(r.up, node) && r.site.Online(node)
+}
+
+func (r restoring) startable(g guest.Guest) bool {
+	return r.owed(g) && (r.usable(g.Node) || g.ByHA() && slices.Contains(r.args.Dead, g.Node))
+}
+
+// thawScript lets HA fence dead nodes. It leaves a node's resources frozen for as long as the agent's last status says "restart".
+const thawScript = `for n in "$@"; do
+	f=/etc/pve/nodes/$n/lrm_status
+	[ -e "$f" ] || continue
+	status=$(sed 's/"restart"/"active"/' "$f") && printf '%s\n' "$status" >"$f" || exit 1
+done`
+
+func (r restoring) steps() (out []module.Change) {
+	add := func(id, summary string, apply func(context.Context, module.Target) error) {
+		out = append(out, powerStep(r.site.From, id, summary, apply))
+	}
+	if len(r.cephNodes()) > 0 && r.args.CephWithin > 0 {
+		add("ceph", "wait until Ceph serves all data", r.awaitCeph)
+	}
+	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
+		add("noout", "unset Ceph's noout", r.unsetNoout)
+	}
+	if off := slices.DeleteFunc(r.where(func(n powerNode) bool { return n.haOff }), func(n string) bool { return !r.record.Has(power.HAOff, n) }); len(off) > 0 {
+		add("ha", "start the HA services on "+strings.Join(off, ", "), func(ctx context.Context, t module.Target) error {
+			return runOnEach(ctx, t, off, "start the HA services", transport.Command{
+				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
+			})
+		})
+	}
+	if len(r.args.Dead) > 0 && len(r.site.HA.Resources) > 0 {
+		add("dead", "let HA recover the guests of "+strings.Join(r.args.Dead, ", "), func(ctx context.Context, t module.Target) error {
+			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
+		})
+	}
+	for _, stage := range power.Stages(r.guests(r.startable)) {
+		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error { return r.start(ctx, t, stage) })
+	}
+	if onboots := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {
+		summary := "turn on onboot of " + guestList(onboots) + " again"
+		if strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.stray(g) }); len(strays) > 0 {
+			summary += ", and shut down " + guestList(strays) + ", which did not run before the stop"
+		}
+		add("onboot", summary, func(ctx context.Context, t module.Target) error {
+			return onlyWarn(ctx, t, byNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }))
+		})
+	}
+	add("close", "verify, and remove the record of the stop of "+r.record.Since(), r.close)
+	return out
+}
+
+// onlyWarn makes a failure a warning, unless the run must end.
+func onlyWarn(ctx context.Context, t module.Target, err error) error {
+	if err == nil {
+		return nil
+	}
+	if stop := module.GoOn(ctx, t, t.Host().Name); stop != nil {
+		return stop
+	}
+	t.Warn(t.Host().Name, err.Error())
+	return nil
+}
+
+func (r restoring) awaitCeph(ctx context.Context, t module.Target) error {
+	err := t.WaitFor(ctx, module.Condition{Name: "Ceph serves all data", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
+		c, err := r.askCeph(ctx, t)
+		if c != nil && c.Status.Serving() != "" {
+			return errors.New(c.Status.Serving())
+		}
+		return err
+	}})
+	if err != nil {
+		return fmt.Errorf("%w\nTo start the guests anyway: pxrun apply cluster_start --arg ceph_within=0s", err)
+	}
+	return nil
+}
+
+func (r restoring) unsetNoout(ctx context.Context, t module.Target) error {
+	err := runOn(ctx, t, r.cephNodes()[0], "unset noout", nooutCommand("unset"))
+	if err == nil { // at once: a noout that is there later is somebody else's
+		err = r.settle(ctx, t, func(e power.Entry) bool { return e.Kind == power.Flag })
+	}
+	return onlyWarn(ctx, t, err)
+}
+
+// settle marks entries as done on the nodes that answer.
+func (r restoring) settle(ctx context.Context, t module.Target, done func(power.Entry) bool) error {
+	for e, was := range r.record {
+		r.record[e] = was || done(e)
+	}
+	return runOnEach(ctx, t, r.up, "write the record", power.Append(r.record))
+}
+
+// close reads the cluster again, settles what holds, and fails if anything is left.
+func (r restoring) close(ctx context.Context, t module.Target) error {
+	if r.powerView = lookAtCluster(ctx, t, r.all, startPatience); !r.quorate() || r.site.Missing("configs") != "" {
+		return errNoQuorum
+	}
+	open := map[power.Entry]bool{}
+	var left []string
+	leave := func(name, why string, kinds ...string) {
+		left = append(left, why)
+		for _, kind := range kinds {
+			open[power.Entry{Kind: kind, Name: name}] = true
+		}
+	}
+	for _, g := range r.site.Guests {
+		if r.owed(g) {
+			leave(g.SID(), fmt.Sprintf("%s does not run on %s", g, g.Node), power.Ran, power.HAState)
+		}
+		if !g.OnBoot && r.record.Has(power.Onboot, g.SID()) {
+			leave(g.SID(), "onboot is still off for "+g.String(), power.Onboot)
+		}
+		if r.record.Has(power.Onboot, g.SID()) && !r.record.Has(power.Ran, g.SID()) && r.runs(g) {
+			t.Warn(g.Node, g.String()+" runs, and did not before the stop")
+		}
+	}
+	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
+		leave("noout", "Ceph's noout is still set", power.Flag)
+	}
+	if err := r.settle(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
+		return err
+	}
+	if len(left) > 0 {
+		return fmt.Errorf("%s\nThe record stays open for that. Remove the cause, then: pxrun apply cluster_start\n"+
+			"If a node stays off, --arg 'dead=[\"NODE\"]' lets HA recover its guests. --arg 'skip=[ID]' gives up a guest", strings.Join(left, "\n"))
+	}
+	if len(r.up) < len(t.Cluster().Nodes) { // the marks must outweigh the file of a node that returns
+		return nil
+	}
+	return runOnEach(ctx, t, r.up, "remove the record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
+}

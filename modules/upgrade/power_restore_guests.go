@@ -1,0 +1,102 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc/pool"
+)
+
+// startOnceScript starts a guest unless the boot has. A backup's lock cannot have outlived the stop of its guest.
+const startOnceScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" && exit 0
+[ "$4" != backup ] || "$1" unlock "$2"
+exec "$1" start "$2"`
+
+func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Guest) error {
+	const atOnce = 4 // for each node
+	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
+	begun := make([]bool, len(stage))
+	var delay time.Duration
+	for i, g := range stage {
+		delay = max(delay, g.Startup.Up)
+		starts.Go(func() error {
+			err := r.startOne(ctx, t, g)
+			begun[i] = err == nil
+			return err
+		})
+	}
+	failed := starts.Wait()
+	err := t.WaitFor(ctx, module.Condition{Name: "the guests run", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
+		now := lookAtNodes(ctx, t, r.up, startPatience)
+		for i, g := range stage {
+			if begun[i] && !now.runs(g) {
+				return fmt.Errorf("%s does not run", g)
+			}
+		}
+		return nil
+	}})
+	if err := onlyWarn(ctx, t, errors.Join(failed, err)); err != nil {
+		return err
+	}
+	return t.Sleep(ctx, delay)
+}
+
+func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
+	if g.ByHA() && g.Lock == "backup" && r.usable(g.Node) {
+		unlock := transport.Command{Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: time.Minute}
+		if err := runOn(ctx, t, g.Node, "unlock "+g.String(), unlock); err != nil {
+			return err
+		}
+	}
+	if g.ByHA() && g.Managed.Service.State == "error" {
+		if err := r.clearError(ctx, t, g); err != nil {
+			return err
+		}
+	}
+	if g.ByHA() {
+		return setHAState(ctx, t, r.site.From, g.SID(), "started")
+	}
+	return runOn(ctx, t, g.Node, "start "+g.String(), transport.Command{
+		Script: startOnceScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID(), g.Lock}, Mutates: true, Timeout: awaitBootLimit + r.args.StartWithin,
+	})
+}
+
+// clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
+func (r restoring) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
+	note := power.Append(power.Record{{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}: false})
+	if err := runOnEach(ctx, t, r.up, "write the record", note); err != nil {
+		return err
+	}
+	if err := setHAState(ctx, t, r.site.From, g.SID(), "disabled"); err != nil {
+		return err
+	}
+	return t.WaitFor(ctx, module.Condition{Name: g.String() + " has left the state error", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
+		now := lookAtCluster(ctx, t, []string{r.site.From}, startPatience)
+		if again, _ := now.site.Guest(g.ID); !again.Managed.Known || again.Managed.Service.State == "error" {
+			return errors.New("HA has not taken note yet")
+		}
+		return nil
+	}})
+}
+
+// stray reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
+func (r restoring) stray(g guest.Guest) bool { return g.OnBoot && !r.record.Has(power.Ran, g.SID()) }
+
+const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
+exec "$1" shutdown "$2"`
+
+func (r restoring) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
+	if r.stray(g) {
+		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
+			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
+		})
+	}
+	return runOn(ctx, t, g.Node, "turn on onboot of "+g.String(), restoreOnbootCommand(g))
+}

@@ -1,0 +1,43 @@
+# Brings a cluster back after cluster_stop, also after one that did not finish.
+
+runbook "cluster_start" {
+  description = "Wake the nodes, wait for quorum and Ceph, and start the guests that ran before cluster_stop"
+
+  argument "dead" {
+    type        = list(string)
+    default     = []
+    description = "Nodes that you know to be off: they are not waited for, and HA may recover their guests"
+  }
+  argument "skip" {
+    type        = list(number)
+    default     = []
+    description = "Guests that stay stopped although they ran"
+  }
+  argument "nodes_within" {
+    type        = string
+    default     = "15m"
+    description = "Time limit for all nodes to boot; after that, quorum is enough"
+  }
+  argument "ceph_within" {
+    type        = string
+    default     = "15m"
+    description = "Time limit for Ceph to serve all data; 0s does not wait for it"
+  }
+  argument "start_within" {
+    type        = string
+    default     = "5m"
+    description = "Time limit for the guests of one startup order"
+  }
+
+  task "power_on" "nodes" {
+    within = arg.nodes_within
+    dead   = arg.dead
+  }
+
+  task "power_restore" "guests" {
+    dead         = arg.dead
+    skip         = arg.skip
+    ceph_within  = arg.ceph_within
+    start_within = arg.start_within
+  }
+}
