@@ -174,14 +174,14 @@ func (p *plant) switchOn(nodes ...string) {
 	}
 }
 
-// runsOn lets pxrun find itself on a node.
+// runsOn gives the machine of pxrun one file, by which it recognizes itself.
 func (p *plant) runsOn(file string, content []byte) {
-	p.modules = builtIn.With(upgrade.AllOn(func(name string) ([]byte, error) {
+	p.modules = upgrade.AllOn(func(name string) ([]byte, error) {
 		if name == file {
 			return content, nil
 		}
 		return nil, fs.ErrNotExist
-	})...)
+	})
 }
 
 // asBefore requires the same guests in the same places, and nothing left of the stop.

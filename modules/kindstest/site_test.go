@@ -63,7 +63,7 @@ type site struct {
 	lab       *lab.Lab
 	dir, home string
 	inventory string
-	modules   module.Registry
+	modules   []module.Module  // in place of the built-in ones of the same names
 	env       []string         // NAME=SECRET
 	cutAfter  int              // see cutOff
 	cutBy     func() int       // what cutAfter counts instead of requests
@@ -86,7 +86,7 @@ func newSiteOf(t testing.TB, speed float64, nodes int, more ...lab.HostSpec) *si
 // newSiteWith lets a test change the machines and what is on them.
 func newSiteWith(t testing.TB, speed float64, nodes int, adjust func(*lab.Spec, *lab.Formed), more ...lab.HostSpec) *site {
 	t.Helper()
-	s := &site{t: t, dir: t.TempDir(), home: t.TempDir(), modules: builtIn}
+	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
 	spec := lab.Spec{Seed: 1, Common: &common, Speed: speed}
 	var nodelist string
 	for i := 1; i <= nodes; i++ {
@@ -149,7 +149,7 @@ func (s *site) run(args ...string) (int, string) {
 // streams run what a command spawns when it waits for that.
 func (s *site) streams(out *output) cli.Streams {
 	return cli.Streams{
-		Modules: s.modules, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
+		Modules: builtIn.With(s.modules...), In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, _ secret.String, title, body string) error {
