@@ -51,7 +51,7 @@ func openCluster(ctx context.Context, o options, dir string) (c *cluster, err er
 	if name == nil {
 		return nil, fmt.Errorf("the import of %s has no cluster", c.login)
 	}
-	text := fmt.Sprintf(runbooks, name[1], c.node, prefix, users, firstGuest, firstGuest+guests, apiUser)
+	text := fmt.Sprintf(runbooks, name[1], c.node, prefix, users, firstGuest, firstGuest+guests)
 	return c, os.WriteFile(c.file("bench.hcl"), []byte(text), 0o600)
 }
 
@@ -96,7 +96,10 @@ func (c *cluster) expect(ctx context.Context, want int) error {
 func (c *cluster) clean(ctx context.Context) error {
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Minute)
 	defer done()
-	if _, err := run(ctx, c.pxrun("apply", "bench_clean", "-i", c.path, "--auto-approve")); err != nil {
+	// pxrun would refuse to remove Ansible's user where it is the only administrator besides root.
+	_, removal := c.ssh(ctx, fmt.Sprintf("! grep -qs '^user:%[1]s:' /etc/pve/user.cfg || pveum user delete %[1]s", apiUser))
+	_, err := run(ctx, c.pxrun("apply", "bench_clean", "-i", c.path, "--auto-approve", "--quiet"))
+	if err := errors.Join(removal, err); err != nil {
 		return err
 	}
 	return c.expect(ctx, 0)
@@ -134,7 +137,7 @@ runbook "bench_clean" {
     ensure   = "absent"
   }
   task "user" "users" {
-    for_each = concat(local.bench_users, [%[7]q])
+    for_each = local.bench_users
     id       = each.value
     ensure   = "absent"
   }
