@@ -145,6 +145,8 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	for _, n := range s.Nodes {
 		if n.Err == nil {
 			r.node(n, work)
+		} else if s.Reserved[n.Host] != "" { // it is off for manual work
+			r.OutOfService[n.Host] = true
 		}
 	}
 	r.stopped(s.Nodes)
