@@ -92,7 +92,7 @@ type Amount struct {
 type Task struct {
 	// Path is unique in the runbook: "site/members". Name is its label, by which later tasks refer to its results.
 	Path, Name string
-	// Label is Name without the prefix that a task has in a runbook which another one uses; "" means Name.
+	// Label is the name for an object that the task names after itself; "" means Name.
 	Label      string
 	Module     module.Module
 	Range      diag.Range

@@ -164,6 +164,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 	}
+	inner.objectPrefix, inner.plainNames = bu.objectPrefix, l.plainNames(called, content)
+	if !bu.plainNames {
+		inner.objectPrefix += label + "."
+	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	values, missing := bu.givenTo(b, declared)
 	call := callSite{values: values, at: b.DefRange}
@@ -221,4 +225,11 @@ func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Ra
 	}
 	bu.env.base.Variables = maps.Clone(bu.env.base.Variables)
 	bu.env.base.Variables["arg"] = bu.l.giveArguments(declared, values, at, runbook)
+}
+
+// plainNames reports whether the runbooks that b uses name their objects as they do when they run alone.
+func (l *loader) plainNames(b *hcl.Block, content *hcl.BodyContent) bool {
+	plain := l.isBuiltIn(b.DefRange.Filename)
+	l.attributes(content, scope{constant: true}).flag("plain_names", &plain)
+	return plain
 }

@@ -263,3 +263,27 @@ runbook "greet" {
 	_, diags = load(t, fmt.Sprintf(src, "var"), give("3"))
 	require.ErrorContains(t, diags, "A validation can refer only to its own argument, arg.times. There is no var.times here.")
 }
+
+// Sites have objects with the prefix in their names, so it goes only on request.
+func TestObjectsOfAUsedRunbookKeepTheirPrefix(t *testing.T) {
+	for attribute, want := range map[string]string{"": "outer.inner.web", "plain_names = true": "inner.web"} {
+		doc, diags := load(t, twoHosts+`
+runbook "guests" {
+  hosts = [host.a]
+  task "command" "web" { run = "true" }
+}
+runbook "part" {
+  hosts = [host.a]
+  task "guests" "inner" {}
+}
+runbook "site" {
+  hosts = [host.a]
+  `+attribute+`
+  task "part" "outer" {}
+}`, runbooks.Options{})
+		require.Empty(t, diags)
+		site, diags := doc.Runbook("site")
+		require.Empty(t, diags)
+		require.Equal(t, want, site.Steps[0].(*engine.Task).Label)
+	}
+}

@@ -19,7 +19,7 @@ var stepBlocks = []hcl.BlockHeaderSchema{
 }
 
 var (
-	runbookSchema  = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}}, Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...)}
+	runbookSchema  = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"}}, Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...)}
 	parallelSchema = &hcl.BodySchema{Blocks: stepBlocks}
 )
 
@@ -52,6 +52,10 @@ type builder struct {
 	points  []string
 	// calls are the runbooks that this one stands inside of, itself included.
 	calls []string
+	// objectPrefix precedes the names of objects that are named after their tasks. With plainNames it does not grow
+	// for the runbooks that this one uses.
+	objectPrefix string
+	plainNames   bool
 }
 
 func (l *loader) loadRunbooks() {
@@ -125,7 +129,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 		constants.flag("drift", info.Drift)
 	}
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
-	bu.blockNames = map[string]bool{}
+	bu.blockNames, bu.plainNames = map[string]bool{}, l.plainNames(b, content)
 	bu.cluster = cmp.Or(l.runbookCluster(content, b.Body), fallback)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
 		bu.cluster = chosen

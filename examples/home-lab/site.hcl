@@ -37,6 +37,7 @@ secret "mail_url" { file = "secrets/mail-url" }
 runbook "site" {
   description = "Everything that must be true of the node"
   cluster     = cluster.home
+  plain_names = true # objects are named after their tasks alone, without "guests."
 
   task "node" "node" {}
   task "guests" "guests" {}

@@ -15,6 +15,7 @@
 runbook "site" {
   description = "Everything that must be true of the cluster"
   cluster     = cluster.office
+  plain_names = true # a pool is production, not guests.production
 
   task "nodes" "nodes" {}
   task "security" "security" {}

@@ -48,7 +48,7 @@ var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fie
 
 func labClass() lua.Class {
 	methods := append(commands(), lua.Func{
-		Name: "fault", Doc: "Injects a fault, immediately or on a trigger. docs/lab.md lists the kinds.",
+		Name: "fault", Doc: "Injects a fault, immediately or on a trigger. `pxrun lab fault list` shows the kinds.",
 		Params: []lua.Param{
 			{Name: "kind", Type: "string", Doc: "what, as for `pxrun lab fault add`"},
 			{Name: "options", Type: "table", Optional: true, Doc: "where and when", Fields: []lua.Param{
