@@ -7,6 +7,7 @@ runbook "cluster_start" {
     type        = list(string)
     default     = []
     description = "Nodes that you know to be off: they are not waited for, and HA may recover their guests"
+    choices     = cluster.nodes
   }
   argument "skip" {
     type        = list(number)
@@ -17,16 +18,19 @@ runbook "cluster_start" {
     type        = string
     default     = "15m"
     description = "Time limit for all nodes to boot; after that, quorum is enough"
+    group       = "Time limits"
   }
   argument "ceph_within" {
     type        = string
     default     = "15m"
     description = "Time limit for Ceph to serve all data; 0s does not wait for it"
+    group       = "Time limits"
   }
   argument "start_within" {
     type        = string
     default     = "5m"
     description = "Time limit for the guests of one startup order"
+    group       = "Time limits"
   }
 
   task "power_on" "nodes" {

@@ -32,6 +32,7 @@ runbook "cluster_stop" {
     type        = list(string)
     default     = []
     description = "Gates that only warn: nodes, quorum, guests, ceph"
+    choices     = ["nodes", "quorum", "guests", "ceph"]
   }
 
   task "power_off" "cluster" {
