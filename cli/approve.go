@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/report"
@@ -50,6 +51,10 @@ func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool
 
 func effectOfAnswer(q journal.Question, yes bool) string {
 	switch {
+	case q.Asks != "" && yes:
+		return "goes on. You have confirmed: " + strings.TrimRight(report.Clean(q.Asks), ".\n")
+	case q.Asks != "":
+		return "ends; it asks again when it is resumed"
 	case q.Handover && yes:
 		return "verifies " + q.Host + " and returns it to service"
 	case q.Handover:

@@ -32,6 +32,8 @@ type networkOptions struct {
 	// rehearsal is a lab that is there already, clock its time.
 	rehearsal *labsite.Access
 	clock     engine.Clock
+	// reinstall does in a rehearsal what a person does while a run waits for a new machine.
+	reinstall func(host string) error
 }
 
 func (o *networkOptions) flags(f *pflag.FlagSet) {
@@ -49,6 +51,8 @@ type network struct {
 	trace   *output.Tracer
 	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
 
+	reinstall func(host string) error // see networkOptions; may be nil
+
 	opening singleflight.Group // many guests ask the same node at once
 
 	mu    sync.Mutex
@@ -58,7 +62,7 @@ type network struct {
 // network prepares connections; nothing is connected yet. With --lab only the way to dial differs, with one more key and
 // one more file of known hosts.
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
-	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice}
+	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice, reinstall: o.reinstall}
 	n.slow = func(host string, why error) {
 		text := host + ": API calls use pvesh, which takes a second each: " + why.Error()
 		if a.logger.Debug(text); a.level() >= report.Verbose {
@@ -109,10 +113,7 @@ func (a *app) useOpenSSHSetup(cfg *sshx.Config) {
 
 // Dial makes a new connection to a host of the inventory.
 func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
-	if reached, ok := n.site.Host(h.Name); ok {
-		h = reached
-	}
-	if h.Guest != nil {
+	if h = n.reached(h); h.Guest != nil {
 		return guesthost.Network{Site: n.site, Node: n.Conn, Login: n.login}.Dial(ctx, h)
 	}
 	return n.login(ctx, h)
@@ -120,14 +121,34 @@ func (n *network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 
 // DialAnew implements engine.Redialer.
 func (n *network) DialAnew(ctx context.Context, h inventory.Host, address string) (transport.Conn, error) {
-	if reached, ok := n.site.Host(h.Name); ok {
-		h = reached
-	}
-	return n.dialer.DialAnew(ctx, h, address)
+	return n.dialer.DialAnew(ctx, n.reached(h), address)
 }
 
 // Reconnect implements engine.Redialer.
 func (n *network) Reconnect(host, address string) { n.dialer.Reconnect(host, address) }
+
+// HostKey implements engine.HostKeys.
+func (n *network) HostKey(ctx context.Context, h inventory.Host) (transport.HostKey, error) {
+	if n.reinstall != nil {
+		if err := n.reinstall(h.Name); err != nil {
+			return transport.HostKey{}, err
+		}
+	}
+	return n.dialer.HostKey(ctx, n.reached(h))
+}
+
+// TrustHostKey implements engine.HostKeys.
+func (n *network) TrustHostKey(ctx context.Context, h inventory.Host, key transport.HostKey) error {
+	return n.dialer.TrustHostKey(ctx, n.reached(h), key)
+}
+
+// reached is a host as this network reaches it: a lab has addresses and keys of its own.
+func (n *network) reached(h inventory.Host) inventory.Host {
+	if reached, ok := n.site.Host(h.Name); ok {
+		return reached
+	}
+	return h
+}
 
 func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	dial := func() (transport.Conn, error) {

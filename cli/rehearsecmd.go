@@ -169,7 +169,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	clock := labsite.Clock(made, a.Now)
 	a.Now = clock.Now
 	o.run.network = networkOptions{
-		lab: true, rehearsal: labsite.NewAccess(doc.Site, access, made.Dial), clock: clock,
+		lab: true, rehearsal: labsite.NewAccess(doc.Site, access, made.Dial), clock: clock, reinstall: made.ReinstallIfRemoved,
 	}
 	o.run.Rehearsal, o.run.AutoApprove = true, true
 	if startsCluster(doc, o.run.Runbook) {

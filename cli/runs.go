@@ -86,6 +86,8 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 			status = "waits for an approval before " + q.Hosts()
 			if q.Handover {
 				status = "waits for the work on " + q.Host
+			} else if q.Asks != "" {
+				status = "waits for a confirmation"
 			}
 		}
 		if r.OutputRemoved {

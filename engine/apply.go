@@ -27,7 +27,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 		return event.Summary{}, problems
 	}
 	r := e.newRun(b, newStopper(), e.newState())
-	r.approved = approve(p)
+	r.plan, r.approved = p, approve(p)
 	err := p.Blocked()
 	if err == nil {
 		err = r.perform(ctx, p)
@@ -66,6 +66,7 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 type run struct {
 	e        *Engine
 	b        *book
+	plan     *Plan // nil in a Series
 	approved approved
 	results  results
 	records  []*record
@@ -279,6 +280,8 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 		return true
 	case *Rolling:
 		return r.rolling(ctx, s, only)
+	case *Checkpoint:
+		return r.checkpoint(ctx, s)
 	default:
 		return false
 	}

@@ -45,7 +45,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
-	if h.Deferred != "" {
+	if h.Deferred != "" && h.Deferred != SecondPlan {
 		return nil
 	}
 	known := map[string]*module.Change{}

@@ -20,6 +20,10 @@ type Config struct {
 	Dial func(ctx context.Context, h inventory.Host) (transport.Conn, error)
 	// Redial serves modules that change a host's network. Without it new connections come from Dial, and no host can move.
 	Redial Redialer
+	// HostKeys serves modules that replace a host's machine; nil refuses them.
+	HostKeys HostKeys
+	// Review shows the plan that is made at a Checkpoint, and says whether it is approved already. If not, Consent is asked.
+	Review func(p *Plan) (approved bool, err error)
 	// Dials bounds how many hosts are dialled at once. Default 256.
 	Dials int
 	// Bus carries every event. The journal must be among its sinks for runs that can be resumed.
@@ -101,6 +105,8 @@ type PausePoint struct {
 	Number int
 	// Handover asks whether manual work on the host is done, not whether the host may start.
 	Handover bool
+	// Question, if set, is what is asked instead.
+	Question string
 	// Releases are the hosts that a yes lets start.
 	Releases event.HostList
 	// Again says that an earlier process has asked the same question under this number, and may have been answered.

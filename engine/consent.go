@@ -178,9 +178,11 @@ func (e *Engine) ask(ctx context.Context, host string, q event.Paused, record fu
 		q.Number = int(e.questions.Add(1))
 	}
 	record(q)
-	by, err := e.cfg.Consent(ctx, PausePoint{
-		Block: q.Block, Host: host, Number: q.Number, Handover: q.Handover, Releases: q.Releases, Again: q.Again,
-	})
+	point := PausePoint{Block: q.Block, Host: host, Number: q.Number, Handover: q.Handover, Releases: q.Releases, Again: q.Again}
+	if q.Confirm {
+		point.Question = q.Reason
+	}
+	by, err := e.cfg.Consent(ctx, point)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		record(event.Rejected{Block: q.Block, By: rejected.By})
 		return err

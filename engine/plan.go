@@ -27,6 +27,8 @@ type Plan struct {
 
 	// The digests of a plan that was loaded; its texts may have been redacted since. Older files have no factsDigest.
 	digest, factsDigest string
+	// until is where planning stopped; nil if it went to the end.
+	until *Checkpoint
 }
 
 // TaskPlan is one task of a plan. In a rolling block there is one for each task with all hosts of the block.

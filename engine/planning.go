@@ -62,6 +62,8 @@ type planner struct {
 	deferred []string
 	// unsure says that an earlier task for a whole cluster is deferred.
 	unsure bool
+	// quiet says that the run is under way, so its steps must not be told as begun or done.
+	quiet bool
 
 	mu       sync.Mutex
 	problems diag.List
@@ -70,11 +72,15 @@ type planner struct {
 // steps plans steps in order. planned are the changes of the steps before; it returns them with its own. Tasks that are not
 // wanted are passed over; nil wants all.
 func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Planned, wanted func(*node) bool) []module.Planned {
-	for _, s := range steps {
+	for i, s := range steps {
 		if ctx.Err() != nil {
 			return planned
 		}
 		switch s := s.(type) {
+		case *Checkpoint:
+			if p.checkpoint(s, steps[i+1:]) {
+				return planned
+			}
 		case *Task:
 			if n := p.b.byTask[s]; wanted == nil || wanted(n) {
 				planned = append(planned, p.task(ctx, n, planned)...)
@@ -107,7 +113,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	}
 	hosts := p.prepare(n, &tp)
 	tp.On = hosts
-	e.tell(ctx, path, "", event.StepStarted{Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true})
+	p.tell(ctx, path, "", event.StepStarted{Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true})
 	outcomes := map[string]HostResult{}
 	switch {
 	case tp.Skipped != "":
@@ -360,6 +366,12 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	return hp, &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 
+func (p *planner) tell(ctx context.Context, step, host string, body event.Body) {
+	if !p.quiet {
+		p.e.tell(ctx, step, host, body)
+	}
+}
+
 func (p *planner) collect(problems diag.List) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -415,7 +427,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 	planned := make([]module.Planned, 0, len(tp.Hosts))
 	status := event.OK
 	if tp.Skipped != "" || tp.Deferred != "" {
-		p.e.tell(ctx, tp.Step, "", event.StepPlanned{Deferred: tp.Deferred, Skipped: tp.Skipped})
+		p.tell(ctx, tp.Step, "", event.StepPlanned{Deferred: tp.Deferred, Skipped: tp.Skipped})
 		status = event.Skipped
 		if tp.Deferred != "" {
 			status = event.Deferred
@@ -425,9 +437,9 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 		status = worse(status, h.status())
 		switch {
 		case h.Error != "":
-			p.e.tell(ctx, tp.Step, h.Host, event.HostDone{Status: h.status(), Error: h.Error})
+			p.tell(ctx, tp.Step, h.Host, event.HostDone{Status: h.status(), Error: h.Error})
 		case len(h.Changes) > 0 || h.Deferred != "" || h.Skipped != "":
-			p.e.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes), Deferred: h.Deferred, Skipped: h.Skipped})
+			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes), Deferred: h.Deferred, Skipped: h.Skipped})
 		}
 		for _, c := range h.Changes {
 			if p.buildsOn(n, c) {
@@ -435,7 +447,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 			}
 		}
 	}
-	p.e.tell(ctx, tp.Step, "", event.StepDone{Status: status, Duration: p.e.cfg.Clock.Now().Sub(start)})
+	p.tell(ctx, tp.Step, "", event.StepDone{Status: status, Duration: p.e.cfg.Clock.Now().Sub(start)})
 	return planned
 }
 

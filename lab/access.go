@@ -109,7 +109,7 @@ func (a Access) remove() error {
 // sshConfig is an ssh_config by which OpenSSH reaches every machine under its name and its addresses.
 func (l *Lab) sshConfig(a Access) string {
 	var b strings.Builder
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		_, port, _ := net.SplitHostPort(h.listen())
 		names := append([]string{h.spec.Name}, h.spec.addresses()...)
 		fmt.Fprintf(&b, "Host %s\n  HostName 127.0.0.1\n  Port %s\n  HostKeyAlias %s\n  User root\n  IdentityFile %s\n  IdentitiesOnly yes\n  UserKnownHostsFile %s\n  GlobalKnownHostsFile /dev/null\n\n",
@@ -121,7 +121,7 @@ func (l *Lab) sshConfig(a Access) string {
 // knownHosts names every machine's host keys under its name, its addresses and its loopback port.
 func (l *Lab) knownHosts() string {
 	var b strings.Builder
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		names := append([]string{h.spec.Name}, h.spec.addresses()...)
 		_, port, _ := net.SplitHostPort(h.listen())
 		names = append(names, "[127.0.0.1]:"+port)
@@ -145,7 +145,7 @@ func (l *Lab) Access(dir string) (Access, error) {
 		Dir: dir, IdentityFile: filepath.Join(dir, "id_ed25519"), KnownHosts: filepath.Join(dir, "known_hosts"),
 		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.spec, Listen: map[string]string{},
 	}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		for _, name := range slices.Concat([]string{h.spec.Name}, h.spec.addresses()) {
 			a.Listen[name] = h.listen()
 		}

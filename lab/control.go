@@ -68,7 +68,7 @@ type HostStatus struct {
 // Status returns how the lab stands now.
 func (l *Lab) Status() Status {
 	s := Status{Elapsed: l.clock.Elapsed(), Speed: l.clock.Speed(), Faults: l.Faults()}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		one := HostStatus{Name: h.spec.Name, Address: h.spec.Address, Listen: h.listen(), Up: h.machine.Up()}
 		if v, ok := l.Node(h.spec.Name); ok {
 			one.Node = &v

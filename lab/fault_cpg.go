@@ -17,7 +17,7 @@ func hangProcessGroups(_ context.Context, l *Lab, _ *host, _ Fault) (func() erro
 		cleared atomic.Bool
 		undos   []func() error
 	)
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		stuck, _ := h.machine.Unit(corosync)
 		hangs := func() bool {
 			now, _ := h.machine.Unit(corosync)

@@ -62,6 +62,7 @@ func allFaults() map[string]faultKind {
 	add("time-skip", "all clocks and uptimes jump ahead permanently", "duration", false, skipTime)
 	add("version", "the node runs another version of Proxmox VE", "version, such as 8.4.1", true, otherVersion)
 	add("power-off", "the node loses power", "", true, powerOff)
+	add("reinstall", "Proxmox VE is installed anew: new host keys, no cluster; OSD disks keep their data", "", true, reinstall)
 	add("reboot", "the node reboots cleanly", "", true, reboot)
 	add("bmc-dead", "the node's management controller does not answer", "", true, killController)
 	add("bmc-deaf", "the node's management controller acknowledges power commands but ignores them", "", true, deafenController)

@@ -180,7 +180,7 @@ func migrationMTU(ctx context.Context, l *Lab, h *host, f Fault) (func() error, 
 	if err := h.addDevice(ctx, f, "net9", "virtio=BC:24:11:90:00:09,bridge="+bridge); err != nil {
 		return nil, err
 	}
-	for _, other := range l.hosts {
+	for _, other := range l.all() {
 		list := other.machine.Interfaces()
 		if other.spec.PVE != "" && !slices.ContainsFunc(list, func(i machine.Interface) bool { return i.Name == bridge }) {
 			other.machine.SetInterfaces(append(list, machine.Interface{Name: bridge, MTU: 9000}))

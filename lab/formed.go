@@ -101,7 +101,7 @@ func (l *Lab) Form(ctx context.Context, f Formed) error {
 }
 
 func (l *Lab) firstNode() *host {
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		if h.spec.PVE != "" {
 			return h
 		}
@@ -115,7 +115,7 @@ func (l *Lab) rivalManagers(ctx context.Context, master, verb string) {
 		return
 	}
 	work := pool.New().WithMaxGoroutines(formers)
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		if h.spec.PVE != "" && h.spec.Name != master {
 			work.Go(func() {
 				h.machine.Exec(ctx, machine.Proc{Argv: []string{"systemctl", verb, "pve-ha-crm"}, Dir: "/", Stdout: io.Discard, Stderr: io.Discard})

@@ -75,7 +75,7 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	}
 	options.Scripts, options.Keys = &l.common.scripts, &l.common.keys
 	h.machine = machine.New(options)
-	l.hosts = append(l.hosts, h)
+	l.put(h)
 	if spec.Guest != 0 {
 		l.guests.SetSystem(spec.Guest, spec.Name)
 	}

@@ -35,7 +35,11 @@ type Lab struct {
 	clock *clock.Scaled
 	net   *network
 	world *cluster.World
-	hosts []*host
+	hosts []*host // see all
+
+	reinstall    func(name string) error // Reinstall, which the table of faults cannot name without a cycle
+	reinstalling sync.Mutex
+	reinstalled  int // machines so far
 
 	guests *guest.World
 	ha     *ha.Site
@@ -81,6 +85,7 @@ func New(spec Spec) (*Lab, error) {
 	l.world = cluster.NewWorld(cluster.Options{
 		Clock: l.clock, Now: l.now, Path: l.net.Path, Knet: l.net.knet, Find: l.net.Find, Interrupt: l.interrupt, Keys: &l.common.keys,
 	})
+	l.reinstall = l.Reinstall
 	l.bmcs = bmc.NewNetwork(l.clock)
 	l.storage = storage.New(l.ctx, l.world)
 	l.ceph = ceph.New(l.world)
@@ -127,7 +132,7 @@ func (l *Lab) makeKey() error {
 // Start opens a loopback port for each machine and serves SSH on it until Close.
 func (l *Lab) Start(ctx context.Context) error {
 	var config net.ListenConfig
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		listener, err := config.Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
 			return fmt.Errorf("lab host %q: %w", h.spec.Name, err)
@@ -238,7 +243,7 @@ func (l *Lab) Ceph() *ceph.Model { return l.ceph }
 // Nodes returns the views of all Proxmox nodes in the order of the spec.
 func (l *Lab) Nodes() []cluster.View {
 	var out []cluster.View
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		if v, ok := l.Node(h.spec.Name); ok {
 			out = append(out, v)
 		}
@@ -288,10 +293,10 @@ func (l *Lab) Close() {
 	if control != nil {
 		_ = control.Close()
 	}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		h.close()
 	}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		h.machine.Close()
 	}
 	l.clock.Close()

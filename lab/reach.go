@@ -82,7 +82,7 @@ func (l *Lab) at(name string) *host {
 	if h := l.net.host(name); h != nil {
 		return h
 	}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		if h.spec.Guest != 0 && l.guests.Answers(h.spec.Guest, name) {
 			return h
 		}

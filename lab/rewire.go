@@ -33,7 +33,7 @@ func (h *host) cable() error {
 // reloading keeps what knet believes of the node's links until it notices what a reload does to them.
 func (h *host) reloading() {
 	l, believed := h.lab, map[[2]netip.Addr]machine.Path{}
-	for _, other := range l.hosts {
+	for _, other := range l.all() {
 		for _, peer := range other.machine.Addresses() {
 			for _, own := range h.machine.Addresses() {
 				believed[[2]netip.Addr{own, peer}], believed[[2]netip.Addr{peer, own}] = l.net.knet(own, peer), l.net.knet(peer, own)

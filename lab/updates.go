@@ -37,7 +37,7 @@ func (l *Lab) AddUpdates(hosts []string, words ...string) error {
 	if failed != nil {
 		return failed
 	}
-	for _, h := range l.hosts {
+	for _, h := range l.all() {
 		if len(hosts) == 0 || slices.Contains(hosts, h.spec.Name) {
 			failed = errors.Join(failed, h.updates.Add(words...))
 		}
@@ -47,8 +47,8 @@ func (l *Lab) AddUpdates(hosts []string, words ...string) error {
 
 // Updates lists what the repositories of each host have that is newer than what is installed.
 func (l *Lab) Updates() []Pending {
-	out := make([]Pending, len(l.hosts))
-	for i, h := range l.hosts {
+	out := make([]Pending, len(l.all()))
+	for i, h := range l.all() {
 		out[i] = Pending{h.spec.Name, h.updates.Pending()}
 	}
 	return out

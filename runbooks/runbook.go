@@ -29,9 +29,9 @@ type builder struct {
 	// name is the path that tasks' paths begin with, prefix what their names begin with in results: both grow where a runbook is
 	// used inside another.
 	name, prefix string
-	cluster      *clusterDecl
-	env          *environment
-	content      *hcl.BodyContent
+	cluster *clusterDecl
+	env     *environment
+	content *hcl.BodyContent
 	// hosts is the runbook's own hosts attribute; nil without one.
 	hosts *hcl.Attribute
 	// defaultHosts evaluates it, once for all tasks.
@@ -279,6 +279,10 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 	}
 	for _, b := range blocks {
 		if b.Type == "argument" {
+			continue
+		}
+		if bu.applies(b) {
+			add(bu.applied(b, p))
 			continue
 		}
 		if called, ok := bu.calledBy(b); ok {

@@ -191,6 +191,8 @@ type (
 		// Handover marks a wait for the end of manual work on the host. Overdue marks a reminder of the same wait.
 		Handover bool `json:"handover,omitempty"`
 		Overdue  bool `json:"overdue,omitempty"`
+		// Confirm says that Reason is a question of its own, which starts no host.
+		Confirm bool `json:"confirm,omitempty"`
 		// Number counts the questions of the run, from 1. Again marks one that an earlier process has asked already.
 		Number int  `json:"number,omitempty"`
 		Again  bool `json:"again,omitempty"`

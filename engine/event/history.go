@@ -36,6 +36,9 @@ type Taking struct {
 // Takes reports whether a change takes a temporary one back: one of its own host, or one about its host that is taken back through
 // another, whose id begins with the host.
 func Takes(c module.Change, p Pending) bool {
+	if strings.HasPrefix(p.ID, c.Host+"/") && slices.Contains(c.Undoes, module.EverythingOn(c.Host)) {
+		return true
+	}
 	return slices.Contains(c.Undoes, p.ID) && (p.Undo.Host == c.Host || c.Host == "" || strings.HasPrefix(p.ID, c.Host+"/"))
 }
 

@@ -202,7 +202,7 @@ func (t *Terms) approved(block, host string) {
 		return
 	}
 	a := &t.at(block, host).Attempt
-	if a.Question, a.WorkDone = nil, q.Handover; q.Handover {
+	if a.Question, a.WorkDone = nil, q.Handover; q.Handover || q.Confirm {
 		return
 	}
 	for _, released := range append([]string{host}, q.Releases.Names()...) {
@@ -218,7 +218,7 @@ func (t *Terms) approved(block, host string) {
 func (t *Terms) rejected(host string, b Rejected) {
 	h := t.at(b.Block, host)
 	q := h.Attempt.Question
-	if h.Attempt.Question = nil; q != nil && q.Handover {
+	if h.Attempt.Question = nil; q != nil && (q.Handover || q.Confirm) {
 		return // the work is not done; that forbids nothing
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true

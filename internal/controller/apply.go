@@ -107,3 +107,9 @@ func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 	}
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
 }
+
+// review shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
+// a schedule or a click in the server did not show it.
+func (s *session) review(plan *engine.Plan) (approved bool, err error) {
+	return s.req.AutoApprove && s.req.Saved == nil && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+}

@@ -147,7 +147,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		defer cancel()
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
-			Releases: p.Releases.Names(), Again: p.Again,
+			Releases: p.Releases.Names(), Again: p.Again, Asks: p.Question,
 		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q)
@@ -166,7 +166,11 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 						}
 						return nil
 					}
-					yes, err := s.c.Prompter.Confirm(ctx, fmt.Sprintf("Start %s? (or elsewhere: pxrun approve)", q.Hosts()))
+					ask := fmt.Sprintf("Start %s?", q.Hosts())
+					if p.Question != "" {
+						ask = "Confirm that?"
+					}
+					yes, err := s.c.Prompter.Confirm(ctx, ask+" (or elsewhere: pxrun approve)")
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})

@@ -98,7 +98,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	}
 	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks})
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
-	cfg.Consent = s.consent(run)
+	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{})}
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
@@ -156,6 +156,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	s.restarter = &restarter{s: s}
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
+	cfg.HostKeys, _ = s.net.(engine.HostKeys)
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Tested = s.req.Tested
 	if s.req.Saved != nil {

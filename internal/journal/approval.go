@@ -24,6 +24,8 @@ type Question struct {
 	Since  time.Time `json:"since"`
 	// Handover asks whether manual work on the host is done.
 	Handover bool `json:"handover,omitempty"`
+	// Asks, if set, is a question of its own, which starts no host.
+	Asks string `json:"asks,omitempty"`
 	// Releases are all hosts that a yes lets start.
 	Releases []string `json:"releases,omitempty"`
 	// Again says that an earlier process of the run has asked it under the same number.

@@ -35,6 +35,8 @@ type Leftover struct {
 	Lines []string
 	// Rest is the list of nodes without the name, of those that are lists.
 	Rest string
+	// Entry is the node as that list has it: "pve2:1".
+	Entry string
 	// Keep is why it must not be cleaned away by a program; "" if it may.
 	Keep string
 }
@@ -118,6 +120,7 @@ func namedInLists(node, kind string, text []byte) []Leftover {
 			continue
 		}
 		l := Leftover{Kind: kind, ID: s.ID, Saw: fmt.Sprintf("%s %s has the nodes %s", kind, s.ID, strings.Join(nodes, ",")), Rest: strings.Join(rest, ",")}
+		l.Entry = nodes[slices.IndexFunc(nodes, func(entry string) bool { return !slices.Contains(rest, entry) })]
 		if kind == LeftRule {
 			l.ID = s.Type + "/" + s.ID
 		}

@@ -41,6 +41,9 @@ func (t transcript) turn(e event.Event) []string {
 		if b.Handover {
 			text += ". When the work is done"
 		}
+		if b.Confirm {
+			text = strings.TrimSpace(text) + "\nTo confirm"
+		}
 		if b.Answer != "" {
 			text += ": " + b.Answer
 		}

@@ -210,6 +210,9 @@ func (h *handshake) verifier(ctx context.Context, keys *hostKeyCheck) ssh.HostKe
 		if err := h.askKnownHosts(ctx, keys, key); err != nil {
 			return &keySourceError{err}
 		}
+		if h.ep.way.peek != nil {
+			return keys.peek(h.ep.way.peek, name, remote, key)
+		}
 		if err := keys.check(name, remote, key); err != nil {
 			return err
 		}

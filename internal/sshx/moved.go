@@ -22,6 +22,8 @@ type way struct {
 	address string
 	// anew keeps to that address, and shares no connection to a jump host that is a cluster node.
 	anew bool
+	// peek, if set, receives the host key, and the connection ends there.
+	peek *transport.HostKey
 }
 
 // DialAnew is Dial for proving that a host can still be logged in to. An empty address is the host's present one.

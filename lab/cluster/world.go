@@ -154,6 +154,14 @@ func (w *World) add(n *Node) {
 	w.byName = slices.Insert(slices.Clone(w.byName), at, n)
 }
 
+// Forget drops a node whose machine is off for good, so that another can be installed under its name.
+func (w *World) Forget(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.nodes, name)
+	w.byName = slices.DeleteFunc(slices.Clone(w.byName), func(n *Node) bool { return n.name == name })
+}
+
 // NetworkChanged tells the model that reachability between addresses has changed: corosync will notice in its time.
 func (w *World) NetworkChanged() {
 	w.mu.Lock()

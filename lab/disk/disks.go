@@ -109,6 +109,26 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 	return d, nil
 }
 
+// Inherit takes over what lies on the disks of an earlier installation of the same machine, except the system's.
+func (d *Disks) Inherit(old *Disks) {
+	old.mu.Lock()
+	d.mu.Lock()
+	d.disks = append(d.disks[:1], old.disks[1:]...)
+	system := d.vgs["pve"]
+	d.vgs = maps.Clone(old.vgs)
+	d.vgs["pve"] = system
+	for _, g := range d.vgs {
+		for _, v := range g.volumes {
+			if g != system {
+				v.opened, v.holder, v.mount = nil, "", ""
+			}
+		}
+	}
+	d.mu.Unlock()
+	old.mu.Unlock()
+	d.link()
+}
+
 func freeName(nvme bool, taken map[string]bool) string {
 	for i := 0; ; i++ {
 		name := fmt.Sprintf("nvme%dn1", i)

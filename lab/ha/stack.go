@@ -95,6 +95,13 @@ func (s *Site) Install(node *cluster.Node) (*Stack, error) {
 	return stack, nil
 }
 
+// Forget drops the stack of a machine that is off for good.
+func (s *Site) Forget(node string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.stacks, node)
+}
+
 func (s *Stack) addFiles() error {
 	fs := s.machine.FS
 	if _, err := fs.Stat(watchdogDefaults); err != nil {

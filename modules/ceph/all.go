@@ -19,6 +19,7 @@ func All() []module.Module {
 		cephFS(),
 		cephFlag(),
 		cephKeys(),
+		cephNode(),
 		cephUpgradePackages(),
 		cephUpgradeDaemons(),
 		cephUpgradeFinish(),

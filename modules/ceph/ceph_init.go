@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -143,7 +144,16 @@ func (w *world) mdsHosts(t module.Target, a initArgs, mons []string) []string {
 	case len(a.FS) == 0:
 		return nil
 	}
-	return mons[:min(len(mons), len(a.FS)+1)]
+	var with, without []string // in the inventory's order: that of mons changes when a monitor is created
+	for _, host := range w.nodes {
+		if _, has := w.daemonOn(host, "mds"); has && slices.Contains(mons, host) {
+			with = append(with, host)
+		} else if slices.Contains(mons, host) {
+			without = append(without, host)
+		}
+	}
+	all := slices.Concat(with, without)
+	return all[:min(len(all), len(a.FS)+1)]
 }
 
 // complain passes on what Ceph complains of: a cluster that is as the runbook wants it can still be ill.

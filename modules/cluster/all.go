@@ -3,13 +3,17 @@
 package cluster
 
 import (
+	"os"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
 
 // All returns the modules of this family.
-func All() []module.Module {
+func All() []module.Module { return AllOn(os.ReadFile) }
+
+// AllOn is All for a pxrun whose own machine has the files that read gives.
+func AllOn(read func(name string) ([]byte, error)) []module.Module {
 	return []module.Module{
 		preflight(time.Now),
 		clusterCreate(),
@@ -17,6 +21,7 @@ func All() []module.Module {
 		healthModule(),
 		qdevice(),
 		nodeRemove(),
+		replacement(read),
 		corosyncLink(),
 		datacenter(),
 	}

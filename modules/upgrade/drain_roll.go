@@ -242,7 +242,7 @@ func workOf(h module.RollHost) rolling.Work {
 			}
 			w.Packages = max(w.Packages, 1)
 			w.Unsure = w.Unsure || c.Predicted != "" && c.Predicted != afterDownload
-		case c.Module == handoverModule:
+		case c.Module == handoverModule, c.Module == "replacement":
 			w.Reboot, w.Manual = rolling.Yes, true
 		case c.Action == module.Reboot && c.Predicted != "":
 			w.Reboot = rolling.Perhaps // when it is known is said once, below the tables

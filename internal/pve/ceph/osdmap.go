@@ -12,6 +12,8 @@ type OSD struct {
 	ID int
 	Up bool
 	In bool
+	// UUID tells it from an earlier OSD of the same ID.
+	UUID string
 	// State are the words of the map: "exists", "up", "new", "noout" …
 	State []string
 	// Host is the bucket of the CRUSH map that it hangs in; "" if it hangs nowhere, which is what a creation that was cut off
@@ -85,6 +87,7 @@ func ParseDump(text []byte) (*OSDMap, error) {
 			Up    int      `json:"up"`
 			In    int      `json:"in"`
 			State []string `json:"state"`
+			UUID  string   `json:"uuid"`
 		} `json:"osds"`
 		Pools    []rawPool          `json:"pools"`
 		Profiles map[string]Profile `json:"erasure_code_profiles"`
@@ -98,7 +101,7 @@ func ParseDump(text []byte) (*OSDMap, error) {
 	}
 	slices.Sort(m.Flags)
 	for _, o := range raw.OSDs {
-		m.OSDs = append(m.OSDs, OSD{ID: o.ID, Up: o.Up == 1, In: o.In == 1, State: o.State})
+		m.OSDs = append(m.OSDs, OSD{ID: o.ID, Up: o.Up == 1, In: o.In == 1, State: o.State, UUID: o.UUID})
 	}
 	slices.SortFunc(m.OSDs, func(a, b OSD) int { return a.ID - b.ID })
 	for _, p := range raw.Pools {

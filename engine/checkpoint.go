@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Checkpoint divides the top-level steps of a runbook. While the steps before it have work to do, those after it are not
+// planned. When the run gets there, they get a plan and an approval of their own.
+type Checkpoint struct {
+	// Name says what comes next, for the question.
+	Name string
+}
+
+func (*Checkpoint) step() {}
+
+// SecondPlan is TaskPlan.Deferred of the tasks after a Checkpoint.
+const SecondPlan = "gets a plan and an approval of its own when the tasks before it are done"
+
+// checkpoint reports whether the plan ends at c, and then lists the rest as deferred. Without a person, nobody would see
+// them in this plan either.
+func (p *planner) checkpoint(c *Checkpoint, rest []Step) bool {
+	if p.e.cfg.Compare || p.plan.Empty() && !p.e.cfg.FinishBegun {
+		return false
+	}
+	later := &book{byTask: map[*Task]*node{}}
+	later.flatten(rest, nil)
+	for _, n := range later.nodes {
+		tp := TaskPlan{Step: n.task.Path, Module: n.spec.Name, Deferred: SecondPlan}
+		if left := p.b.byTask[n.task].left; left != "" {
+			tp.Deferred, tp.Skipped = "", left
+		}
+		p.plan.Tasks = append(p.plan.Tasks, tp)
+	}
+	p.plan.until = c
+	return true
+}
+
+// checkpoint plans the steps after c and has them approved. It reports whether the run may go on.
+func (r *run) checkpoint(ctx context.Context, c *Checkpoint) bool {
+	if r.plan == nil || r.plan.until != c {
+		return true
+	}
+	err := r.secondPlan(ctx, c)
+	if err == nil || r.stopped() != nil {
+		return err == nil
+	}
+	status := event.Refused
+	if blocked, ok := errors.AsType[*BlockedError](err); ok {
+		status = blocked.Status
+	}
+	r.fail(status, fmt.Sprintf("the run ended before %s: %v", c.Name, err))
+	return false
+}
+
+func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
+	e, steps := r.e, r.b.rb.Steps
+	for _, n := range r.b.nodes { // what was evaluated may rest on the facts of another machine
+		n.mu.Lock()
+		clear(n.calls)
+		n.mu.Unlock()
+	}
+	e.links.anew()
+	e.reach(ctx, r.b)
+	if err := r.unlock()(); err != nil { // hosts that answer again join the lease
+		return err
+	}
+	p := &planner{e: e, b: r.b, told: causes{}, crew: r.crew, quiet: true}
+	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
+	for name, result := range r.results.view() {
+		p.results.put(name, result.Hosts)
+	}
+	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
+	if p.problems.HasErrors() {
+		return p.problems
+	}
+	if err := errors.Join(r.goOn(ctx), r.review(ctx, c, p.plan)); err != nil {
+		return err
+	}
+	e.approvePackages(ctx, r.b)
+	e.links.anew()
+	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Deferred == SecondPlan })
+	maps.Copy(r.approved, approve(p.plan))
+	copy(r.plan.Tasks[len(r.plan.Tasks)-len(p.plan.Tasks):], p.plan.Tasks)
+	r.plan.until = p.plan.until
+	return nil
+}
+
+// review shows a second plan, and asks unless it is approved already.
+func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
+	approved := false
+	if r.e.cfg.Review != nil && r.goOn(ctx) == nil {
+		if approved, err = r.e.cfg.Review(p); err != nil {
+			return err
+		}
+	}
+	if err := p.Blocked(); err != nil || approved || p.Empty() {
+		return err
+	}
+	// The question holds the plan, since whoever answers elsewhere sees nothing else of it.
+	var lines []string
+	for _, t := range p.Tasks {
+		if t.Deferred != "" {
+			lines = append(lines, t.Step+", planned when its turn comes")
+		}
+		for _, h := range t.Hosts {
+			if h.Deferred != "" {
+				lines = append(lines, fmt.Sprintf("%s on %s, planned when its turn comes", t.Step, h.Host))
+			}
+			for _, change := range h.Changes {
+				lines = append(lines, withRisk(change))
+			}
+		}
+	}
+	return r.question(ctx, r.b.hosts[0], fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- ")))
+}
+
+func withRisk(c module.Change) string {
+	text := c.Host + ": " + c.Text()
+	if c.Risk != module.RiskNone {
+		text += " (" + string(c.Risk) + ")"
+	}
+	return text
+}

@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// HostKeys is what a network must do for module.Replacer.
+type HostKeys interface {
+	HostKey(ctx context.Context, h inventory.Host) (transport.HostKey, error)
+	TrustHostKey(ctx context.Context, h inventory.Host, key transport.HostKey) error
+}
+
+var _ module.Replacer = (*target)(nil)
+
+var errNoHostKeys = fmt.Errorf("this run cannot manage host keys: %w", errors.ErrUnsupported)
+
+// HostKey implements module.Replacer.
+func (t *target) HostKey(ctx context.Context, host string) (transport.HostKey, error) {
+	k, err := t.e.links.of(t.b.rb.Site, host)
+	switch {
+	case err != nil:
+		return transport.HostKey{}, err
+	case t.e.cfg.HostKeys == nil:
+		return transport.HostKey{}, errNoHostKeys
+	}
+	return t.e.cfg.HostKeys.HostKey(ctx, k.host)
+}
+
+// TrustHostKey implements module.Replacer.
+func (t *target) TrustHostKey(ctx context.Context, host string, key transport.HostKey) error {
+	k, err := t.e.links.of(t.b.rb.Site, host)
+	switch {
+	case err != nil:
+		return err
+	case !t.acts:
+		return &transport.ReadOnlyError{Command: "a new host key for " + host}
+	case t.e.cfg.HostKeys == nil:
+		return errNoHostKeys
+	}
+	defer t.e.links.drop(host)
+	return t.e.cfg.HostKeys.TrustHostKey(ctx, k.host, key)
+}
+
+// Confirm implements module.Replacer.
+func (t *target) Confirm(ctx context.Context, host, question string) error {
+	if !t.acts {
+		return module.ErrUnattended
+	}
+	return t.run.question(ctx, host, question)
+}
+
+// question asks a person. Each question is a new one, so no answer to an earlier process counts.
+func (r *run) question(ctx context.Context, host, text string) error {
+	e := r.e
+	switch {
+	case e.cfg.Rehearsal:
+		e.tell(ctx, "", host, event.Note{Text: "a real run asks: " + text, Result: true})
+		return nil
+	case e.cfg.Consent == nil:
+		return module.ErrUnattended
+	}
+	e.asking.Lock()
+	defer e.asking.Unlock()
+	defer e.links.anew() // hours may have passed
+	waiting, stop := r.untilStopped(ctx)
+	defer stop()
+	return e.ask(waiting, host, event.Paused{Reason: text, Confirm: true}, func(body event.Body) { e.tell(ctx, "", host, body) })
+}

@@ -1,0 +1,204 @@
+package ceph
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+//go:embed ceph_node.md
+var nodeDoc string
+
+type nodeArgs struct {
+	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
+	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the replacement."`
+	Wipe   bool              `hcl:"wipe,optional" doc:"Whether the disks of the removed OSDs may be erased without a question."`
+	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
+}
+
+func cephNode() module.Module {
+	return module.Define(module.Spec{
+		Name: "ceph_node", Summary: "Remove a replaced node from Ceph, erase its old OSD disks, or verify its return", Doc: nodeDoc,
+		Scope: module.PerCluster, Risk: module.RiskDestructive, ExplicitFacts: true, Purpose: module.Procedure,
+	}, module.Funcs[nodeArgs, struct{}]{Plan: planNode})
+}
+
+func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []module.Change, err error) {
+	node := string(args.Node)
+	w, err := look(ctx, without{t, node})
+	if err != nil {
+		return nil, err
+	}
+	if _, unread := w.Unread["conf"]; !unread && (!w.Conf.Inited() || len(w.Conf.MonHosts) == 0) {
+		return nil, nil
+	}
+	if len(t.Planned()) > 0 {
+		w.coming = "earlier steps of the replacement come first"
+	}
+	switch {
+	case !w.answers("replace " + node + " in Ceph"):
+	case args.Step == "remove":
+		changes, err = w.withoutNode(ctx, t, node, args.Within)
+	case args.Step == "wipe":
+		changes, err = w.wipeOld(ctx, t, node, args.Wipe)
+	default:
+		changes = w.verifyNode(node, args.Within, t.Planned())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return w.done(t, changes)
+}
+
+// without is a target that does not try to reach one node.
+type without struct {
+	module.Target
+	node string
+}
+
+// Conn implements module.Target.
+func (t without) Conn(ctx context.Context, host string) (transport.Conn, error) {
+	if host == t.node {
+		return nil, errors.New(host + " is being replaced")
+	}
+	return t.Target.Conn(ctx, host)
+}
+
+func osdsOf(c *ceph.Cluster, node string) (own []ceph.OSD) {
+	for _, o := range c.Map.OSDs {
+		if o.Host == node || o.NodeName == node {
+			own = append(own, o)
+		}
+	}
+	return own
+}
+
+func (w *world) verifyNode(node string, within time.Duration, earlier []module.Planned) []module.Change {
+	missing := func(c *ceph.Cluster) string {
+		for _, o := range osdsOf(c, node) {
+			if !o.Up {
+				return fmt.Sprintf("osd.%d is down", o.ID)
+			}
+		}
+		if in, all := len(c.Status.QuorumNames), c.Status.MonMap.NumMons; in < all {
+			return fmt.Sprintf("%d of %d monitors are in the quorum", in, all)
+		}
+		return c.Status.Clean()
+	}
+	if !slices.ContainsFunc(earlier, func(p module.Planned) bool { return strings.HasPrefix(p.Module, "ceph_") }) {
+		if why := w.Lost(nil); why != "" && len(osdsOf(w.Cluster, node)) == 0 {
+			w.refuse(node, "replace "+node+" in Ceph", "it has no OSD, and "+why, "a place for every replica", "ceph osd tree",
+				"declare its disks in the site, for a ceph_init or ceph_osd task")
+		}
+		if advice := ceph.MonAdvice(w.Status.MonMap.NumMons); advice != "" {
+			w.warn("", "Ceph has %s", advice)
+		}
+	}
+	if len(earlier) == 0 && missing(w.Cluster) == "" {
+		return nil
+	}
+	return []module.Change{{
+		ID: node + "/ceph-whole", Host: w.From, Action: module.Run, Summary: "wait until Ceph has every replica and every monitor again",
+		Impact: module.Impact{Excludes: []string{"Ceph's recovery"}},
+		Apply: func(ctx context.Context, t module.Target) error {
+			return await(ctx, t, "Ceph is whole", w.From, within, missing)
+		},
+	}}
+}
+
+// wipeScript erases volume groups. BlueStore keeps copies of its label at 1, 10, 100 and 1000 GiB, which a new OSD would find.
+const wipeScript = `# erase the volume groups of removed OSDs
+set -e
+for vg; do
+	disks=$(vgs --noheadings -o pv_name "$vg")
+	for lv in $(lvs --noheadings -o lv_path "$vg"); do
+		for gib in 0 1 10 100 1000; do dd if=/dev/zero of="$lv" bs=1M count=1 seek=$((gib * 1024)) conv=nocreat,fsync 2>/dev/null || :; done
+	done
+	vgremove -f "$vg"
+	pvremove -y $disks
+done
+udevadm settle --timeout=30 || :`
+
+// wipeOld erases what the removed OSDs have left on the new machine's disks. New OSDs get the same IDs, so all of it goes first.
+func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permitted bool) ([]module.Change, error) {
+	c := module.Change{
+		ID: node + "/ceph-wipe", Host: node, Action: module.Run, Risk: module.RiskDestructive,
+		Summary: "WIPE the disks of the removed OSDs on " + node + ", if it still has them",
+	}
+	if !permitted {
+		c.Summary += " and a person confirms it"
+	}
+	var groups map[string]string
+	if len(t.Planned()) == 0 { // else the new machine cannot be read yet
+		r, err := output(ctx, t, node, transport.Command{
+			Argv: []string{"lvs", "--reportformat", "json", "-o", "vg_name,lv_tags,devices"}, Timeout: quickTimeout,
+		})
+		if err == nil {
+			groups, err = staleGroups(r.Stdout, w.Conf.FSID, w.Map)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: look for the volumes of removed OSDs: %w", node, err)
+		}
+		if len(groups) == 0 {
+			return nil, nil
+		}
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		what := strings.Join(slices.Sorted(maps.Values(groups)), "; ")
+		if !permitted {
+			err := module.ErrUnattended
+			if person, ok := t.(module.Replacer); ok {
+				err = person.Confirm(ctx, node, fmt.Sprintf("%s still has the data of its removed OSDs: %s. Erase these disks?", node, what))
+			}
+			if err != nil {
+				return module.Untouched(fmt.Errorf("the disks are not erased, so they cannot become OSDs: %w", err))
+			}
+		}
+		t.Log(node, "erasing "+what)
+		command := transport.Command{Script: wipeScript, Argv: slices.Sorted(maps.Keys(groups)), Mutates: true}
+		return work(ctx, t, node, module.Job{Name: "ceph-wipe", Timeout: osdTimeout, Command: command, ByName: true})
+	}
+	return []module.Change{c}, nil
+}
+
+// staleGroups describes, by name, the volume groups that hold nothing but parts of OSDs which this cluster once had.
+func staleGroups(report []byte, fsid string, m *ceph.OSDMap) (map[string]string, error) {
+	var parsed struct {
+		Report []struct {
+			LV []map[string]string `json:"lv"`
+		} `json:"report"`
+	}
+	if err := json.Unmarshal(report, &parsed); err != nil {
+		return nil, err
+	}
+	groups, other := map[string]string{}, map[string]bool{}
+	for _, part := range parsed.Report {
+		for _, lv := range part.LV {
+			tags, group := map[string]string{}, lv["vg_name"]
+			for tag := range strings.SplitSeq(lv["lv_tags"], ",") {
+				key, value, _ := strings.Cut(tag, "=")
+				tags[key] = value
+			}
+			known := slices.ContainsFunc(m.OSDs, func(o ceph.OSD) bool { return o.UUID == "" || o.UUID == tags["ceph.osd_fsid"] })
+			other[group] = other[group] || known || tags["ceph.cluster_fsid"] != fsid || fsid == ""
+			if groups[group] == "" {
+				device, _, _ := strings.Cut(lv["devices"], "(")
+				groups[group] = device + " with"
+			}
+			groups[group] += " osd." + tags["ceph.osd_id"]
+		}
+	}
+	maps.DeleteFunc(groups, func(group, _ string) bool { return other[group] })
+	return groups, nil
+}

@@ -1,0 +1,244 @@
+package ceph
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+const fromSite = "; only the site brings it back"
+
+// withoutNode plans to remove all that Ceph has of a node. The node is off by then, so all is done from another one.
+func (w *world) withoutNode(ctx context.Context, t module.Target, node string, within time.Duration) ([]module.Change, error) {
+	mons, err := monAddresses(ctx, t, w.From)
+	if err != nil {
+		return nil, err
+	}
+	own := osdsOf(w.Cluster, node)
+	if w.gateNode(node, own, mons, t.Planned()); len(w.refusals) > 0 {
+		return nil, nil
+	}
+	var changes []module.Change
+	add := func(id, summary string, apply func(ctx context.Context, t module.Target) error) {
+		changes = append(changes, module.Change{
+			ID: node + "/ceph-" + id, Host: w.From, Action: module.Delete, Risk: module.RiskDestructive, Summary: summary, Apply: apply,
+		})
+	}
+	if len(own) > 0 {
+		when := "once the other hosts hold every replica"
+		if w.Lost(idsOf(own)) != "" {
+			when = "while the other hosts serve all data with one replica less"
+		}
+		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site brings OSDs back", strings.Join(idWords(own), ", osd."), node, when),
+			func(ctx context.Context, t module.Target) error { return purgeAll(ctx, t, w.From, node, within) })
+		changes[0].Facts = []any{idWords(own)}
+	}
+	if _, ok := w.Map.Bucket(node); ok {
+		add("bucket", "remove "+node+" from the CRUSH map"+fromSite, func(ctx context.Context, t module.Target) error {
+			if err := tell(ctx, t, w.From, "osd", "unset-group", "noout", node); err != nil {
+				return err
+			}
+			return tell(ctx, t, w.From, "osd", "crush", "remove", node)
+		})
+	}
+	if _, isMon := mons[node]; isMon || len(own) > 0 || w.Conf.Has("mon", node) || w.Conf.Has("mds", node) {
+		add("daemons", "remove any monitor, manager and metadata server of "+node+"; only the site brings them back",
+			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons[node]) })
+	}
+	return changes, nil
+}
+
+func idsOf(osds []ceph.OSD) (ids []int) {
+	for _, o := range osds {
+		ids = append(ids, o.ID)
+	}
+	return ids
+}
+
+func idWords(osds []ceph.OSD) (words []string) {
+	for _, o := range osds {
+		words = append(words, strconv.Itoa(o.ID))
+	}
+	return words
+}
+
+// gateNode refuses unless Ceph can do without the node.
+func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr, earlier []module.Planned) {
+	gate := "remove " + node + " from Ceph"
+	stops := slices.ContainsFunc(earlier, func(p module.Planned) bool { return p.ID == node+"/power-off" })
+	for _, m := range w.members {
+		if m.Members.Online(node) && !stops {
+			w.refuse(node, gate, m.Host+" sees it online", "a node that is off", "pvecm nodes", "power it off")
+			return
+		}
+	}
+	staying := slices.DeleteFunc(slices.Clone(w.Status.QuorumNames), func(name string) bool { return name == node })
+	if len(staying) <= len(mons)/2 {
+		w.refuse(node, gate, fmt.Sprintf("without it %d of %d monitors are in the quorum", len(staying), len(mons)), "more than half",
+			"ceph mon stat", "start the other monitors, or add one on another node")
+	}
+	running := map[string]int{}
+	for _, n := range w.local {
+		for _, d := range n.Daemons {
+			if d.Unit.Running() {
+				running[d.Kind]++
+			}
+		}
+	}
+	if running["mgr"] == 0 {
+		w.refuse(node, gate, "no other node runs a manager", "a manager", "ceph mgr stat", "create one on another node, with ceph_mgr")
+	}
+	if running["mds"] < len(w.Filesystems) {
+		w.refuse(node, gate, fmt.Sprintf("the other nodes run %d metadata servers", running["mds"]), "one for each file system",
+			"ceph fs status", "create one on another node, with ceph_mds")
+	}
+	if why := atRisk(w.Cluster, own); why != "" && len(own) > 0 {
+		w.refuse(node, gate, why, "enough replicas of all data on the other hosts", "ceph health detail; ceph osd tree",
+			"bring the other OSDs back, or add some; do not erase the disks of "+node+" before that")
+	}
+}
+
+// atRisk says why some data may exist only on some OSDs, or be left with a single replica; "" if none does.
+func atRisk(c *ceph.Cluster, own []ceph.OSD) string {
+	ids := idsOf(own)
+	for _, p := range c.Map.Pools {
+		rule := ceph.Rule{Domain: "host"}
+		if i := slices.IndexFunc(c.Rules, func(r ceph.Rule) bool { return r.ID == p.Rule }); i >= 0 {
+			rule = c.Rules[i]
+		}
+		places := c.Map.Places(rule, func(o ceph.OSD) bool { return o.Up && !slices.Contains(ids, o.ID) })
+		if left, need := min(places, p.Size), max(2, p.MinSize); left < need {
+			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, and needs %d", p.Name, left, p.Size, need)
+		}
+	}
+	if why := c.Status.Serving(); why != "" {
+		return why
+	}
+	for _, s := range c.Status.PGs.States {
+		if strings.Contains(s.Name, "stale") || strings.Contains(s.Name, "unfound") || strings.Contains(s.Name, "inconsistent") {
+			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
+		}
+	}
+	if unfound, ok := c.Status.Health.Checks["OBJECT_UNFOUND"]; ok {
+		return unfound.Summary.Message
+	}
+	return ""
+}
+
+// unsettled says why the replicas on the other hosts may not be complete yet; "" if they are.
+func unsettled(c *ceph.Cluster, own []ceph.OSD) string {
+	for _, o := range c.Map.OSDs {
+		if mine := slices.Contains(idsOf(own), o.ID); !mine && o.In && !o.Up {
+			return fmt.Sprintf("osd.%d of %s is down", o.ID, o.Host)
+		}
+	}
+	for _, s := range c.Status.PGs.States {
+		if strings.Contains(s.Name, "recover") || strings.Contains(s.Name, "backfill") {
+			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
+		}
+	}
+	return ""
+}
+
+// purgeAll removes the OSDs of a node that is off. Where the other hosts can hold every replica, it waits until they do.
+func purgeAll(ctx context.Context, t module.Target, actor, node string, within time.Duration) error {
+	var own []ceph.OSD
+	var rebalances bool
+	err := await(ctx, t, "the OSDs of "+node+" are down", actor, 3*daemonTimeout, func(c *ceph.Cluster) string {
+		own = osdsOf(c, node)
+		rebalances = c.Lost(idsOf(own)) == ""
+		if i := slices.IndexFunc(own, func(o ceph.OSD) bool { return o.Up }); i >= 0 {
+			return fmt.Sprintf("osd.%d is up", own[i].ID)
+		}
+		return ""
+	})
+	if err != nil || len(own) == 0 {
+		return module.Untouched(err)
+	}
+	if rebalances {
+		if err := tell(ctx, t, actor, append([]string{"osd", "out"}, idWords(own)...)...); err != nil {
+			return err
+		}
+	}
+	err = await(ctx, t, "no data needs the OSDs of "+node, actor, within, func(c *ceph.Cluster) string {
+		if why := atRisk(c, own); why != "" {
+			return why
+		}
+		if !rebalances {
+			return unsettled(c, own)
+		}
+		if err := ask(ctx, t, actor, append([]string{"osd", "safe-to-destroy"}, idWords(own)...)...); err != nil {
+			return said(err)
+		}
+		return ""
+	})
+	for _, id := range idWords(own) {
+		if err == nil {
+			err = tell(ctx, t, actor, "osd", "purge", id, "--yes-i-really-mean-it")
+		}
+	}
+	return err
+}
+
+func monAddresses(ctx context.Context, t module.Target, host string) (map[string]netip.Addr, error) {
+	argv := []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mon", "dump", "-f", "json"}
+	r, err := output(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	var dump struct {
+		Mons []struct {
+			Name string `json:"name"`
+			Addr string `json:"public_addr"`
+		} `json:"mons"`
+	}
+	if err == nil {
+		err = json.Unmarshal(r.Stdout, &dump)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: ceph mon dump: %s", host, said(err))
+	}
+	mons := map[string]netip.Addr{}
+	for _, m := range dump.Mons {
+		text, _, _ := strings.Cut(m.Addr, "/")
+		at, _ := netip.ParseAddrPort(text) // without it, ceph.conf has the address
+		mons[m.Name] = at.Addr()
+	}
+	return mons, nil
+}
+
+// confScript replaces ceph.conf, unless it has changed since it had the checksum $1.
+const confScript = `# replace ceph.conf
+f=/etc/pve/ceph.conf
+[ "$(sha256sum <$f)" = "$1  -" ] || { echo "$f has changed meanwhile" >&2; exit 1; }
+cat >$f.pxrun && mv $f.pxrun $f`
+
+// dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
+func dropDaemons(ctx context.Context, t module.Target, actor, node string, mon netip.Addr) error {
+	for _, kind := range []string{"mgr", "mds"} {
+		if err := tell(ctx, t, actor, "auth", "rm", kind+"."+node); err != nil && !strings.Contains(err.Error(), "ENOENT") {
+			return err
+		}
+	}
+	r, err := output(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
+	if err == nil {
+		_, err = output(ctx, t, actor, transport.Command{
+			Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(r.Stdout))},
+			Stdin: []byte(ceph.ConfWithout(string(r.Stdout), node, mon)), Mutates: true, Timeout: quickTimeout,
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("%s: remove %s from ceph.conf: %s", actor, node, said(err))
+	}
+	if err := tell(ctx, t, actor, "mon", "remove", node); err != nil {
+		return err
+	}
+	return await(ctx, t, "the other monitors have a quorum", actor, daemonTimeout, func(*ceph.Cluster) string { return "" })
+}

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// knockEvery is the pause between looks for the new machine. sshd locks out those who fail to log in more often.
+const knockEvery = 10 * time.Second
+
+// planAwait ends with a new machine whose key is trusted here, and that pxrun logs in to.
+func (r *replacing) planAwait(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if r.record.Admitted {
+		s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
+		if s.Err == nil && slices.Contains(fingerprints(s.HostKeys), r.record.NewKey) {
+			return nil, nil
+		}
+		if key, err := r.shownKey(ctx, t); r.listed && (err != nil && !r.online(r.node) || err == nil && key.Fingerprint != r.record.NewKey) {
+			return nil, r.lostAgain()
+		}
+	}
+	return []module.Change{{
+		ID: r.node + "/await", Host: r.node, Action: module.Run, Apply: r.await, Undoes: []string{module.EverythingOn(r.node)},
+		Summary: "wait for the reinstalled " + r.node + ", have its host key confirmed, and trust that instead of the old one",
+		Impact:  module.Impact{Excludes: []string{"the installation"}},
+	}}, nil
+}
+
+func (r *replacing) lostAgain() error {
+	return r.replacedAlready("a new machine has joined the cluster for it, and that one does not answer")
+}
+
+func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
+	if !r.record.Admitted {
+		h, _ := t.Site().Host(r.node)
+		module.Tell(t, r.node, fmt.Sprintf("install Proxmox VE on it now, with the name %s and the address %s, and give root the key that pxrun logs in with. "+
+			"Never start the old system on this network. You may interrupt the run and resume it later", r.node, h.Address))
+	}
+	saw, end := module.ReportWait(ctx, t, "the reinstalled "+r.node+" answers", r.given.Within)
+	defer func() { end(err) }()
+	for began := module.WallTime(t); ; {
+		notYet, err := r.admit(ctx, t)
+		if err != nil || notYet == nil {
+			return err
+		}
+		if r.given.Within > 0 && module.WallTime(t).Sub(began) >= r.given.Within {
+			return fmt.Errorf("%s is not back after %s: %w", r.node, r.given.Within, notYet)
+		}
+		saw(notYet)
+		if err := errors.Join(module.GoOn(ctx, t, r.from), t.Sleep(ctx, knockEvery)); err != nil {
+			return err
+		}
+	}
+}
+
+// admit looks once. notYet says what is still missing.
+func (r *replacing) admit(ctx context.Context, t module.Target) (notYet, err error) {
+	key, silent := r.shownKey(ctx, t)
+	switch want := r.given.Fingerprint; {
+	case errors.Is(silent, errors.ErrUnsupported):
+		return nil, silent
+	case silent != nil:
+		return errors.New("no SSH server answers"), nil
+	case key.Fingerprint == r.record.NewKey, key.Fingerprint == want:
+	case r.record.isOld(key.Fingerprint):
+		return errors.New("the machine has the old host key, so it is the old system: power it off and reinstall it"), nil
+	case want != "":
+		return fmt.Errorf("the machine has the host key %s, not %s", key.Fingerprint, want), nil
+	}
+	if err := r.trust(ctx, t, key); err != nil {
+		return nil, err
+	}
+	s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
+	switch {
+	case s.Err != nil:
+		return fmt.Errorf("no login: on its console, add pxrun's public key to /root/.ssh/authorized_keys (%w)", s.Err), nil
+	case r.record.Admitted:
+		return nil, nil //nolint:nilnil // nothing is missing
+	case !s.Mounted:
+		return errors.New("/etc/pve is not mounted there"), nil
+	case !r.listed && inCluster(s):
+		return nil, r.refuse("the machine has a new host key, and the configuration of a cluster", "a new installation",
+			"ls /etc/corosync", "power it off and reinstall it; do not restore /etc/corosync or /var/lib/pve-cluster")
+	case s.Hostname != r.node:
+		return nil, r.refuse(fmt.Sprintf("the machine's name is %q", s.Hostname), "its name in the site", "hostname", "reinstall it as "+r.node)
+	}
+	return nil, r.note(ctx, t, func(rec *replaceRecord) { rec.Admitted = true })
+}
+
+// trust has a key confirmed, unless the record or the argument names it, and makes it the host's key on this controller.
+func (r *replacing) trust(ctx context.Context, t module.Target, key transport.HostKey) error {
+	replacer, _ := t.(module.Replacer) // it has shown the key
+	if key.Fingerprint != r.record.NewKey {
+		if r.record.Admitted && r.listed {
+			return r.lostAgain()
+		}
+		if key.Fingerprint != r.given.Fingerprint {
+			kind, _, _ := strings.Cut(strings.TrimPrefix(key.Kind, "ssh-"), "-")
+			question := fmt.Sprintf("%s has the new host key %s. Does ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub print the same on its console?",
+				r.node, key.Fingerprint, kind)
+			if err := replacer.Confirm(ctx, r.node, question); err != nil {
+				return module.Untouched(fmt.Errorf("the host key %s is not confirmed: %w", key.Fingerprint, err))
+			}
+		}
+		if err := r.note(ctx, t, func(rec *replaceRecord) { rec.NewKey, rec.Admitted = key.Fingerprint, false }); err != nil {
+			return err
+		}
+	}
+	return replacer.TrustHostKey(ctx, r.node, key)
+}

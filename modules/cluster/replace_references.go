@@ -1,0 +1,169 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+const replicationConfig = "/etc/pve/replication.cfg"
+
+// planRemoval takes the node out of replication, the cluster and HA. What names it and does no harm meanwhile stays: storages,
+// backup jobs, and the settings in its folder.
+func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if r.listed && !r.online(r.node) {
+		if _, err := r.signsOfLife(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	if r.listed { // what stands against the node itself is for the steps before, and is checked again before it is removed
+		if refusals := slices.DeleteFunc(r.gate(), func(x *module.Refusal) bool { return x.Host == r.node }); len(refusals) > 0 {
+			return nil, refusals
+		}
+	}
+	left, err := readLeftovers(ctx, t, r.from, r.node, r.addrs)
+	if err != nil {
+		return nil, err
+	}
+	entries := map[string]string{}
+	for _, l := range left {
+		inHA := l.Kind == pve.LeftGroup || l.Kind == pve.LeftRule
+		if l.Keep == "" && (inHA || l.Kind == pve.LeftKey || l.Kind == pve.LeftKnownHost) {
+			r.left = append(r.left, l)
+		}
+		if inHA {
+			entries[l.ID] = l.Entry
+		}
+	}
+	jobs, err := r.sections(ctx, t, replicationConfig)
+	if err != nil {
+		return nil, err
+	}
+	jobs = slices.DeleteFunc(jobs, func(j config.Section) bool { return j.Values["target"] != r.node || j.Is("disable") })
+	maps.Copy(entries, r.record.Entries)
+	ids := slices.Clone(r.record.Jobs)
+	for _, j := range jobs {
+		if !slices.Contains(ids, j.ID) {
+			ids = append(ids, j.ID)
+		}
+	}
+	var changes []module.Change
+	if len(entries)+len(ids) > len(r.record.Entries)+len(r.record.Jobs) {
+		changes = append(changes, r.noting("references", "record what names "+r.node+" in HA and replication, to put it back",
+			func(rec *replaceRecord) { rec.Entries, rec.Jobs = entries, ids }))
+	}
+	for _, j := range jobs {
+		changes = append(changes, r.command("job/"+j.ID, fmt.Sprintf("disable replication job %s to %s", j.ID, r.node), "pvesr", "disable", j.ID))
+	}
+	// The note of a QDevice stays, so that node_join sets it up again.
+	changes = append(changes, slices.DeleteFunc(r.changes(r.from), func(c module.Change) bool { return c.ID == c.Host+"/"+string(stepForget) })...)
+	return append(changes, r.dropIdentity()), nil
+}
+
+// dropIdentity ends the removal.
+func (r *replacing) dropIdentity() module.Change {
+	folder := "/etc/pve/nodes/" + r.node + "/"
+	c := r.command("identity", "remove the certificate and the host key of the old "+r.node+"; its other settings in /etc/pve stay",
+		"rm", "-f", folder+"pve-ssl.key", folder+"pve-ssl.pem", folder+"ssh_known_hosts")
+	remove := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if err := remove(ctx, t); err != nil {
+			return err
+		}
+		return r.note(ctx, t, func(rec *replaceRecord) { rec.Removed = true })
+	}
+	return c
+}
+
+func (r *replacing) command(id, summary string, argv ...string) module.Change {
+	return module.Change{
+		ID: r.node + "/" + id, Host: r.from, Action: module.Update, Summary: summary,
+		Apply: func(ctx context.Context, t module.Target) error {
+			_, err := members.Run(ctx, t, r.from, summary, transport.Command{Argv: argv, Timeout: removeTimeout})
+			return err
+		},
+	}
+}
+
+func (r *replacing) sections(ctx context.Context, t module.Target, path string) ([]config.Section, error) {
+	text, err := readClusterFile(ctx, t, r.from, path)
+	sections, _ := config.ParseSections(text)
+	return sections, err
+}
+
+// planRestore puts back what planRemoval and drain have taken away, where the site has not.
+func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes []module.Change, err error) {
+	joins := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "node_join" && p.Host == r.node })
+	if !r.online(r.node) && !joins && !slices.Contains(module.SituationOf(t).Deferred, "node_join") {
+		return nil, r.refuse("it is not a member that is online, and the site's runbook does not join it", "a member", "pvecm nodes",
+			"name it in the nodes of a node_join task")
+	}
+	for _, path := range []string{"/etc/pve/ha/groups.cfg", "/etc/pve/ha/rules.cfg", replicationConfig} {
+		sections, err := r.sections(ctx, t, path)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range sections {
+			changes = append(changes, r.putBack(s, path == replicationConfig)...)
+		}
+	}
+	if in, err := r.inMaintenance(ctx, t); err != nil || !in {
+		return changes, err
+	}
+	c := r.command("leave-maintenance", "disable maintenance mode on "+r.node+", so that its HA guests return",
+		"ha-manager", "crm-command", "node-maintenance", "disable", r.node)
+	request := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if err := request(ctx, t); err != nil {
+			return err
+		}
+		return t.WaitFor(ctx, module.Condition{Name: r.node + " is out of maintenance", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
+			in, err := r.inMaintenance(ctx, t)
+			if in {
+				return errors.New("the HA master has not taken the request up (look: ha-manager status)")
+			}
+			return err
+		}})
+	}
+	return append(changes, c), nil
+}
+
+// putBack is the change for one HA group, HA rule or replication job, if it needs one.
+func (r *replacing) putBack(s config.Section, isJob bool) []module.Change {
+	if isJob {
+		if !s.Is("disable") || !slices.Contains(r.record.Jobs, s.ID) {
+			return nil
+		}
+		return []module.Change{r.command("job/"+s.ID, "enable replication job "+s.ID+" again", "pvesr", "enable", s.ID)}
+	}
+	key, what, argv := s.Type+"/"+s.ID, "rule", []string{"ha-manager", "rules", "set", s.Type, s.ID}
+	if s.Type == "group" {
+		key, what, argv = s.ID, "group", []string{"ha-manager", "groupset", s.ID}
+	}
+	entry, nodes := r.record.Entries[key], s.List("nodes")
+	if entry == "" || slices.ContainsFunc(nodes, func(n string) bool { return n == r.node || strings.HasPrefix(n, r.node+":") }) {
+		return nil
+	}
+	argv = append(argv, "--nodes", strings.Join(append(nodes, entry), ","))
+	return []module.Change{r.command("ha/"+key, fmt.Sprintf("put %s back into HA %s %s", entry, what, s.ID), argv...)}
+}
+
+func (r *replacing) inMaintenance(ctx context.Context, t module.Target) (bool, error) {
+	text, err := readClusterFile(ctx, t, r.from, "/etc/pve/ha/manager_status")
+	if err != nil || len(text) == 0 {
+		return false, err
+	}
+	manager, err := ha.ParseManager(text)
+	return err == nil && manager != nil && slices.Contains(manager.Maintenance, r.node), err
+}

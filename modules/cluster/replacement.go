@@ -1,0 +1,245 @@
+package cluster
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+//go:embed replacement.md
+var replacementDoc string
+
+type replacementArgs struct {
+	Node        inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
+	Step        string            `hcl:"step" oneof:"check stop remove await restore finish" doc:"The step of the replacement."`
+	Abandon     []int             `hcl:"abandon,optional" each_min:"100" doc:"Stopped guests whose local disks are given up with the node. Their configs are kept." example:"[104]"`
+	LocalDisks  bool              `hcl:"with_local_disks,optional" doc:"Whether the local disks of stopped guests may be copied to another node."`
+	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. Without it a person is asked."`
+	Again       string            `hcl:"again,optional" doc:"The fingerprint of the machine that an earlier replacement brought, to replace that one."`
+	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed."`
+	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s is no limit."`
+}
+
+var keyFingerprint = regexp.MustCompile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)
+
+// Validate checks the fingerprints.
+func (a *replacementArgs) Validate() error {
+	for _, f := range [][2]string{{"fingerprint", a.Fingerprint}, {"again", a.Again}} {
+		if !keyFingerprint.MatchString(f[1]) {
+			return schema.At(f[0], fmt.Errorf("%q is not a fingerprint: write SHA256: and 43 characters, as ssh-keygen -l prints it", f[1]))
+		}
+	}
+	return nil
+}
+
+type replacementOut struct {
+	Leaving bool `hcl:"leaving" doc:"Whether the old machine is still to be taken out."`
+	Running bool `hcl:"running" doc:"Whether it runs, and is a member that the others see."`
+}
+
+func replacement(readOwn func(name string) ([]byte, error)) module.Module {
+	return module.Define(module.Spec{
+		Name: "replacement", Summary: "Do one step of replacing the machine of a node", Doc: replacementDoc,
+		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, ExplicitFacts: true, Purpose: module.Procedure,
+	}, module.Funcs[replacementArgs, replacementOut]{
+		Plan: func(ctx context.Context, t module.Target, args replacementArgs) ([]module.Change, error) {
+			r, err := survey(ctx, t, args)
+			if err != nil {
+				return nil, err
+			}
+			if args.Step == "check" {
+				return nil, r.check(ctx, t, readOwn)
+			}
+			return r.plan(ctx, t)
+		},
+		Read: func(ctx context.Context, t module.Target, args replacementArgs) (replacementOut, error) {
+			r, err := survey(ctx, t, args)
+			if err != nil {
+				return replacementOut{}, err
+			}
+			return replacementOut{Leaving: r.leaving, Running: r.leaving && r.online(r.node)}, nil
+		},
+	})
+}
+
+// replacing is how far the replacement of a node has come.
+type replacing struct {
+	*removal
+	given replacementArgs
+	node  string
+	// from is the member that is read and acted on.
+	from   string
+	record replaceRecord
+	// self is what the node says; it is only asked while the others see it.
+	self pve.NodeState
+	// leaving says that the machine which the cluster knows is the old one. Nothing is taken out without it.
+	leaving bool
+}
+
+func survey(ctx context.Context, t module.Target, args replacementArgs) (*replacing, error) {
+	if t.Cluster() == nil {
+		return nil, errNoCluster
+	}
+	node := string(args.Node)
+	states := remaining(ctx, t, node)
+	remove := nodeRemoveArgs{Node: node, Clean: true, QuorumTimeout: 2 * time.Minute, Reused: args.Reused}
+	r := &replacing{removal: viewRemoval(remove, t.Cluster().Name, states), given: args, node: node}
+	r.byInventory(t)
+	if err := r.unreachable(states); err != nil {
+		return nil, err
+	}
+	if r.conf == nil {
+		return nil, r.refuse(fmt.Sprintf("no other node is a member of a cluster %q", r.cluster), "a cluster that goes on without it",
+			"pvecm status", "reinstall it, apply the site's runbook, and restore its guests from backups")
+	}
+	r.from = r.members[0].Host
+	if actor, ok := r.actor(); ok {
+		r.from = actor.Host
+	}
+	var err error
+	if r.record, err = readReplaceRecord(ctx, t, r.from, node); err != nil {
+		return nil, err
+	}
+	if r.record.NewKey != "" && r.record.NewKey == args.Again {
+		r.record = replaceRecord{}
+	}
+	if r.online(node) {
+		r.self = pve.ReadCluster(ctx, []string{node}, pve.Options{}, t.Conn)[0]
+	}
+	// Somebody may have reinstalled and joined it by hand since the record was made.
+	another := r.record.Format > 0 && r.self.Hostname != "" && !slices.ContainsFunc(fingerprints(r.self.HostKeys), r.record.isOld)
+	r.leaving = !r.record.Removed && r.record.NewKey == "" && !another
+	return r, nil
+}
+
+func (r *replacing) refuse(saw, want, look, fix string) module.Refusals {
+	return module.Refusals{{Host: r.node, Gate: "replace " + r.node, Saw: saw, Want: want, Look: look, Fix: fix}}
+}
+
+// replacedAlready is the refusal that keeps a second apply from taking the new machine out.
+func (r *replacing) replacedAlready(saw string) module.Refusals {
+	refusals := r.refuse(saw, "a machine that is to be replaced", "cat "+replaceRecordPath(r.node), "")
+	refusals[0].Override = fmt.Sprintf("again = %q, to replace that machine too", r.record.NewKey)
+	return refusals
+}
+
+// check refuses what no later step could get past.
+func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(string) ([]byte, error)) error {
+	if left := leftOut(t, "replace "+r.node, t.Cluster().Nodes); left != nil {
+		return module.Refusals{left}
+	}
+	if by := r.record.FinishedBy; by != "" && by != t.Run() {
+		return r.replacedAlready("run " + by + " has replaced it already")
+	}
+	if !r.leaving {
+		return nil
+	}
+	if _, ok := r.actor(); !ok {
+		return r.gate()
+	}
+	if !r.online(r.node) {
+		return r.checkOff(ctx, t)
+	}
+	own, _ := readOwn("/proc/sys/kernel/random/boot_id") // only Linux has it, and every node is Linux
+	switch rest := r.ballot(r.conf.Names()).Without(r.node); {
+	case r.self.Err != nil:
+		return r.refuse(fmt.Sprintf("the other nodes see it online, and pxrun cannot read it: %v", r.self.Err),
+			"a node that pxrun can drain, or one that is off", "pvecm nodes", "repair its SSH access, or power it off")
+	case r.self.BootID != "" && r.self.BootID == strings.TrimSpace(string(own)):
+		return r.refuse("pxrun runs on it", "a controller that stays on", "hostname", "run pxrun on another node, or outside the cluster")
+	case !rest.Quorate():
+		return r.refuse(fmt.Sprintf("while it is off, %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()),
+			"quorum without it", "pvecm status", "bring offline nodes back; with two nodes, add a QDevice first")
+	}
+	return nil
+}
+
+// checkOff refuses a node that the cluster does not see, and that shows signs of life.
+func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
+	if !r.listed || r.record.PoweredOff {
+		return nil // the step stop waits for one that is still going down
+	}
+	alive, err := r.signsOfLife(ctx, t)
+	if err != nil {
+		return err
+	}
+	if alive != nil {
+		alive.Gate = "replace " + r.node
+		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
+			alive.Override = fmt.Sprintf("fingerprint = %q, if its console shows that key and it has been reinstalled already", key.Fingerprint)
+		}
+		return module.Refusals{alive}
+	}
+	t.Warn(r.node, "it is silent, and so is a running node that is cut off: check that its power is off before you approve")
+	return nil
+}
+
+// signsOfLife looks for the old machine. A new one that has its address already is none.
+func (r *replacing) signsOfLife(ctx context.Context, t module.Target) (*module.Refusal, error) {
+	if key, err := r.shownKey(ctx, t); err == nil && r.reinstalled(ctx, t, key) {
+		for _, text := range r.addrs {
+			if a, err := netip.ParseAddr(text); err == nil {
+				r.args.Reused = append(slices.Clip(r.args.Reused), a)
+			}
+		}
+		return nil, nil //nolint:nilnil // no sign
+	}
+	if err := r.lookForLife(ctx, t, r.from); err != nil {
+		return nil, err
+	}
+	return r.alive(), nil
+}
+
+func (r *replacing) reinstalled(ctx context.Context, t module.Target, key transport.HostKey) bool {
+	if !key.Trusted {
+		return key.Fingerprint == r.given.Fingerprint || r.record.PoweredOff && !r.record.isOld(key.Fingerprint)
+	}
+	s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
+	return s.Err == nil && s.Mounted && !inCluster(s)
+}
+
+func inCluster(s pve.NodeState) bool { return s.Conf != nil || s.LocalConf != nil || s.Authkey }
+
+func (r *replacing) shownKey(ctx context.Context, t module.Target) (transport.HostKey, error) {
+	replacer, ok := t.(module.Replacer)
+	if !ok {
+		return transport.HostKey{}, errors.ErrUnsupported
+	}
+	ctx, cancel := context.WithTimeout(ctx, loginTime)
+	defer cancel()
+	return replacer.HostKey(ctx, r.node)
+}
+
+// plan gives the changes of the step. They are forecasts while earlier tasks have work to do.
+func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module.Change, err error) {
+	switch step := r.given.Step; {
+	case step == "stop" && r.leaving:
+		changes, err = r.planStop(ctx, t)
+	case step == "remove" && r.leaving:
+		changes, err = r.planRemoval(ctx, t)
+	case step == "await":
+		changes, err = r.planAwait(ctx, t)
+	case step == "restore" && r.record.FinishedBy == "":
+		changes, err = r.planRestore(ctx, t)
+	case step == "finish" && r.record.FinishedBy == "":
+		changes = append(changes, r.noting("finished", "record that "+r.node+" is replaced", func(rec *replaceRecord) { rec.FinishedBy = t.Run() }))
+	}
+	if b := t.Block(); len(t.Planned()) > 0 || b != nil && b.Planning {
+		for i := range changes {
+			changes[i].Predicted = "earlier steps of the replacement come first"
+		}
+	}
+	return changes, err
+}

@@ -1,0 +1,177 @@
+# Replaces the machine of a living or dead node: takes it out, waits for the reinstalled machine, and applies the site's own runbook
+# to it. That part gets a plan and an approval of its own, when the new machine can be read.
+
+runbook "replace_node" {
+  description = "Take a living or dead node out, wait for its reinstalled machine, and set that up from the site"
+
+  argument "node" {
+    type        = string
+    description = "The node whose machine is replaced"
+  }
+  argument "runbook" {
+    type        = string
+    default     = "site"
+    description = "The site's runbook that sets the node up and joins it"
+  }
+  argument "policy" {
+    type        = string
+    default     = "block"
+    description = "Policy for guests with local disks on a living node: migrate_with_disks or block"
+    validation {
+      condition     = contains(["migrate_with_disks", "block"], arg.policy)
+      error_message = "No guest can stay on a node that is replaced: use migrate_with_disks, or shut the guest down first."
+    }
+  }
+  argument "containers" {
+    type        = string
+    default     = "block"
+    description = "Policy for running containers: restart_container or block"
+    validation {
+      condition     = contains(["restart_container", "block"], arg.containers)
+      error_message = "No container can stay on a node that is replaced: use restart_container, or shut it down first."
+    }
+  }
+  argument "abandon" {
+    type        = list(number)
+    default     = []
+    description = "IDs of stopped or dead guests whose local disks are given up; their configs are kept"
+  }
+  argument "fingerprint" {
+    type        = string
+    default     = ""
+    description = "The fingerprint of the new machine's host key, from its console; without it a person is asked"
+  }
+  argument "wipe_osds" {
+    type        = bool
+    default     = false
+    description = "Erase the disks of the node's removed OSDs without asking"
+  }
+
+  # Overrides, by exact name.
+  argument "again" {
+    type        = string
+    default     = ""
+    description = "The fingerprint of the machine that an earlier replacement brought, to replace that one"
+  }
+  argument "reused_addresses" {
+    type        = list(string)
+    default     = []
+    description = "Addresses of a dead node that another machine answers for"
+  }
+  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
+
+  # Time limits.
+  argument "install_within" {
+    type        = string
+    default     = "0s"
+    description = "How long to wait for the reinstalled machine; 0s is no limit"
+  }
+  argument "ceph_within" {
+    type        = string
+    default     = "24h"
+    description = "How long Ceph may take to copy the node's data, away and back"
+  }
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within" {}
+
+  task "replacement" "state" {
+    step             = "check"
+    node             = arg.node
+    again            = arg.again
+    fingerprint      = arg.fingerprint
+    reused_addresses = arg.reused_addresses
+  }
+
+  rolling "living" {
+    over = task.state.running ? [arg.node] : []
+
+    task "drain" "evacuate" {
+      policy         = arg.policy
+      containers     = arg.containers
+      ignore_options = arg.ignore_options
+      reserve        = arg.reserve
+      overcommit     = arg.overcommit
+      parallel       = arg.parallel
+      ceph_accept    = arg.ceph_accept
+      tolerate       = arg.tolerate
+      ignore         = arg.ignore
+      timeout        = arg.drain_within
+      move_timeout   = arg.move_within
+      lock_timeout   = arg.unlocked_within
+    }
+
+    task "replacement" "power_off" {
+      step             = "stop"
+      node             = arg.node
+      again            = arg.again
+      abandon          = arg.abandon
+      with_local_disks = arg.policy == "migrate_with_disks"
+      reused_addresses = arg.reused_addresses
+    }
+  }
+
+  task "replacement" "dead" {
+    when             = task.state.leaving && !task.state.running
+    step             = "stop"
+    node             = arg.node
+    again            = arg.again
+    abandon          = arg.abandon
+    fingerprint      = arg.fingerprint
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "ceph_node" "leave_ceph" {
+    when   = task.state.leaving
+    step   = "remove"
+    node   = arg.node
+    within = arg.ceph_within
+  }
+
+  task "replacement" "leave_cluster" {
+    step             = "remove"
+    node             = arg.node
+    again            = arg.again
+    fingerprint      = arg.fingerprint
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "replacement" "new_machine" {
+    step        = "await"
+    node        = arg.node
+    again       = arg.again
+    fingerprint = arg.fingerprint
+    within      = arg.install_within
+  }
+
+  task "ceph_node" "old_disks" {
+    step = "wipe"
+    node = arg.node
+    wipe = arg.wipe_osds
+  }
+
+  task "apply_runbook" "site" {
+    name = arg.runbook
+  }
+
+  task "ceph_node" "ceph_whole" {
+    step   = "verify"
+    node   = arg.node
+    within = arg.ceph_within
+  }
+
+  task "replacement" "put_back" {
+    step = "restore"
+    node = arg.node
+  }
+
+  task "health" "whole" {
+    within      = "10m"
+    ignore      = arg.ignore_checks
+    tolerate    = arg.tolerate
+    ceph_accept = arg.ceph_accept
+  }
+
+  task "replacement" "done" {
+    step = "finish"
+    node = arg.node
+  }
+}
