@@ -32,8 +32,15 @@ task "ceph_init" "storage" {
   network    = "192.0.2.0/24"
   version    = "squid"
   repository = "no-subscription"
-  pool "vm" { storage = true }
-  fs "cephfs" {}
+  pool "vm" {
+    storage   = true
+    pg_num    = 8
+    autoscale = "off"
+  }
+  fs "cephfs" {
+    pg_num    = 8
+    autoscale = "off"
+  }
 }
 task "vm" "database" {
   id     = 200
@@ -156,7 +163,10 @@ func newCephSite(t *testing.T, nodes int) *site {
 	return s
 }
 
-var changeDone = regexp.MustCompile(`"type":"change_done".*?"id":"([^"]+)"`)
+var (
+	changeDone = regexp.MustCompile(`"type":"change_done".*?"id":"([^"]+)"`)
+	failures   = regexp.MustCompile(`"error":"(\\.|[^"])*"`)
+)
 
 const installNow = "install Proxmox VE on it now"
 
@@ -196,11 +206,10 @@ func TestScenarioReplacementIsCutAfterEveryChange(t *testing.T) {
 			if code == 0 {
 				break
 			}
-			require.True(t, cut, "after %d cuts: exit %d\n%s", cuts, code, out[max(0, len(out)-6000):])
+			require.True(t, cut, "after %v: exit %d\n%s", made, code, failures.FindAllString(out, -1))
 			args = []string{"resume", "--auto-approve", "--json"}
 		}
 		require.Greater(t, cuts, 12)
-		t.Log(made)
 
 		newKey, fingerprint := s.hostKey("pve1")
 		require.Len(t, asked, 2)
