@@ -207,6 +207,7 @@ func TestScenarioReplacementIsCutAfterEveryChange(t *testing.T) {
 				break
 			}
 			require.True(t, cut, "after %v: exit %d\n%s", made, code, failures.FindAllString(out, -1))
+			<-time.After(20 * time.Second) // for a job that was begun as the run was cut
 			args = []string{"resume", "--auto-approve", "--json"}
 		}
 		require.Greater(t, cuts, 12)
