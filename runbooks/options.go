@@ -33,6 +33,8 @@ type Options struct {
 	// SecretsOf are the runbooks whose secrets are needed, besides those of the inventory; nil means all. The secrets of
 	// the other runbooks are read too, so that they can be redacted, but only if that works and asks nobody.
 	SecretsOf []string
+	// OptionalNotify leaves the URL of a notify block empty if its secret cannot be read.
+	OptionalNotify bool
 	// Redactor, if set, learns each secret before an expression yields it: while loading, and later while tasks are evaluated.
 	Redactor *secret.Redactor
 	// Prompt asks for the passphrase of an encrypted age identity. Without it such an identity is an error.

@@ -43,7 +43,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 	opts := runbooks.Options{
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
-		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused,
+		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
 	}
 	for _, text := range r.Vars {
 		v, err := runbooks.ParseAssignment(text)
@@ -74,7 +74,7 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
-	doc, err := c.Load(ctx, r, true)
+	doc, err := c.loadToRun(ctx, r)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,8 @@ type Request struct {
 	CheckUnused bool `json:"-"`
 	// SecretsOf are the runbooks whose secrets are read; nil means all.
 	SecretsOf []string
+	// optionalNotify is that of runbooks.Options.
+	optionalNotify bool
 
 	// Runbook may be "" if the site has only one.
 	Runbook               string

@@ -198,14 +198,14 @@ if grep -s stopped /etc/pve/ha/resources.cfg; then exit 1; fi`)
 
 func TestAPlannedStopAndStartKeepTheOrder(t *testing.T) {
 	onPlant(t, 4, []fitting{withCeph, withHA}, func(p *plant) {
-		require.Contains(t, p.apply(0, "cluster_start"), "no stop is on record")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "no stop is on record")
 		p.expect(engine.ExitInvalid, "apply", "cluster_stop", "-i", p.dir) // nobody can approve
 		p.shell("for n in 2 3 4; do echo wakeonlan: bc:24:11:00:00:0$n >/etc/pve/nodes/pve$n/config; done")
 		boot, err := p.lab.Machine("pve2").FS.ReadFile("/proc/sys/kernel/random/boot_id")
-		require.NoError(t, err)
+		require.NoError(p.t, err)
 		p.runsOn("/proc/sys/kernel/random/boot_id", boot)
-		require.NotContains(t, p.apply(0, "cluster_stop"), "lease")
-		require.Equal(t, p.nodes, p.powered(), "the run ends before its nodes")
+		require.NotContains(p.t, p.apply(0, "cluster_stop"), "lease")
+		require.Equal(p.t, p.nodes, p.powered(), "the run ends before its nodes")
 		p.shell("ceph osd dump | grep noout")
 		p.offBy(time.Now().Add(2 * time.Minute))
 		p.inOrder("-104", "-102", "-101", "-100", "-pve4", "-pve3", "-pve2")
@@ -213,7 +213,7 @@ func TestAPlannedStopAndStartKeepTheOrder(t *testing.T) {
 		defer time.AfterFunc(time.Minute, p.lab.Machine("pve1").PowerOn).Stop()
 		p.apply(0, "cluster_start")
 		p.inOrder("+100", "+101", "+102", "+104")
-		require.NotContains(t, p.seen, "+103")
+		require.NotContains(p.t, p.seen, "+103")
 		p.asBefore()
 		p.shell("ceph osd dump | grep flags | grep noscrub | grep -v noout")
 	})
@@ -226,18 +226,18 @@ func TestADeadlineIsKept(t *testing.T) {
 		p.runsOn("/sys/class/dmi/id/product_uuid", []byte(ownUUID))
 		limit := time.Now().Add(4 * time.Minute)
 		out := p.apply(0, "cluster_stop", "deadline=4m")
-		require.Regexp(t, `vm 102 .* was stopped hard`, out)
-		require.Equal(t, 1, strings.Count(out, "stopped hard"))
-		require.Regexp(t, `going on, although ct 105 .* backup`, out)
-		require.Equal(t, map[int][]string{106: {"pve1"}}, p.lab.Guests().Places(), "its own guest outlasts the run")
+		require.Regexp(p.t, `vm 102 .* was stopped hard`, out)
+		require.Equal(p.t, 1, strings.Count(out, "stopped hard"))
+		require.Regexp(p.t, `going on, although ct 105 .* backup`, out)
+		require.Equal(p.t, map[int][]string{106: {"pve1"}}, p.lab.Guests().Places(), "its own guest outlasts the run")
 		p.offBy(limit)
 		p.inOrder("-105", "-102", "-101", "-100", "-106", "-pve1")
 
 		p.switchOn(p.nodes...) // at night
 		p.pass(4 * time.Minute)
-		require.Equal(t, map[int][]string{101: {"pve2"}, 102: {"pve3"}, 104: {"pve2"}}, p.lab.Guests().Places())
+		require.Equal(p.t, map[int][]string{101: {"pve2"}, 102: {"pve3"}, 104: {"pve2"}}, p.lab.Guests().Places())
 		_, status := p.run("status", "-i", p.dir)
-		require.Contains(t, status, "pxrun apply cluster_start")
+		require.Contains(p.t, status, "pxrun apply cluster_start")
 		p.apply(0, "cluster_start")
 		p.asBefore()
 	})
@@ -266,10 +266,10 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 				}
 				p.pass(20 * time.Second)
 				limit := time.Now().Add(3 * time.Minute)
-				require.Contains(t, p.apply(0, "cluster_stop", "deadline=3m"), c.says)
+				require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=3m"), c.says)
 				p.offBy(limit, c.stays...)
 				for _, id := range ids {
-					require.NoError(t, p.lab.ClearFault(id))
+					require.NoError(p.t, p.lab.ClearFault(id))
 				}
 				p.switchOn(p.nodes...)
 				p.apply(0, "cluster_start")
@@ -293,13 +293,13 @@ func TestNodesFinishWithoutTheController(t *testing.T) {
 func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		id := p.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100"})
-		require.Contains(t, p.apply(engine.ExitRefused, "cluster_stop"), `--arg ignore='["guests"]'`)
-		require.NoError(t, p.lab.ClearFault(id))
+		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), `--arg ignore='["guests"]'`)
+		require.NoError(p.t, p.lab.ClearFault(id))
 		p.fault(lab.Fault{Kind: "guest-deaf", Value: "101"})
-		require.Contains(t, p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=20s"), "still running: vm:101")
-		require.Equal(t, map[int][]string{100: {"pve1"}, 101: {"pve2"}}, p.lab.Guests().Places())
-		require.Contains(t, p.apply(0, "cluster_stop", "shutdown_within=20s", "force=true"), "stopped hard")
-		require.Contains(t, p.apply(0, "cluster_start"), "withdraw the order")
+		require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=20s"), "still running: vm:101")
+		require.Equal(p.t, map[int][]string{100: {"pve1"}, 101: {"pve2"}}, p.lab.Guests().Places())
+		require.Contains(p.t, p.apply(0, "cluster_stop", "shutdown_within=20s", "force=true"), "stopped hard")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "withdraw the order")
 		p.pass(time.Minute)
 		p.asBefore()
 	})
@@ -310,13 +310,53 @@ func TestScenarioANodeStaysDead(t *testing.T) {
 		p.apply(0, "cluster_stop")
 		p.offBy(time.Now().Add(2 * time.Minute))
 		p.switchOn("pve1", "pve2")
-		require.Regexp(t, `ct 105 .* does not run on pve3`, p.apply(engine.ExitPartly, "cluster_start", "nodes_within=3m"))
-		require.Equal(t, []string{"100", "101", "104", "106", "pve1", "pve2"}, p.there())
+		require.Regexp(p.t, `ct 105 .* does not run on pve3`, p.apply(engine.ExitPartly, "cluster_start", "nodes_within=3m"))
+		require.Equal(p.t, []string{"100", "101", "104", "106", "pve1", "pve2"}, p.there())
 		p.shell("qm shutdown 100")
 		p.apply(0, "cluster_start", `dead=["pve3"]`, "skip=[105]")
-		require.Equal(t, []string{"101", "102", "104", "106", "pve1", "pve2"}, p.there())
+		require.Equal(p.t, []string{"101", "102", "104", "106", "pve1", "pve2"}, p.there())
 		p.switchOn("pve3")
 		p.pass(2 * time.Minute)
-		require.Contains(t, p.apply(0, "cluster_start"), "no stop is on record")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "no stop is on record")
 	})
+}
+
+func TestNeitherALeaseNorASecretHoldsUpADeadline(t *testing.T) {
+	onPlant(t, 2, nil, func(p *plant) {
+		p.declare(`task "command" "long" { run = "sleep 100" }`)
+		other := &site{t: p.t, lab: p.lab, dir: p.dir, home: p.home}
+		defer other.pipes.Wait()
+		other.pipes.Go(func() { other.run("apply", "site", "-i", p.dir, "--auto-approve") })
+		p.pass(5 * time.Second)
+		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), "is locked by run")
+		p.write("notify.hcl", "secret \"chat\" { env = \"CHAT\" }\nnotify \"chat\" { url = secret.chat }\n")
+		p.apply(engine.ExitInvalid, "cluster_stop")
+		limit := time.Now().Add(2 * time.Minute)
+		require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=2m"), "without some notifications")
+		p.offBy(limit)
+	})
+}
+
+// Each run is cut off after some time, and then repeated.
+func TestScenarioPowerRunsAreCutOff(t *testing.T) {
+	for _, seconds := range []int{5, 21} {
+		t.Run(fmt.Sprint(seconds), func(t *testing.T) {
+			onPlant(t, 3, []fitting{withHA}, func(p *plant) {
+				cut := func(runbook string) {
+					began := time.Now()
+					p.cutAfter, p.cutBy = seconds, func() int { return int(time.Since(began).Seconds()) }
+					p.run("apply", runbook, "-i", p.dir, "--auto-approve")
+					p.cutAfter = 0
+				}
+				cut("cluster_stop")
+				p.expect(0, "resume", "-i", p.dir, "--auto-approve")
+				p.offBy(time.Now().Add(2 * time.Minute))
+				p.switchOn(p.nodes...)
+				p.pass(2 * time.Minute)
+				cut("cluster_start")
+				p.apply(0, "cluster_start")
+				p.asBefore()
+			})
+		})
+	}
 }
