@@ -52,7 +52,7 @@ func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool
 func effectOfAnswer(q journal.Question, yes bool) string {
 	switch {
 	case q.Asks != "" && yes:
-		return "goes on. You have confirmed: " + strings.TrimRight(report.Clean(q.Asks), ".\n")
+		return "goes on. You said yes to \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
 	case q.Asks != "":
 		return "ends; it asks again when it is resumed"
 	case q.Handover && yes:

@@ -171,7 +171,8 @@ func (m *Mirror) acknowledge(host string, u *update, err error) {
 	case refused && exit.Exit == exitSuperseded:
 		m.superseded, refused = true, false
 	case refused:
-		k.size, k.revision = 0, 0 // its folder may be gone
+		refused = k.revision == 0 // else its folder may be gone, and the next write makes it anew
+		k.size, k.revision = 0, 0
 	}
 	cluster := clusterOf(m.cfg.Site, host)
 	// Other hosts are often worked on without root, which cannot write there.

@@ -71,16 +71,17 @@ func (r *joinRun) look(ctx context.Context, t module.Target, host string) (pve.N
 }
 
 // member chooses the member that lets a node in: the one that the task names, or the first that can.
-func (r *joinRun) member(members []pve.NodeState) (pve.NodeState, error) {
+func (r *joinRun) member(members []pve.NodeState, joiner string) (pve.NodeState, error) {
+	named := len(r.args.Via) > 0 && r.args.Via[0] != joiner // a reinstalled node cannot let itself in
 	for _, m := range members {
-		if len(r.args.Via) > 0 && m.Host != r.args.Via[0] {
+		if named && m.Host != r.args.Via[0] {
 			continue
 		}
 		if m.Mounted && m.Quorum != nil {
 			return m, nil
 		}
 	}
-	if len(r.args.Via) > 0 {
+	if named {
 		return pve.NodeState{}, fmt.Errorf("%s is not a working member of cluster %q (look: pvecm status)", r.args.Via[0], r.cluster)
 	}
 	return pve.NodeState{}, fmt.Errorf("no member of cluster %q works (look: pvecm status)", r.cluster)
@@ -91,7 +92,7 @@ func (r *joinRun) add(ctx context.Context, t module.Target, node pve.NodeState, 
 	if err := r.gate(node, members); err != nil {
 		return err
 	}
-	via, err := r.member(members)
+	via, err := r.member(members, node.Host)
 	if err != nil {
 		return err
 	}
@@ -334,7 +335,7 @@ echo "finished"
 
 // finish does the second half of a join that was cut off.
 func (r *joinRun) finish(ctx context.Context, t module.Target, node pve.NodeState, members []pve.NodeState) error {
-	via, err := r.member(members)
+	via, err := r.member(members, node.Host)
 	if err != nil {
 		return err
 	}

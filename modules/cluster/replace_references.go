@@ -66,8 +66,12 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	for _, j := range jobs {
 		changes = append(changes, r.command("job/"+j.ID, fmt.Sprintf("disable replication job %s to %s", j.ID, r.node), "pvesr", "disable", j.ID))
 	}
-	// The note of a QDevice stays, so that node_join sets it up again.
-	changes = append(changes, slices.DeleteFunc(r.changes(r.from), func(c module.Change) bool { return c.ID == c.Host+"/"+string(stepForget) })...)
+	for _, c := range r.changes(r.from) {
+		if c.ID == c.Host+"/"+string(stepDeviceOff) && c.Undo == nil {
+			c.Summary += "; only a qdevice task of the site brings it back"
+		}
+		changes = append(changes, c)
+	}
 	return append(changes, r.dropIdentity()), nil
 }
 

@@ -24,7 +24,10 @@ import (
 
 const joinTasks = `
 task "cluster_create" "form" {}
-task "node_join" "members" { nodes = cluster.lab.nodes }
+task "node_join" "members" {
+  nodes = cluster.lab.nodes
+  via   = cluster.lab.pve1
+}
 `
 
 const cephTasks = joinTasks + `
