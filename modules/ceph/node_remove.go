@@ -24,7 +24,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 	if err != nil {
 		return nil, err
 	}
-	own := osdsOf(w.Cluster, node)
+	own := osdsOn(w.Cluster, node)
 	if w.gateNode(node, own, mons, t.Planned()); len(w.refusals) > 0 {
 		return nil, nil
 	}
@@ -155,7 +155,7 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 	var own []ceph.OSD
 	var rebalances bool
 	err := await(ctx, t, "the OSDs of "+node+" are down", actor, 3*daemonTimeout, func(c *ceph.Cluster) string {
-		own = osdsOf(c, node)
+		own = osdsOn(c, node)
 		rebalances = c.Lost(idsOf(own)) == ""
 		if i := slices.IndexFunc(own, func(o ceph.OSD) bool { return o.Up }); i >= 0 {
 			return fmt.Sprintf("osd.%d is up", own[i].ID)
