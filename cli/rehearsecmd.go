@@ -152,9 +152,11 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if doc, err = a.load(ctx, o.run.site, true); err != nil {
 		return err
 	}
-	made, notes, err := labsite.Copy(ctx, s, doc.Site, labsite.Options{
-		Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor,
-	})
+	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor}
+	if o.run.Runbook == "replace_node" { // it applies the site's network tasks
+		options.Cabling = doc
+	}
+	made, notes, err := labsite.Copy(ctx, s, doc.Site, options)
 	if err != nil {
 		return err
 	}

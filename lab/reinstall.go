@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -33,6 +34,7 @@ func (l *Lab) Reinstall(name string) error {
 		return err
 	}
 	h := l.net.host(spec.Name)
+	l.net.change(func(n *network) { maps.DeleteFunc(n.hosts, func(_ string, owner *host) bool { return owner == old }) })
 	h.disks.Inherit(old.disks)
 	l.world.NetworkChanged()
 	if old.listen() == "" {

@@ -3,6 +3,7 @@ package labsite
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -27,6 +28,8 @@ type Options struct {
 	Updates []string // what the repositories offer; in a copy, besides what the snapshot knows of
 	// SkipFindings leaves out of a copy what matters only to a major upgrade, which takes time to copy.
 	SkipFindings bool
+	// Cabling, if set, gives the nodes of a copy the bonds and VLANs that this site declares: a snapshot has only addresses.
+	Cabling *runbooks.Document
 }
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
@@ -75,7 +78,8 @@ func Copy(
 	if o.SkipFindings {
 		c.surveyed = nil
 	}
-	made, err := start(ctx, "cluster", c.spec, nil, c.formed)
+	wirings := c.cableAsDeclared(o)
+	made, err := start(ctx, "cluster", c.spec, wirings, c.formed)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -84,6 +88,24 @@ func Copy(
 		return nil, nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
 	}
 	return made, c.notes, nil
+}
+
+// cableAsDeclared follows Options.Cabling for the nodes whose links are in its network tasks.
+func (c *copied) cableAsDeclared(o Options) []wiring {
+	if o.Cabling == nil {
+		return nil
+	}
+	declared, wirings := siteSpec(o.Cabling, o, false)
+	for _, d := range declared.Hosts {
+		i := slices.IndexFunc(c.spec.Hosts, func(h lab.HostSpec) bool { return h.Name == d.Name })
+		if i >= 0 && slices.ContainsFunc(wirings, func(w wiring) bool { return w.node == d.Name }) {
+			h := &c.spec.Hosts[i]
+			h.Interfaces, h.NICs, h.Links, h.Bridges, h.MTU = nil, d.NICs, d.Links, d.Bridges, d.MTU
+			c.spec.MTU = max(c.spec.MTU, declared.MTU)
+			c.note("the network of %s: it has the one that the site declares", d.Name)
+		}
+	}
+	return wirings
 }
 
 // siteSpec describes the hosts of a site, with what its storage and network tasks need.
