@@ -29,9 +29,9 @@ type builder struct {
 	// name is the path that tasks' paths begin with, prefix what their names begin with in results: both grow where a runbook is
 	// used inside another.
 	name, prefix string
-	cluster *clusterDecl
-	env     *environment
-	content *hcl.BodyContent
+	cluster      *clusterDecl
+	env          *environment
+	content      *hcl.BodyContent
 	// hosts is the runbook's own hosts attribute; nil without one.
 	hosts *hcl.Attribute
 	// defaultHosts evaluates it, once for all tasks.
