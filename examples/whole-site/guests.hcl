@@ -78,5 +78,6 @@ runbook "guests" {
     all           = true # also guests that somebody adds by hand
     prune_backups = "keep-daily=7,keep-weekly=4,keep-monthly=6"
     newest_within = "26h"
+    on_stale      = "warn" # a failed backup must not block other changes
   }
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ages is what is known of the backups of a job's guests.
@@ -86,8 +87,14 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 	}
 	found, err := w.readAges(ctx, t, a, job)
 	if err != nil {
-		return w.stale(t, a, gate(err.Error()))
+		if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return members.StorageOf(&p.Change) == a.Storage }) {
+			return nil // that change may be the repair, such as a new password; the run checks again after it
+		}
+		unread := gate(err.Error())
+		unread.Fix = "repair storage " + a.Storage + ", or correct its task"
+		return w.stale(t, a, unread)
 	}
+	found.stale = slices.DeleteFunc(found.stale, w.earlier.Gone) // those that earlier tasks create
 	if len(found.stale) == 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	pveguest "github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -414,10 +415,18 @@ func TestBackupJobs(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, out.(backupJobOut).Stale)
 		require.Positive(t, out.(backupJobOut).Newest["100"])
+		created := module.Change{ID: "guest/300", Action: module.Create, Intent: pveguest.Guest{ID: 300, Node: "pve1"}}
+		target.Earlier = []module.Planned{{Module: "vm", Change: created}}
+		_, err = target.Plan(m, aged)
+		require.NoError(t, err, "a guest that is still to be created has no backup")
 
 		// Backups that cannot be listed count as none.
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		refuses(t, target, m, aged, "storage nas does not respond")
+		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/nas", Action: module.Update}}}
+		_, err = target.Plan(m, aged)
+		require.NoError(t, err, "the change of the storage must not wait for its own effect")
+		target.Earlier = nil
 		require.NoError(t, target.Lab.ClearFault(0))
 		require.Equal(t, []string{"remove backup job nightly; its backups stay"}, target.Converge(m, "id = \"nightly\"\nensure = \"absent\""))
 	})
