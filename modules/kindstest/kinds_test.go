@@ -148,7 +148,7 @@ func (s *story) foreign(script string) {
 	code, out := s.run("apply", saved, "-i", s.dir)
 	require.NotZero(s.t, code, out)
 	s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)
-	s.expect(engine.ExitChanges, "drift", "-i", s.dir)
+	require.NotContains(s.t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "refused", "what apply repairs can be compared")
 	s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 }

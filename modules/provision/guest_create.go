@@ -41,7 +41,8 @@ type origin struct {
 func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	l, name := p.lifecycle, p.lifecycle.String()
 	c := module.Change{ID: guestID(p.ID), Action: module.Create, Summary: "create " + name, Facts: []any{name}, Setting: true}
-	if p.comparing {
+	if p.comparing { // later tasks need to know only that it comes
+		c.Intent = guest.Guest{ID: p.ID, Kind: p.kind, Name: l.name, Pool: p.Pool, Node: p.nodes[0], Template: p.template()}
 		c.Apply = func(context.Context, module.Target) error { return errGone }
 		return []module.Change{c}, nil
 	}

@@ -217,7 +217,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
-	if !exists && forecast != "" { // nothing is known of the guest
+	if forecast != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
 		return []module.Change{{
 			ID: "replication/" + a.name(a.number(w.Jobs)), Host: w.Actors[0], Action: module.Create, Summary: a.gate(), Predicted: forecast,
 		}}, nil
