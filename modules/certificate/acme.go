@@ -131,6 +131,7 @@ func planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []modul
 			return nil, err
 		}
 	}
+	var before []*node
 	for _, name := range a.nodes() {
 		if nodes := t.Cluster().Nodes; !slices.Contains(nodes, name) {
 			return nil, &module.Refusal{
@@ -152,7 +153,12 @@ func planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []modul
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, more...)
+		if slices.ContainsFunc(more, func(c module.Change) bool { return c.ID == orderID(name) }) {
+			for _, earlier := range before {
+				earlier.followed = true
+			}
+		}
+		changes, before = append(changes, more...), append(before, n)
 	}
 	if a.Ensure == "absent" {
 		slices.Reverse(changes)

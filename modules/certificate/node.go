@@ -67,6 +67,9 @@ func readFiles(ctx context.Context, conn transport.Conn, node string) (f files, 
 
 // node is the state of one node's certificate.
 type node struct {
+	// followed says that the task goes on to order a certificate for another node.
+	followed bool
+
 	files
 	name, fqdn string
 	conn       transport.Conn
@@ -240,7 +243,7 @@ func (n *node) restart(ctx context.Context, t module.Target, want chain, allow [
 }
 
 // await waits until every handshake shows a chain. After a restart, pveproxy's old workers go on accepting connections
-// beside the new ones for 5 seconds.
+// beside the new ones for 5 seconds. One handshake is enough if that time passes in the wait for a later node.
 func (n *node) await(ctx context.Context, t module.Target, want chain, allow []string) error {
 	const handshakes, pause = 5, 2 * time.Second
 	return t.WaitFor(ctx, module.Condition{
@@ -256,7 +259,7 @@ func (n *node) await(ctx context.Context, t module.Target, want chain, allow []s
 					return err
 				case !now.serves(want, allow):
 					return fmt.Errorf("it serves %s; see journalctl -u pveproxy", now.served)
-				case left == 1:
+				case left == 1 || n.followed:
 					return nil
 				}
 				if err := t.Sleep(ctx, pause); err != nil {
