@@ -14,12 +14,17 @@ import (
 // Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
 func Plan(w io.Writer, p *engine.Plan, l Look) error { return (&planView{Look: l, plan: p}).write(w) }
 
+// manyTasks is how many tasks may say the same before it is said once for all of them.
+const manyTasks = 5
+
 type planView struct {
 	Look
 	strings.Builder
 	plan    *engine.Plan
 	limited bool // long scripts are cut
 	short   bool // see ShortPlan
+	// common are the forecasts of many tasks, and whether each has been told.
+	common map[string]bool
 }
 
 func (v *planView) write(w io.Writer) error {
@@ -27,6 +32,7 @@ func (v *planView) write(w io.Writer) error {
 	if v.short {
 		v.shortTasks()
 	} else {
+		v.common = commonForecasts(v.plan)
 		for _, t := range v.plan.Tasks {
 			v.task(t)
 		}
@@ -137,7 +143,11 @@ func (v *planView) task(t engine.TaskPlan) {
 				mark, r = "~", caution
 			}
 		}
-		heading(v.paint(r, mark), v.paint(dim, Count(len(changes), "change")))
+		remark := v.paint(dim, Count(len(changes), "change"))
+		if v.common[forecastOf(changes)] {
+			remark += v.paint(caution, ", expected")
+		}
+		heading(v.paint(r, mark), remark)
 	}
 	asked := v.gates(t)
 	v.taskBody(v.sharedForecast(t))
@@ -147,14 +157,39 @@ func (v *planView) task(t engine.TaskPlan) {
 	}
 }
 
+// forecastOf is why all changes are forecasts; "" if they have no reason in common.
+func forecastOf(changes []module.Change) string {
+	if len(changes) == 0 || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Predicted != changes[0].Predicted }) {
+		return ""
+	}
+	return changes[0].Predicted
+}
+
+func commonForecasts(p *engine.Plan) map[string]bool {
+	tasks, common := map[string]int{}, map[string]bool{}
+	for _, t := range p.Tasks {
+		why := forecastOf(taskChanges(t))
+		if tasks[why]++; why != "" && tasks[why] > manyTasks {
+			common[why] = false
+		}
+	}
+	return common
+}
+
 // sharedForecast says once why all of a task's changes are forecasts, and returns the task without that reason.
 func (v *planView) sharedForecast(t engine.TaskPlan) engine.TaskPlan {
 	changes := taskChanges(t)
-	other := func(c module.Change) bool { return c.Predicted == "" || c.Predicted != changes[0].Predicted }
-	if len(groupChanges(changes)) < 2 || slices.ContainsFunc(changes, other) {
+	why := forecastOf(changes)
+	switch told, common := v.common[why]; {
+	case told:
+	case common:
+		v.common[why] = true
+		v.hanging("    ", caution, "expected: "+why+`; likewise for the tasks marked "expected"`)
+	case why == "" || len(groupChanges(changes)) < 2:
 		return t
+	default:
+		v.hanging("    ", caution, "expected: "+why)
 	}
-	v.hanging("    ", caution, "expected: "+changes[0].Predicted)
 	t.Hosts = slices.Clone(t.Hosts)
 	for i := range t.Hosts {
 		h := &t.Hosts[i]

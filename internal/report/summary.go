@@ -202,7 +202,7 @@ func (t transcript) row(h hostTally, columns []event.Status, width int) string {
 
 // notDone lists what was planned and did not happen. Hosts share a line where it is alike.
 func (t transcript) notDone(s event.Summary) []string {
-	var lines []string
+	var lines, bare []string // bare are those that name no change
 	for _, step := range s.Steps {
 		name := stepName(step.Step, t.start.Runbook)
 		hosts, own := map[string][]string{}, map[string]string{}
@@ -230,9 +230,15 @@ func (t transcript) notDone(s event.Summary) []string {
 			}
 			if text != "" {
 				line += ": " + Clean(text)
+			} else {
+				bare = append(bare, line)
 			}
 			lines = append(lines, line)
 		}
+	}
+	if len(bare) > manyTasks && len(bare) < len(lines) {
+		lines = slices.DeleteFunc(lines, func(line string) bool { return slices.Contains(bare, line) })
+		lines = append(lines, fmt.Sprintf("  and %d more tasks, for which the plan showed no change", len(bare)))
 	}
 	if len(lines) == 0 {
 		return nil
