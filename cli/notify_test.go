@@ -65,7 +65,7 @@ runbook "work" {
 	// Who does not answer holds nothing up.
 	server.Close()
 	out = p.must("apply", site, "--lab", "--auto-approve")
-	require.Contains(t, out, `notify "team": started was not told`)
+	require.Contains(t, out, `notify "team": the message (started) was not sent`)
 	require.NotContains(t, out, server.URL)
 
 	// Who only looks needs no address; who runs something does.

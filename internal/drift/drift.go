@@ -4,8 +4,10 @@ package drift
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -128,7 +130,10 @@ func Quote(value string) string {
 	if value == "" {
 		return "not set"
 	}
-	return fmt.Sprintf("%q", value)
+	if value[0] == '[' && json.Valid([]byte(value)) && strconv.CanBackquote(value) { // a list has its own quotes
+		return value
+	}
+	return strconv.Quote(value)
 }
 
 // ExitCode is that of pxrun drift. A difference counts before what is unknown.

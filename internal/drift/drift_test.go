@@ -42,6 +42,11 @@ func TestAChangeIsReadBackwards(t *testing.T) {
 	}
 }
 
+func TestAListIsQuotedOnce(t *testing.T) {
+	d := Difference{Object: "rule", Field: "resources", Found: `["vm:1","vm:2"]`, Declared: "[a\n"}
+	require.Equal(t, `rule: resources is ["vm:1","vm:2"], declared "[a\n"`, d.Text())
+}
+
 func TestWhatIsUnknownIsNeverNoDrift(t *testing.T) {
 	for code, h := range map[int]engine.HostPlan{
 		engine.ExitUnreachable: {Error: "no route", Unreachable: true},

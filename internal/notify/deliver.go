@@ -58,7 +58,7 @@ func Deliver(ctx context.Context, send Sender, to []Target, m Message) error {
 	for i, t := range to {
 		sending.Go(func() {
 			if err := t.Deliver(ctx, send, m); err != nil {
-				failed[i] = fmt.Errorf("notify %q: %s was not told: %w", t.Name, m.Moment, err)
+				failed[i] = fmt.Errorf("notify %q: the message (%s) was not sent: %w", t.Name, m.Moment, err)
 			}
 		})
 	}

@@ -96,7 +96,7 @@ func TestARunThatWorksAgainIsTold(t *testing.T) {
 		story(t, s, event.RunDone{Status: event.Changed})
 		require.Len(t, b.sent, 3, "attempts")
 		require.Contains(t, b.sent[0], "weekly on lab works again")
-		require.Equal(t, []string{`notify "team": recovered was not told: 503. It stays in the outbox`}, b.troubles)
+		require.Equal(t, []string{`notify "team": the message (recovered) was not sent: 503. It stays in the outbox`}, b.troubles)
 	})
 }
 

@@ -159,7 +159,7 @@ func (o *Outbox) drain(ctx context.Context, t Target, share bool) (notices bool)
 		sending, progress := withProgress(ctx, sent.Reached)
 		err := t.attempt(sending, o.Send, m)
 		if sent.Reached = progress.reached; errors.Is(err, errPartly) {
-			o.Trouble(fmt.Sprintf("notify %q: %s was not told %s", t.Name, sent.Moment, o.redact(err.Error())))
+			o.Trouble(fmt.Sprintf("notify %q: the message (%s) was not sent %s", t.Name, sent.Moment, o.redact(err.Error())))
 			err = nil
 		}
 		if err == nil {
@@ -168,7 +168,7 @@ func (o *Outbox) drain(ctx context.Context, t Target, share bool) (notices bool)
 		}
 		failed, inARow = append(failed, sent.Key()), inARow+1
 		cause := o.redact(err.Error())
-		o.Trouble(fmt.Sprintf("notify %q: %s was not told: %s. It stays in the outbox", t.Name, sent.Moment, cause))
+		o.Trouble(fmt.Sprintf("notify %q: the message (%s) was not sent: %s. It stays in the outbox", t.Name, sent.Moment, cause))
 		notice := o.notice(sent, err)
 		note = func(b *outbox.Box, now time.Time) {
 			b.Failed(sent, o.Owner, cause, retryAfter(err), now)

@@ -137,7 +137,7 @@ func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {
 			}
 			return nil
 		}, []notify.Target{{Name: "a", URL: secret.New("hung")}, {Name: "b", URL: secret.New("flaky")}}, notify.Message{Moment: "missed"})
-		require.EqualError(t, err, `notify "a": missed was not told: context deadline exceeded`)
+		require.EqualError(t, err, `notify "a": the message (missed) was not sent: context deadline exceeded`)
 		require.Equal(t, []int{1, 2}, []int{hung, flaky})
 	})
 }

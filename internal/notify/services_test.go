@@ -334,7 +334,7 @@ func TestTheOutboxRepeatsAMessageOnlyToWhoLacksIt(t *testing.T) {
 	process().Flush(t.Context())
 	require.Equal(t, []string{"ada", "busy"}, got)
 	require.Empty(t, o.Waiting(outbox.Box{}))
-	require.Equal(t, `notify "chat": failed was not told to "gone": the service answered 403 Forbidden; the other recipients have the message`, troubles[1])
+	require.Equal(t, `notify "chat": the message (failed) was not sent to "gone": the service answered 403 Forbidden; the other recipients have the message`, troubles[1])
 }
 
 func TestTelegramGetsMarkupOnlyWhereItDoesNoHarm(t *testing.T) {
