@@ -215,6 +215,7 @@ var limits = []string{
 	"faults of the new software itself: the packages of the simulation have versions and scripts, no programs",
 	"what happens inside guests: only whether they run is simulated",
 	"hardware: firmware, drivers, a disk that fails under load",
+	"your network files, firewall, users, certificates and notifications: check tasks for them with pxrun plan",
 	"whatever changes on the cluster after the snapshot",
 }
 
