@@ -99,7 +99,7 @@ func cephOSD() module.Module {
 	}, module.Funcs[osdArgs, cephOut]{
 		Probes: func(t module.Target, _ osdArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args osdArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
+			w, err := lookAtDisks(ctx, t)
 			if err != nil {
 				return nil, err
 			}
