@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -187,4 +188,32 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 	require.Contains(t, found, "run 01AAA took it out of service at", "nobody gives it back by itself")
 	r = judge(t, func(a, _ map[string]string) { a["h_service"] = "{" })
 	require.Contains(t, strings.Join(says(r), "\n"), "its record cannot be parsed")
+}
+
+func TestWithoutQuorumAnyNodeThatAnswersIsAsked(t *testing.T) {
+	nodes, hosts := five(), []string{"b1", "b2", "a1"}
+	s := health.Read(t.Context(), hosts, func(_ context.Context, host string) (transport.Conn, error) {
+		if host != "a1" {
+			return nil, errors.New("no route to host")
+		}
+		return asked{answers: nodes[host]}, nil
+	})
+	r := health.Judge(s, pve.Wanted{Cluster: "lab"})
+	require.Equal(t, "a1", r.Stale)
+	require.Equal(t, 1, r.Guests.Total)
+	require.NotContains(t, strings.Join(says(r), "\n"), "has /etc/pve")
+}
+
+// asked is a node that tells what all have alike only if it is asked for that.
+type asked struct {
+	transport.Conn
+	answers map[string]string
+}
+
+func (n asked) Run(_ context.Context, c transport.Command) (transport.Result, error) {
+	told := maps.Clone(n.answers)
+	if !strings.Contains(c.Script, "h_storage") {
+		delete(told, "h_storage")
+	}
+	return transport.Result{Stdout: printed(told)}, nil
 }

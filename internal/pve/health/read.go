@@ -137,7 +137,7 @@ func readAll(ctx context.Context, hosts []string, connect Connector, probe func(
 	p.Wait()
 	s.choose()
 	for i := witnesses; i < len(hosts) && !s.decided() && ctx.Err() == nil; i++ {
-		if s.Nodes[i].Err == nil && s.Nodes[i].Writable {
+		if n := s.Nodes[i]; n.Err == nil && (n.Writable || s.shared < 0 && n.Mounted) {
 			s.Nodes[i] = readNode(ctx, hosts[i], probe(hosts[i], true), connect)
 			s.choose()
 		}

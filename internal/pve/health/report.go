@@ -159,6 +159,9 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.guests(source, state, rrd)
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
+		if r.Standalone { // it is a member of nothing
+			members = s.States()
+		}
 		r.storages(source, rrd, members)
 		r.memory(rrd, s)
 		r.statistics(source, rrd, members)

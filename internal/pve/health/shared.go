@@ -76,7 +76,8 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 		allowed := s.List("nodes")
 		for _, m := range members {
 			told, fresh := loads.storages[s.ID][m.Hostname]
-			if storage.Disabled || loads.awaited(m.Hostname) || !n.Members.Online(m.Hostname) || len(allowed) > 0 && !slices.Contains(allowed, m.Hostname) {
+			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members
+			if storage.Disabled || loads.awaited(m.Hostname) || !online || len(allowed) > 0 && !slices.Contains(allowed, m.Hostname) {
 				continue
 			}
 			if !fresh {
