@@ -222,6 +222,9 @@ func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Ra
 		if v.nodes {
 			v.choices = bu.env.hostNames.nodes
 		}
+		if _, builtIn := bu.l.stock[runbook]; v.nodes && builtIn { // maintenance also takes a group; the others' modules refuse one
+			v.selects = bu.env.selectsNodes
+		}
 	}
 	bu.env.base.Variables = maps.Clone(bu.env.base.Variables)
 	bu.env.base.Variables["arg"] = bu.l.giveArguments(declared, values, at, runbook)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
@@ -69,6 +70,9 @@ func (v *Variable) notAChoice(val cty.Value) string {
 		if slices.Contains(v.choices, word) || word == "" && v.Default != cty.NilVal && v.Default.IsNull() {
 			continue
 		}
+		if v.selects != nil && v.selects(word) {
+			continue
+		}
 		allowed := strings.Join(v.choices, ", ")
 		if v.nodes {
 			allowed = "the cluster's nodes: " + allowed
@@ -79,6 +83,12 @@ func (v *Variable) notAChoice(val cty.Value) string {
 		return fmt.Sprintf("%q is not one of %s.%s", word, allowed, diag.DidYouMean(word, v.choices))
 	}
 	return ""
+}
+
+// selectsNodes reports whether a pattern of hosts selects nodes of the runbook's cluster, and nothing else.
+func (e *environment) selectsNodes(pattern string) bool {
+	names, err := inventory.Select(e.site, pattern)
+	return err == nil && len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(e.nodes, name) })
 }
 
 // Words are the texts of a string, number or boolean, or of those in a list or set. What is null or unknown has none.

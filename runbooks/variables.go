@@ -44,6 +44,8 @@ type Variable struct {
 	group   string
 	choices []string
 	nodes   bool
+	// selects reports whether a word stands for some of the choices, as a group does. May be nil.
+	selects func(word string) bool
 }
 
 var variableSchema = &hcl.BodySchema{

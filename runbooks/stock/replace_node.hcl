@@ -7,6 +7,7 @@ runbook "replace_node" {
   argument "node" {
     type        = string
     description = "The node whose machine is replaced"
+    choices     = cluster.nodes
   }
   argument "runbook" {
     type        = string
@@ -17,19 +18,13 @@ runbook "replace_node" {
     type        = string
     default     = "block"
     description = "Policy for guests with local disks on a living node: migrate_with_disks or block"
-    validation {
-      condition     = contains(["migrate_with_disks", "block"], arg.policy)
-      error_message = "No guest can stay on a node that is replaced: use migrate_with_disks, or shut the guest down first."
-    }
+    choices     = ["migrate_with_disks", "block"]
   }
   argument "containers" {
     type        = string
     default     = "block"
     description = "Policy for running containers: restart_container or block"
-    validation {
-      condition     = contains(["restart_container", "block"], arg.containers)
-      error_message = "No container can stay on a node that is replaced: use restart_container, or shut it down first."
-    }
+    choices     = ["restart_container", "block"]
   }
   argument "abandon" {
     type        = list(number)
@@ -52,11 +47,13 @@ runbook "replace_node" {
     type        = string
     default     = ""
     description = "The fingerprint of the machine that an earlier replacement brought, to replace that one"
+    group       = "Overrides"
   }
   argument "reused_addresses" {
     type        = list(string)
     default     = []
     description = "Addresses of a dead node that another machine answers for"
+    group       = "Overrides"
   }
   arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
 
@@ -65,11 +62,13 @@ runbook "replace_node" {
     type        = string
     default     = "0s"
     description = "How long to wait for the reinstalled machine; 0s is no limit"
+    group       = "Time limits"
   }
   argument "ceph_within" {
     type        = string
     default     = "24h"
     description = "How long Ceph may take to copy the node's data, away and back"
+    group       = "Time limits"
   }
   arguments "rolling_upgrade" "drain_within move_within unlocked_within" {}
 

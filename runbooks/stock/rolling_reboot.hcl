@@ -7,7 +7,7 @@ runbook "rolling_reboot" {
     type        = string
     default     = "auto"
     description = "Which nodes to reboot: auto for those that need it, or always"
-    choices     = ["auto", "always", "never"]
+    choices     = ["auto", "always", "never", "major_upgrade"]
   }
   arguments "rolling_upgrade" "fallback_kernel" {}
 

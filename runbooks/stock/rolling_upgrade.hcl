@@ -115,8 +115,8 @@ runbook "rolling_upgrade" {
   argument "reboot" {
     type        = string
     default     = "auto"
-    description = "When to reboot nodes: auto, always or never"
-    choices     = ["auto", "always", "never"]
+    description = "When to reboot nodes: auto, always, never, or major_upgrade if Proxmox VE 9 is installed and not yet booted"
+    choices     = ["auto", "always", "never", "major_upgrade"]
   }
   argument "fallback_kernel" {
     type        = bool
