@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -34,7 +35,30 @@ type pagePlanChange struct {
 	Detail         []string
 }
 
-// NewPlanPage lays out a plan.
+// PlanOutlook is the part of a plan's page that is lost when the plan is saved.
+type PlanOutlook struct {
+	// Rows say what happens, how long it takes, what stops, and what cannot be undone.
+	Rows     []outlookRow
+	Warnings []string
+}
+
+type outlookRow struct{ Label, Text, Mark string }
+
+// NewPlanOutlook needs the plan as it was made. The texts may hold secrets.
+func NewPlanOutlook(p *engine.Plan) PlanOutlook {
+	var o PlanOutlook
+	for line := range strings.Lines(planText(p, (*planView).warnings)) {
+		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
+	}
+	if p.Blocked() == nil {
+		outlookOf(p).rows(math.MaxInt, func(label string, r role, text string) {
+			o.Rows = append(o.Rows, outlookRow{label, Clean(strings.ReplaceAll(text, hard, " ")), r.class()})
+		})
+	}
+	return o
+}
+
+// NewPlanPage lays out a plan that may have been saved.
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: planText(p, (*planView).problems), Lists: ListsOf(p)}
 	for _, t := range p.Tasks {
@@ -52,7 +76,7 @@ func NewPlanPage(p *engine.Plan) PlanPage {
 
 // planText is a part of a plan in the terminal's words, without colour or wrapping.
 func planText(p *engine.Plan, write func(*planView)) string {
-	v := planView{Look: Look{Unicode: true}, plan: p}
+	v := planView{Look: Look{Unicode: true}, plan: p, saved: true}
 	write(&v)
 	return strings.TrimSpace(v.String())
 }

@@ -18,6 +18,7 @@ func Plan(w io.Writer, p *engine.Plan, l Look) error { return (&planView{Look: l
 const manyTasks = 5
 
 type planView struct {
+	saved bool // the plan has been saved, so it lacks what its outlook is made of
 	Look
 	strings.Builder
 	plan    *engine.Plan
@@ -420,5 +421,7 @@ func (v *planView) total() {
 		text += " -v shows all."
 	}
 	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
-	v.outlook(o)
+	if !v.saved {
+		v.outlook(o)
+	}
 }

@@ -246,23 +246,30 @@ func (o outlook) unknown() []string {
 	return lines
 }
 
-// outlook writes the rows below the total of a plan that interrupts or destroys something, or goes from host to host.
+// outlook writes the rows below the total.
 func (v *planView) outlook(o outlook) {
+	most := math.MaxInt
+	if v.short {
+		most = shortStops
+	}
+	o.rows(most, func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })
+}
+
+// rows gives the lines of a plan that interrupts or destroys something, or goes from host to host. Only the first
+// line of a row has its label.
+func (o outlook) rows(most int, line func(label string, r role, text string)) {
 	if !o.worthAttention {
 		return
 	}
 	row := func(label string, r role, texts ...string) {
 		for _, text := range texts {
 			if text != "" {
-				v.hanging("  "+pad(v.paint(strong, label), 18), r, text)
+				line(label, r, text)
 				label = ""
 			}
 		}
 	}
-	most, stops, final := math.MaxInt, plain, plain
-	if v.short {
-		most = shortStops
-	}
+	stops, final := plain, plain
 	if len(o.stops)+len(o.outages) > 0 {
 		stops = caution
 	}

@@ -35,6 +35,9 @@ func argumentOf(a runbooks.Argument) Argument {
 		Name: a.Name, Description: a.Description, Type: a.Type, Required: a.Default.Type() == cty.NilType, Sensitive: a.Sensitive,
 		Choices: runbooks.Words(a.Choices), Nodes: a.Nodes, Group: a.Group,
 	}
+	if a.Sensitive {
+		v.Choices = nil // one of them is the secret
+	}
 	if v.Required || a.Sensitive || secret.Is(a.Default) || a.Default.IsNull() || !a.Default.IsWhollyKnown() {
 		return v
 	}

@@ -139,6 +139,25 @@ func TestPlanIsAppliedExactlyAndOnce(t *testing.T) {
 	})
 }
 
+func TestAPlanKeepsItsImpact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := serve(t, newLab(t, 1), labSite)
+		wanted := fleet.PlanRequest{Site: "north", Runbook: "rolling_reboot", Arguments: []string{"reboot=always"}}
+		p := must(w.Fleet.AwaitPlan(t.Context(), must(w.Fleet.StartPlan("ada", wanted)).ID))
+		require.Equal(t, fleet.PlanReady, p.State, p.Error)
+		require.Regexp(t, `How long about \d+ min.*no guest is planned to stop`, fmt.Sprint(p.Outlook.Rows))
+	})
+}
+
+func TestTheStoragesOfASingleNodeAreRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := must(serve(t, newLab(t, 1), labSite).Fleet.Cluster("north", "prod")).Report
+		require.True(t, r.Standalone)
+		require.Positive(t, r.Storages[0].Used)
+		require.Equal(t, "pve1", r.Storages[0].Fullest.Node)
+	})
+}
+
 func TestSilentClusterKeepsItsLastReportAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := serve(t, newLab(t, 1), labSite)

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/background"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/report"
 )
 
 const (
@@ -157,6 +158,8 @@ func (f *Fleet) makePlan(c *controller.Controller, p *heldPlan, r controller.Req
 			p.State, p.request = PlanReady, r
 		}
 		p.Plan.Plan, p.Runbook, p.Cluster = r.Saved.Redacted(), plan.Runbook, plan.Cluster
+		p.Outlook = redacted(f, report.NewPlanOutlook(plan))
+		p.Warnings = append(p.Warnings, p.Outlook.Warnings...)
 		p.Arguments = redacted(f, shownArguments(r.Arguments, r.Saved.Args))
 	})
 }

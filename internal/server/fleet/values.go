@@ -250,6 +250,8 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Plan is nil until it is made, and in lists. Its Blocks have the evacuation.
 	Plan *engine.Plan `json:"plan,omitempty"`
+	// Outlook is what Plan, which is in its saved form, lacks.
+	Outlook report.PlanOutlook `json:"-"`
 	// Values are those of its arguments that are not sensitive, by name.
 	Values map[string]string `json:"-"`
 	// Run is the run that applies it.

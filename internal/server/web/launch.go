@@ -144,7 +144,13 @@ func (p *Pages) runbook(r *http.Request) (view, error) {
 		return view{}, requestError{http.StatusNotFound, fmt.Sprintf("Site %s has no runbook %q.", site.Name, r.PathValue("name"))}
 	}
 	from, _ := p.fleet.Plan(r.URL.Query().Get("from"))
-	return launchView(site, book, cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), from.Values, nil), nil
+	withheld := map[string]string{}
+	for _, text := range from.Arguments {
+		if name, _, _ := strings.Cut(text, "="); from.Values[name] == "" && strings.HasSuffix(text, "=...") {
+			withheld[name] = "Enter it again: a secret is not taken over from a plan"
+		}
+	}
+	return launchView(site, book, cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), from.Values, withheld), nil
 }
 
 // postedValues are the arguments that a form sets, by name. An empty field, or checkboxes as they were, set nothing.

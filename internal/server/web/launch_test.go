@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -31,6 +33,7 @@ runbook "own" {
   argument "password" {
     default   = "swordfish"
     sensitive = true
+    choices   = ["swordfish", "hunter22"]
   }
   argument "limit" {
     default = "5m"
@@ -58,7 +61,7 @@ func asSent(page string) url.Values {
 		}
 		switch name := find(` name="(.*?)"`); {
 		case strings.HasPrefix(control, "<select"):
-			values.Add(name, find(`<option selected>(.*?)<`))
+			values.Add(name, find(`<option (?:value="(?:[^"]*)" )?selected>(.*?)<`))
 		case !strings.Contains(control, `"checkbox"`) || strings.Contains(control, " checked"):
 			values.Add(name, find(` value="(.*?)"`))
 		}
@@ -81,8 +84,8 @@ func TestAnUntouchedFormSendsNoArgument(t *testing.T) {
 			assert.Empty(t, w.plan(asSent(w.get("/runbooks/north/"+name))).Arguments, name)
 		}
 		page := w.get("/runbooks/north/own")
-		assert.Regexp(t, `(?s)value="pve3".*fast \(default\).*<option >slow.*<details >\s*<summary>Time limits.*5m \(default\)`, page)
-		assert.NotContains(t, page, "swordfish")
+		assert.Regexp(t, `(?s)value="pve3".*fast \(default\).*<option value="slow" >slow.*<details >\s*<summary>Time limits.*5m \(default\)`, page)
+		assert.NotRegexp(t, "swordfish|hunter22", page)
 	})
 }
 
@@ -106,7 +109,10 @@ func TestAWrongValueIsShownAtItsFieldAndNothingIsLost(t *testing.T) {
 		plan := w.plan(form)
 		assert.Equal(t, map[string]string{"limit": "1m", "loud": "false", "mode": "slow", "nodes": `["pve2","pve3"]`}, plan.Values)
 		form.Set("arg.password", "")
-		assert.Equal(t, form, asSent(w.get("/runbooks/north/own?from="+plan.ID)), "a plan leads back to its form")
+		page = w.get("/runbooks/north/own?from=" + plan.ID)
+		assert.Equal(t, form, asSent(page), "a plan leads back to its form")
+		assert.Regexp(t, `id="help-password">\s*<p class="bad"><b>Enter it again`, page)
+		assert.Equal(t, 1, strings.Count(page, "Enter it again"))
 	})
 }
 
@@ -146,4 +152,31 @@ func TestEveryBuiltInChoiceIsAccepted(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Built-in runbooks took these values before their arguments had choices.
+func TestChoicesRefuseNothingThatWorks(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		group := []byte(`group "rack" { hosts = ["pve1", "pve2"] }`)
+		require.NoError(t, os.WriteFile(filepath.Join(w.Dir, "rack.hcl"), group, 0o600))
+		w.Fleet.Reload(t.Context())
+		for command, works := range map[string]bool{
+			"rolling_upgrade reboot=major_upgrade": true, "rolling_reboot reboot=major_upgrade": true,
+			"maintenance node=rack": true, "maintenance node=pve1,pve3": true,
+			"replace_node node=rack": false, "replace_node node=pve1 policy=leave": false, "rolling_upgrade tolerate=rack": false,
+		} {
+			words := strings.Fields(command)
+			wrong, err := w.Fleet.CheckArguments(t.Context(), fleet.PlanRequest{Site: "north", Runbook: words[0], Arguments: words[1:]})
+			require.NoError(t, err)
+			assert.Equal(t, works, len(wrong) == 0, "%s: %v", command, wrong)
+		}
+	})
+}
+
+// A saved plan has lost its impact, and would say that nothing stops and that all can be undone.
+func TestASavedPlanClaimsNoImpact(t *testing.T) {
+	plan := upgradePlan("web")
+	plan.Tasks[0].Hosts = plan.Tasks[0].Hosts[:1]
+	plan.Tasks[0].Hosts[0].Changes[0].Action = module.Reboot
+	assert.Equal(t, "Plan: 1 to reboot.", report.NewPlanPage(plan).Total)
 }
