@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ func (e *Engine) settle(ctx context.Context, t *target) (waited bool) {
 	}
 	until := e.cfg.Clock.Now().Add(settling)
 	recent := false
-	for _, u := range e.cfg.Past.Unknown {
+	for _, u := range slices.Concat(e.cfg.Past.Unknown, e.cfg.Past.GoesOn) { // killed, or interrupted
 		if u.Step != t.n.task.Path {
 			continue
 		}

@@ -251,9 +251,12 @@ func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
 		w := newWorld("a")
 		half := errors.New("an OSD is half made")
 		rb := w.runbook(task("one", kv{}, on("a"), acts(func(context.Context, module.Target) error { return half }, nil)))
-		looks := 0
+		looks, interrupted := 0, false
 		resumed := func(step string) engine.HostPlan {
 			past := &event.History{Unknown: []event.Unfinished{{Step: step, Since: time.Now(), Change: module.Change{ID: "a/osd", Host: "a", Summary: "make an OSD"}}}}
+			if interrupted {
+				past = &event.History{GoesOn: past.Unknown}
+			}
 			g := w.engine(t, func(c *engine.Config) {
 				c.Past = past
 				c.AtWork = func(_ context.Context, _ transport.Conn, run string) ([]string, error) {
@@ -275,6 +278,9 @@ func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
 
 		half = errors.New("an OSD is half made")
 		require.Empty(t, resumed("site/one").Error, "the job ended between the plan and the look for it")
+
+		half, looks, interrupted = errors.New("an OSD is half made"), 0, true
+		require.Empty(t, resumed("site/one").Error, "a job outlives an interrupt as it does a kill")
 	})
 }
 
