@@ -2,8 +2,6 @@ package ceph
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,14 +11,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/transport"
 )
 
 const fromSite = "; only the site brings it back"
 
 // withoutNode plans to remove all that Ceph has of a node. The node is off by then, so all is done from another one.
 func (w *world) withoutNode(ctx context.Context, t module.Target, node string, within time.Duration) ([]module.Change, error) {
-	mons, err := monAddresses(ctx, t, w.From)
+	mons, err := w.monitorsOf(ctx, t, node)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +48,9 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 			return tell(ctx, t, w.From, "osd", "crush", "remove", node)
 		})
 	}
-	if _, isMon := mons[node]; isMon || len(own) > 0 || w.Conf.Has("mon", node) || w.Conf.Has("mds", node) {
+	if len(mons)+len(own)+len(w.Conf.DaemonsOn("mds", node)) > 0 {
 		add("daemons", "remove any monitor, manager and metadata server of "+node+"; only the site brings them back",
-			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons[node]) })
+			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons) })
 	}
 	return changes, nil
 }
@@ -82,9 +79,9 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 			return
 		}
 	}
-	staying := slices.DeleteFunc(slices.Clone(w.Status.QuorumNames), func(name string) bool { return name == node })
-	if len(staying) <= len(mons)/2 {
-		w.refuse(node, gate, fmt.Sprintf("without it %d of %d monitors are in the quorum", len(staying), len(mons)), "more than half",
+	staying := slices.DeleteFunc(slices.Clone(w.Status.QuorumNames), func(id string) bool { _, goes := mons[id]; return goes })
+	if all := w.Status.MonMap.NumMons; len(staying) <= all/2 {
+		w.refuse(node, gate, fmt.Sprintf("without it %d of %d monitors are in the quorum", len(staying), all), "more than half",
 			"ceph mon stat", "start the other monitors, or add one on another node")
 	}
 	running := map[string]int{}
@@ -188,57 +185,4 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 		}
 	}
 	return err
-}
-
-func monAddresses(ctx context.Context, t module.Target, host string) (map[string]netip.Addr, error) {
-	argv := []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mon", "dump", "-f", "json"}
-	r, err := output(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
-	var dump struct {
-		Mons []struct {
-			Name string `json:"name"`
-			Addr string `json:"public_addr"`
-		} `json:"mons"`
-	}
-	if err == nil {
-		err = json.Unmarshal(r.Stdout, &dump)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: ceph mon dump: %s", host, said(err))
-	}
-	mons := map[string]netip.Addr{}
-	for _, m := range dump.Mons {
-		text, _, _ := strings.Cut(m.Addr, "/")
-		at, _ := netip.ParseAddrPort(text) // without it, ceph.conf has the address
-		mons[m.Name] = at.Addr()
-	}
-	return mons, nil
-}
-
-// confScript replaces ceph.conf, unless it has changed since it had the checksum $1.
-const confScript = `# replace ceph.conf
-f=/etc/pve/ceph.conf
-[ "$(sha256sum <$f)" = "$1  -" ] || { echo "$f has changed meanwhile" >&2; exit 1; }
-cat >$f.pxrun && mv $f.pxrun $f`
-
-// dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
-func dropDaemons(ctx context.Context, t module.Target, actor, node string, mon netip.Addr) error {
-	for _, kind := range []string{"mgr", "mds"} {
-		if err := tell(ctx, t, actor, "auth", "rm", kind+"."+node); err != nil && !strings.Contains(err.Error(), "ENOENT") {
-			return err
-		}
-	}
-	r, err := output(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
-	if err == nil {
-		_, err = output(ctx, t, actor, transport.Command{
-			Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(r.Stdout))},
-			Stdin: []byte(ceph.ConfWithout(string(r.Stdout), node, mon)), Mutates: true, Timeout: quickTimeout,
-		})
-	}
-	if err != nil {
-		return fmt.Errorf("%s: remove %s from ceph.conf: %s", actor, node, said(err))
-	}
-	if err := tell(ctx, t, actor, "mon", "remove", node); err != nil {
-		return err
-	}
-	return await(ctx, t, "the other monitors have a quorum", actor, daemonTimeout, func(*ceph.Cluster) string { return "" })
 }

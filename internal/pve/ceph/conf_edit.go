@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -15,16 +16,30 @@ var (
 	monAddress = regexp.MustCompile(`^(?:\[?v[12]:)?(?:\[([0-9a-fA-F:]+)\]|(\d+\.[\d.]+)|([0-9a-fA-F:]+)$)`)
 )
 
-// ConfWithout is the text of ceph.conf without the sections of a node's daemons, and without its monitor in mon_host. mon is
-// the monitor's address, if the caller knows it.
-func ConfWithout(text, node string, mon netip.Addr) string {
-	if written, err := netip.ParseAddr(ParseConf([]byte(text)).sections["mon."+node]["public_addr"]); err == nil && !mon.IsValid() {
-		mon = written
+// DaemonsOn are the ids of a kind of daemon whose sections name a node, by their host or else by their id.
+func (c *Conf) DaemonsOn(kind, node string) []string {
+	return slices.DeleteFunc(c.Daemons(kind), func(id string) bool { return cmp.Or(c.sections[kind+"."+id]["host"], id) != node })
+}
+
+// ConfWithout is the text of ceph.conf without the sections of a node's daemons, and without its monitors in mon_host. mons
+// are those by id, each with its address if the caller knows it.
+func ConfWithout(text, node string, mons map[string]netip.Addr) string {
+	conf := ParseConf([]byte(text))
+	var heads []string
+	var addresses []netip.Addr
+	for id, known := range mons {
+		written, _ := netip.ParseAddr(conf.sections["mon."+id]["public_addr"]) // it may have none
+		heads, addresses = append(heads, "[mon."+id+"]"), append(addresses, cmp.Or(known, written))
+	}
+	for _, kind := range []string{"mgr", "mds"} {
+		for _, id := range conf.DaemonsOn(kind, node) {
+			heads = append(heads, "["+kind+"."+id+"]")
+		}
 	}
 	isOwn := func(host string) bool {
 		if parts := monAddress.FindStringSubmatch(host); parts != nil {
 			if a, err := netip.ParseAddr(strings.Join(parts[1:], "")); err == nil {
-				return a == mon
+				return slices.Contains(addresses, a)
 			}
 		}
 		name, _, _ := strings.Cut(host, ".")
@@ -34,7 +49,7 @@ func ConfWithout(text, node string, mon netip.Addr) string {
 	skip := false
 	for line := range strings.Lines(text) {
 		if head := strings.TrimSpace(line); strings.HasPrefix(head, "[") {
-			skip = head == "[mon."+node+"]" || head == "[mds."+node+"]" || head == "[mgr."+node+"]"
+			skip = slices.Contains(heads, head)
 		}
 		if parts := monHostLine.FindStringSubmatch(line); parts != nil {
 			line = parts[1] + strings.Join(slices.DeleteFunc(monHost.FindAllString(parts[2], -1), isOwn), " ") + "\n"

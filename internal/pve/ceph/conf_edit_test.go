@@ -17,7 +17,7 @@ func TestConfWithoutKeepsTheOtherMonitors(t *testing.T) {
 		{"10.0.0.1", "pve1.example.com pve11.example.com", "pve11.example.com"},
 	} {
 		const other = "[mon.pve11]\n\tpublic_addr = 10.0.0.11\n"
-		text := "[global]\n\tmon_host = " + c.before + "\n[mds.pve1]\n\thost = pve1\n[mon.pve1]\n\tpublic_addr = " + c.address + "\n" + other
-		require.Equal(t, "[global]\n\tmon_host = "+c.after+"\n"+other, ConfWithout(text, "pve1", netip.Addr{}))
+		text := "[global]\n\tmon_host = " + c.before + "\n[mds.pve1]\n[mds.second]\n\thost = pve1\n[mon.a]\n\tpublic_addr = " + c.address + "\n" + other
+		require.Equal(t, "[global]\n\tmon_host = "+c.after+"\n"+other, ConfWithout(text, "pve1", map[string]netip.Addr{"a": {}}))
 	}
 }

@@ -1,0 +1,101 @@
+package ceph
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// monitorsOf gives the monitors of a node that may be off, by id, with their addresses where the monitors' map has them. A monitor
+// need not have its node's name.
+func (w *world) monitorsOf(ctx context.Context, t module.Target, node string) (map[string]netip.Addr, error) {
+	type mon struct {
+		Name string `json:"name"`
+		Addr string `json:"public_addr"`
+		Host string `json:"hostname"`
+	}
+	var dump struct {
+		Mons []mon `json:"mons"`
+	}
+	var metadata []mon
+	if err := askMonitors(ctx, t, w.From, "dump", &dump); err != nil {
+		return nil, err
+	}
+	if err := askMonitors(ctx, t, w.From, "metadata", &metadata); err != nil {
+		return nil, err
+	}
+	mons := map[string]netip.Addr{}
+	for _, id := range w.Conf.DaemonsOn("mon", node) {
+		mons[id] = netip.Addr{}
+	}
+	for _, m := range dump.Mons {
+		_, named := mons[m.Name]
+		ranThere := slices.ContainsFunc(metadata, func(d mon) bool { return d.Name == m.Name && strings.HasPrefix(d.Host+".", node+".") })
+		if named || ranThere || m.Name == node {
+			text, _, _ := strings.Cut(m.Addr, "/")
+			at, _ := netip.ParseAddrPort(text) // without it, ceph.conf has the address
+			mons[m.Name] = at.Addr()
+		}
+	}
+	for _, other := range w.local { // the node itself is not read
+		maps.DeleteFunc(mons, func(id string, _ netip.Addr) bool { d, ok := other.Daemon("mon", id); return ok && d.Unit.Running() })
+	}
+	return mons, nil
+}
+
+func askMonitors(ctx context.Context, t module.Target, host, what string, into any) error {
+	argv := []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mon", what, "-f", "json"}
+	r, err := output(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	if err == nil {
+		err = json.Unmarshal(r.Stdout, into)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: ceph mon %s: %s", host, what, said(err))
+	}
+	return nil
+}
+
+// confScript replaces ceph.conf, unless it has changed since it had the checksum $1.
+const confScript = `# replace ceph.conf
+f=/etc/pve/ceph.conf
+[ "$(sha256sum <$f)" = "$1  -" ] || { echo "$f has changed meanwhile" >&2; exit 1; }
+cat >$f.pxrun && mv $f.pxrun $f`
+
+// dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
+func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons map[string]netip.Addr) error {
+	r, err := output(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
+	if err != nil {
+		return fmt.Errorf("%s: read ceph.conf: %s", actor, said(err))
+	}
+	keys := []string{"mgr." + node}
+	for _, id := range ceph.ParseConf(r.Stdout).DaemonsOn("mds", node) {
+		keys = append(keys, "mds."+id)
+	}
+	for _, key := range keys {
+		if err := tell(ctx, t, actor, "auth", "rm", key); err != nil && !strings.Contains(err.Error(), "ENOENT") {
+			return err
+		}
+	}
+	_, err = output(ctx, t, actor, transport.Command{
+		Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(r.Stdout))},
+		Stdin: []byte(ceph.ConfWithout(string(r.Stdout), node, mons)), Mutates: true, Timeout: quickTimeout,
+	})
+	if err != nil {
+		return fmt.Errorf("%s: remove %s from ceph.conf: %s", actor, node, said(err))
+	}
+	for _, id := range slices.Sorted(maps.Keys(mons)) {
+		if err := tell(ctx, t, actor, "mon", "remove", id); err != nil {
+			return err
+		}
+	}
+	return await(ctx, t, "the other monitors have a quorum", actor, daemonTimeout, func(*ceph.Cluster) string { return "" })
+}
