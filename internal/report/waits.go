@@ -48,7 +48,18 @@ func (w *waitState) reading() string { return strings.Join(strings.Fields(Clean(
 
 func (w *waitState) deadline() time.Time { return w.began.Add(w.Limit) }
 
+// atMost says how much of the wait is left, if it has a limit.
+func (w *waitState) atMost(left string) string {
+	if w.Limit == 0 {
+		return "waiting"
+	}
+	return "waiting up to " + left + " more"
+}
+
 func (w *waitState) deadlineNote(now time.Time) string {
+	if w.Limit == 0 {
+		return ""
+	}
 	layout := time.TimeOnly
 	if w.deadline().Sub(now) > 12*time.Hour {
 		layout = "Mon 15:04"
@@ -93,7 +104,7 @@ func (t transcript) waitRows(now time.Time) []string {
 		if w.For == event.SoakOver { // the host's row has it
 			continue
 		}
-		row := fmt.Sprintf("    waiting up to %s more until %s", since(now, w.deadline()), strings.Join(strings.Fields(Clean(w.For)), " "))
+		row := fmt.Sprintf("    %s until %s", w.atMost(since(now, w.deadline())), strings.Join(strings.Fields(Clean(w.For)), " "))
 		deadline := w.deadlineNote(now)
 		rows = append(rows, t.paint(dim, t.fit(row, t.Width-1-len(deadline))+deadline))
 		if len(w.Gates) > 0 {
@@ -117,5 +128,5 @@ func (t transcript) waitLines(e event.Event, b event.Waiting) []string {
 		return nil
 	}
 	w.logged = b
-	return []string{fmt.Sprintf("%s: %s: waiting up to %s more until %s: %s", stepName(e.Step, t.start.Runbook), e.Host, Duration(b.Limit-b.Duration), Clean(b.For), w.obstacle())}
+	return []string{fmt.Sprintf("%s: %s: %s until %s: %s", stepName(e.Step, t.start.Runbook), e.Host, w.atMost(Duration(b.Limit-b.Duration)), Clean(b.For), w.obstacle())}
 }

@@ -27,4 +27,9 @@ func TestAWaitShowsItsLatestReadingAndItsLimit(t *testing.T) {
 	require.Equal(t, "  pve1  -  pveproxy failed  in all 2:00\n    waiting up to 18:00 more until it is well (deadline 00:20:00)", rows)
 	require.Equal(t, "verify: pve1: waiting up to 19m00s more until it is well: pveproxy failed\n", log.String())
 	require.Equal(t, "  pve1  -  checking  in all 3:00", rowsAfter(3*time.Minute, event.Waited{For: "it is well"}))
+
+	log.Reset()
+	rows = rowsAfter(4*time.Minute, event.Waiting{For: "it is back", Saw: "silence", Duration: time.Minute})
+	require.Equal(t, "  pve1  -  silence  in all 4:00\n    waiting until it is back", rows)
+	require.Equal(t, "verify: pve1: waiting until it is back: silence\n", log.String())
 }
