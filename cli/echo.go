@@ -26,3 +26,12 @@ func readHidden(fd int, prompt func() error) (line string, err error) {
 	typed, err := term.ReadPassword(fd)
 	return string(typed), err
 }
+
+// discardTyped drops the input of a terminal that nobody has read yet.
+func discardTyped(fd int) error {
+	settings, err := unix.IoctlGetTermios(fd, getTermios)
+	if err != nil {
+		return fmt.Errorf("read the terminal's settings: %w", err)
+	}
+	return unix.IoctlSetTermios(fd, setTermiosFlush, settings)
+}

@@ -38,6 +38,8 @@ type Streams struct {
 	Now  func() time.Time
 	// ReadSecret reads a line from the terminal without showing it. It calls prompt once the echo is off.
 	ReadSecret func(prompt func() error) (string, error)
+	// DiscardTyped drops what was typed at the terminal and not read yet; may be nil.
+	DiscardTyped func() error
 	// Raw hands every key over as it is typed, until restore is called; nil where there is no terminal.
 	Raw func() (restore func() error, err error)
 	// Dial opens network connections to hosts; nil means the real network.
@@ -86,7 +88,8 @@ func SystemStreams(registries ...module.Registry) Streams {
 			return height
 		},
 		Environ: environ, Home: homeOf(environ), Root: "/", Now: time.Now,
-		ReadSecret: func(prompt func() error) (string, error) { return readHidden(int(os.Stdin.Fd()), prompt) },
+		ReadSecret:   func(prompt func() error) (string, error) { return readHidden(int(os.Stdin.Fd()), prompt) },
+		DiscardTyped: func() error { return discardTyped(int(os.Stdin.Fd())) },
 		Raw: func() (func() error, error) {
 			fd := int(os.Stdin.Fd())
 			before, err := term.MakeRaw(fd)
