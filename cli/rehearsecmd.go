@@ -40,6 +40,7 @@ const (
 	// limit of ten seconds, of theirs, must not run into it: the more there are, the slower their time goes.
 	rehearsalSpeed = 60
 	rehearsalNodes = 3 // for which that is not too fast
+	siteSlower     = 4 // changes of network and firewall revert unless they are proved within seconds
 	// rehearsals is the folder, in that for state, in which their runs are kept, so that status, runs and resume see nothing of them.
 	rehearsals = "rehearsals"
 )
@@ -155,6 +156,9 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor}
 	if o.run.Runbook == "replace_node" { // it applies the site's network tasks
 		options.Cabling = doc
+		if o.speed == 0 {
+			options.Speed /= siteSlower
+		}
 	}
 	made, notes, err := labsite.Copy(ctx, s, doc.Site, options)
 	if err != nil {
