@@ -17,8 +17,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestDeclarations(t *testing.T) { testkit.CheckModules(t, All()) }
 
-// gates lists whom a refused plan refuses, and at which gate.
-func gates(t *testing.T, err error) []string {
+// refusedAt lists whom a refused plan refuses, and at which gate.
+func refusedAt(t *testing.T, err error) []string {
 	t.Helper()
 	rs, ok := errors.AsType[module.Refusals](err)
 	require.True(t, ok, "%v", err)
@@ -70,7 +70,7 @@ func TestCreateDecides(t *testing.T) {
 			tt.prepare(w)
 			changes, err := testkit.TryPlan(t, clusterCreate(), w.target(), ``)
 			if tt.refused != "" {
-				require.Equal(t, []string{`pve1: create cluster "lab"`}, gates(t, err))
+				require.Equal(t, []string{`pve1: create cluster "lab"`}, refusedAt(t, err))
 				require.ErrorContains(t, err, tt.refused)
 				return
 			}

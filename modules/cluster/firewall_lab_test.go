@@ -44,6 +44,7 @@ func TestLabARunningNodeBehindTheFirewallIsNotRemoved(t *testing.T) {
 
 		target.refused(nodeRemove(), remove+`reused_addresses = ["10.0.1.3", "10.0.2.3"]`, "192.0.2.13 answers on TCP port 22 from pve1")
 		target.refused(nodeRemove(), remove+`reused_addresses = ["192.0.2.13"]`, "10.0.1.3 answers ARP from pve1")
+		target.refused(nodeRemove(), remove+`reused_addresses = ["192.0.2.13"]`, "plan again in a minute")
 
 		target.Fault(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"})
 		target.refused(nodeRemove(), remove, "pxrun logs in to it")

@@ -45,7 +45,7 @@ func TestJoinIsForecastWhileTheClusterIsPlanned(t *testing.T) {
 func TestJoinWithoutACluster(t *testing.T) {
 	w := newWorld(t, "pve1", "pve2")
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{": join cluster lab"}, gates(t, err))
+	require.Equal(t, []string{": join cluster lab"}, refusedAt(t, err))
 }
 
 func TestJoinRefuses(t *testing.T) {
@@ -77,7 +77,7 @@ func TestJoinRefuses(t *testing.T) {
 			w.form("lab", "pve1", "pve2")
 			tt.prepare(w)
 			_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-			require.NotEmpty(t, gates(t, err))
+			require.NotEmpty(t, refusedAt(t, err))
 			require.ErrorContains(t, err, tt.want)
 		})
 	}
@@ -89,7 +89,7 @@ func TestJoinRefusesAllAtOnce(t *testing.T) {
 	w.nodes["pve2"].guests = []string{"100"}
 	w.nodes["pve3"].uid = 1000
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"pve2: join pve2", "pve3: join pve3"}, gates(t, err))
+	require.Equal(t, []string{"pve2: join pve2", "pve3: join pve3"}, refusedAt(t, err))
 }
 
 func TestJoinFailsWithExitZero(t *testing.T) {
@@ -174,7 +174,7 @@ func TestJoinIsResumed(t *testing.T) {
 		t.Run(tt.name+", not allowed to", func(t *testing.T) {
 			w := resumed(t)
 			_, err := testkit.TryPlan(t, nodeJoin(), target(w), `resume = false`)
-			require.Contains(t, gates(t, err), "pve3: join pve3")
+			require.Contains(t, refusedAt(t, err), "pve3: join pve3")
 		})
 	}
 }
@@ -186,7 +186,7 @@ func refusedBy(t *testing.T, m module.Module, target *testkit.Target) []string {
 	if err == nil {
 		return nil
 	}
-	return gates(t, err)
+	return refusedAt(t, err)
 }
 
 func TestJoinWaitsForOneThatRuns(t *testing.T) {
@@ -265,7 +265,7 @@ func TestDeviceThatCouldNotBePutBackIsNotTakenOff(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	w.nodes["pve4"].packages = []string{"proxmox-ve"}
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"pve4: remove the QDevice"}, gates(t, err))
+	require.Equal(t, []string{"pve4: remove the QDevice"}, refusedAt(t, err))
 	_, err = testkit.TryPlan(t, nodeJoin(), w.target(), `qdevice = "leave_off"`)
 	require.NoError(t, err)
 }

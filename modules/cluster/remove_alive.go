@@ -123,6 +123,9 @@ func (v *removal) alive() *module.Refusal {
 				r.Saw = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host)
 				r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
 				r.Override = fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", found.To)
+				if found.Remembered() {
+					r.Fix += "; if it has just gone off, plan again in a minute: the kernel remembers its last answer that long"
+				}
 				return r
 			}
 		}

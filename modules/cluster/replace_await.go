@@ -68,7 +68,7 @@ func (r *replacing) admit(ctx context.Context, t module.Target) (notYet, err err
 	case errors.Is(silent, errors.ErrUnsupported):
 		return nil, silent
 	case silent != nil:
-		return errors.New("no SSH server answers"), nil
+		return errors.New("no SSH server answers at the address of " + r.node), nil
 	case key.Fingerprint == r.record.NewKey, key.Fingerprint == want:
 	case r.record.isOld(key.Fingerprint):
 		return errors.New("the machine has the old host key, so it is the old system: power it off and reinstall it"), nil

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -227,6 +228,9 @@ func (r *replacing) powerOff(ctx context.Context, t module.Target, running bool)
 		Undoes: []string{module.EverythingOn(r.node)},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if running {
+				if err := r.mayPowerOff(ctx, t); err != nil {
+					return module.Untouched(err)
+				}
 				if err := r.note(ctx, t, func(rec *replaceRecord) { rec.PoweredOff = true }); err != nil {
 					return err
 				}
@@ -242,6 +246,29 @@ func (r *replacing) powerOff(ctx context.Context, t module.Target, running bool)
 			}})
 		},
 	}, true
+}
+
+// mayPowerOff reads the cluster anew: hours of migrations may have passed since the gates of drain.
+func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
+	now, err := survey(ctx, t, r.given)
+	if err != nil {
+		return err
+	}
+	if !now.leaving || !now.online(r.node) {
+		return errors.New(r.node + " is no longer as it was planned: resume the run")
+	}
+	if err := now.checkRunning(); err != nil {
+		return err
+	}
+	for _, g := range now.guests() {
+		if !slices.ContainsFunc(r.given.Abandon, func(id int) bool { return strconv.Itoa(id) == g.ID }) {
+			return r.refuse("guest "+g.ID+" has come to it", "a node without guests", "qm list; pct list", "resume the run, which moves it")
+		}
+	}
+	if v := gates.CephBears(ctx, t, now.from, r.node); !v.OK {
+		return r.refuse(v.Saw, v.Want, v.Look, v.Fix)
+	}
+	return nil
 }
 
 func (r *replacing) isOff(ctx context.Context, t module.Target) error {

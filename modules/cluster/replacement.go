@@ -153,12 +153,21 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 		return r.checkOff(ctx, t)
 	}
 	own, _ := readOwn("/proc/sys/kernel/random/boot_id") // only Linux has it, and every node is Linux
+	if r.self.BootID != "" && r.self.BootID == strings.TrimSpace(string(own)) {
+		return r.refuse("pxrun runs on it", "a controller that stays on", "hostname", "run pxrun on another node, or outside the cluster")
+	}
+	return r.checkRunning()
+}
+
+// checkRunning refuses a living node that must not be powered off.
+func (r *replacing) checkRunning() error {
 	switch rest := r.ballot(r.conf.Names()).Without(r.node); {
 	case r.self.Err != nil:
 		return r.refuse(fmt.Sprintf("the other nodes see it online, and pxrun cannot read it: %v", r.self.Err),
 			"a node that pxrun can drain, or one that is off", "pvecm nodes", "repair its SSH access, or power it off")
-	case r.self.BootID != "" && r.self.BootID == strings.TrimSpace(string(own)):
-		return r.refuse("pxrun runs on it", "a controller that stays on", "hostname", "run pxrun on another node, or outside the cluster")
+	case r.self.Hostname != r.node:
+		return r.refuse(fmt.Sprintf("its address in the site leads to the machine %q", r.self.Hostname), "the machine "+r.node,
+			"hostname", "correct the address in the site")
 	case !rest.Quorate():
 		return r.refuse(fmt.Sprintf("while it is off, %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()),
 			"quorum without it", "pvecm status", "bring offline nodes back; with two nodes, add a QDevice first")
@@ -168,8 +177,9 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 
 // checkOff refuses a node that the cluster does not see, and that shows signs of life.
 func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
-	if !r.listed || r.record.PoweredOff {
-		return nil // the step stop waits for one that is still going down
+	// The step stop waits for one that is still going down. One that was removed by hand may still run its guests.
+	if r.record.PoweredOff || !r.listed && len(r.guests()) == 0 {
+		return nil
 	}
 	alive, err := r.signsOfLife(ctx, t)
 	if err != nil {

@@ -210,7 +210,6 @@ func TestScenarioReplacementIsCutAfterEveryChange(t *testing.T) {
 				break
 			}
 			require.True(t, cut, "after %v: exit %d\n%s", made, code, failures.FindAllString(out, -1))
-			<-time.After(20 * time.Second) // for a job that was begun as the run was cut
 			args = []string{"resume", "--auto-approve", "--json"}
 		}
 		require.Greater(t, cuts, 12)
@@ -240,6 +239,8 @@ func TestScenarioADeadNodeOfFourIsReplacedAfterCephHasRebalanced(t *testing.T) {
 		s := newCephSite(t, 4)
 		defer s.close()
 		s.shell("qm create 300 --scsi0 vm:1")
+		_, err := s.lab.AddFault(lab.Fault{Kind: "mon-name", Target: "pve1", Value: "alpha"})
+		require.NoError(t, err)
 		s.strike("power-off", "pve1")
 		second := s.strike("power-off", "pve2")
 		s.expect(6, "plan", "replace_node", "--arg", "node=pve1", "-i", s.dir)
@@ -255,6 +256,7 @@ func TestScenarioADeadNodeOfFourIsReplacedAfterCephHasRebalanced(t *testing.T) {
 		require.Contains(t, out, "once the other hosts hold every replica")
 		require.Contains(t, out, "move the config of vm 300")
 		s.shell(`ceph -s | grep -q HEALTH_OK; ceph osd stat | grep -q "4 up"; grep -q '"300"' /etc/pve/.vmlist`)
+		require.NotContains(t, s.clusterFile("ceph.conf"), "mon.alpha")
 	})
 }
 
@@ -280,6 +282,43 @@ func TestReplacementRefusesInDoubt(t *testing.T) {
 			undo()
 			<-time.After(time.Minute)
 		}
+
+		s.inventory = strings.NewReplacer("192.0.2.12", "192.0.2.13", "192.0.2.13", "192.0.2.12").Replace(s.inventory)
+		s.declare(joinTasks)
+		require.Contains(t, s.expect(6, plan...), `leads to the machine "pve3"`)
+	})
+}
+
+func TestANodeStaysOnWhenAnotherFailsWhileItIsEmptied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 3)
+		defer s.close()
+		s.declare(joinTasks)
+		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512}))
+		require.NoError(t, s.lab.AddGuest(t.Context(), "pve3", guest.Spec{ID: 301, MemoryMiB: 4096, Running: true})) // so 300 goes to pve1
+		_, err := s.lab.AddFault(lab.Fault{Kind: "slow", Target: "pve2", Match: "^qm migrate", Value: "5m"})
+		require.NoError(t, err)
+		code, out := s.watched(builtIn, func(text string, _ func()) {
+			if strings.Contains(text, "power_off: pve2: migrate vm 300") {
+				_, err := s.lab.AddFault(lab.Fault{Kind: "power-off", Target: "pve3"})
+				require.NoError(t, err)
+			}
+		}, "apply", "replace_node", "--arg", "node=pve2", "--arg", "policy=migrate_with_disks", "--arg", "install_within=1m", "--auto-approve")
+		require.NotZero(t, code)
+		require.Contains(t, out, "quorum without it")
+		require.True(t, s.lab.Machine("pve2").Up())
+	})
+}
+
+func TestTheGuestsOfARemovedNodeThatStillAnswersStay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 3)
+		defer s.close()
+		s.declare(joinTasks)
+		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512, Running: true}))
+		s.strike("corosync-down", "pve2")
+		s.shell("pvecm delnode pve2")
+		require.Contains(t, s.expect(6, "plan", "replace_node", "--arg", "node=pve2", "--arg", "abandon=[300]", "-i", s.dir), "192.0.2.12 answers")
 	})
 }
 
@@ -336,5 +375,44 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		require.Contains(t, s.clusterFile("corosync.conf"), "name: pve2")
 		require.Contains(t, s.clusterFile("user.cfg"), "pool:tenants:")
 		require.NotContains(t, s.clusterFile("replication.cfg"), "disable")
+	})
+}
+
+func TestOnlyTheConfirmedKeyIsTrustedAndAPinnedOneIsForThePerson(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 3)
+		defer s.close()
+		s.declare(joinTasks)
+		s.strike("power-off", "pve2")
+		args := []string{"apply", "replace_node", "--arg", "node=pve2", "--arg", "install_within=1m", "--auto-approve", "-i", s.dir}
+		s.expect(5, args...)
+		old, _ := s.hostKey("pve2")
+
+		// Another machine takes the address while the question is open.
+		require.NoError(t, s.lab.Reinstall("pve2"))
+		questions := 0
+		_, out := s.watched(builtIn, func(text string, _ func()) {
+			if !strings.Contains(text, "To confirm") {
+				return
+			}
+			if questions++; questions > 1 {
+				s.answer("--reject")
+				return
+			}
+			require.NoError(t, s.lab.Reinstall("pve2"))
+			s.answer()
+		}, args...)
+		key, fingerprint := s.hostKey("pve2")
+		require.Contains(t, out, fingerprint+" is not confirmed")
+		require.NotContains(t, s.knownHosts(), key)
+
+		s.inventory = strings.Replace(s.inventory, `{ address = "192.0.2.12" }`, "{\naddress = \"192.0.2.12\"\nhost_key = \"ssh-ed25519 "+old+"\"\n}", 1)
+		s.declare(joinTasks)
+		_, out = s.run(append(args, "--arg", "fingerprint="+fingerprint)...)
+		require.Contains(t, out, `write host_key = "ssh-ed25519 `+key)
+		s.inventory = strings.Replace(s.inventory, old, key, 1)
+		s.declare(joinTasks)
+		s.expect(0, "resume", "--auto-approve", "--accept-changes", "-i", s.dir)
+		require.Contains(t, s.clusterFile("corosync.conf"), "name: pve2")
 	})
 }

@@ -53,6 +53,9 @@ func Unmeasured(link int) string {
 // Asked reports whether any packet left for the address. Without that, its silence means nothing at all.
 func (r Result) Asked() bool { return r.pinged || r.absent() }
 
+// Remembered reports whether the answer is only an entry of the neighbour table, which outlives its machine by up to 45 s.
+func (r Result) Remembered() bool { return r.Answer == r.discovery() }
+
 // absent reports whether the address is on one of the node's own networks and no machine there claims it.
 func (r Result) absent() bool {
 	return strings.Contains(r.neighbour, "FAILED") || strings.Contains(r.neighbour, "INCOMPLETE")
