@@ -28,6 +28,9 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err := s.connect(ctx); err != nil {
 		return "", err
 	}
+	if s.urgent {
+		c.ensureState()
+	}
 	command := "apply"
 	if r.Rehearsal {
 		command = "rehearse"

@@ -147,7 +147,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
 		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
 	}
-	if s.book.Cluster != nil {
+	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name
 	}
 	for _, v := range s.req.Vars {

@@ -49,7 +49,7 @@ func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
 func candidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs, err := store.List()
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
-		return run.Command == "release" || run.Command == replName || r.Lab && !run.Lab
+		return run.Command == "release" || run.Command == replName || run.Urgent || r.Lab && !run.Lab
 	})
 	for i, run := range runs {
 		if run.State == journal.Running && run.Remote != nil {

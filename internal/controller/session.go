@@ -100,7 +100,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
 	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
-	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{})}
+	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
 	if cfg.Began, cfg.Urgent = s.began, s.urgent; s.urgent {
 		cfg.Locker, cfg.Dial = nil, s.dialInHaste

@@ -1,11 +1,16 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -21,6 +26,50 @@ func (s *session) hurry(began time.Time) {
 	if s.urgent && len(s.book.Steps) == 1 {
 		s.req.AutoApprove = true
 	}
+}
+
+// yieldTo is the file by which nodes that power off under a deadline end a run, lest it moves guests or restarts a node.
+// It is "" for a runbook that stops or starts the cluster itself.
+func yieldTo(book *engine.Runbook) string {
+	for _, t := range book.Tasks() {
+		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
+			return ""
+		}
+	}
+	return power.Hurry
+}
+
+// ensureState replaces a state folder that cannot be written, such as on a full disk, with a temporary one.
+func (c *Controller) ensureState() {
+	dir, err := c.StateDir()
+	if err == nil {
+		err = hasRoom(dir)
+	}
+	if err == nil {
+		return
+	}
+	for _, parent := range []string{"", "/dev/shm"} {
+		if hasRoom(cmp.Or(parent, os.TempDir())) != nil {
+			continue
+		}
+		if spare, failed := os.MkdirTemp(parent, "pxrun-state-"); failed == nil {
+			c.View.Warn("going on with the journal in " + spare + ": " + err.Error())
+			c.StateDir = func() (string, error) { return spare, nil }
+			return
+		}
+	}
+}
+
+func hasRoom(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".room-")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(make([]byte, 256<<10))
+	return errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
 // loadToRun is Load, except that an urgent runbook does without the notify blocks whose secrets it lacks: a UPS daemon passes

@@ -52,6 +52,8 @@ type Meta struct {
 	Lab        bool              `json:"lab,omitempty"`
 	// Schedule names the schedule that started the run; "" if the person in Controller did.
 	Schedule string `json:"schedule,omitempty"`
+	// Urgent says that the run had to beat a power failure. It is resumed only by its ID.
+	Urgent bool `json:"urgent,omitempty"`
 	// Detached says that the latest process of the run went into the background.
 	Detached bool `json:"detached,omitempty"`
 	// Resumed says who continued the run, the oldest first.

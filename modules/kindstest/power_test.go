@@ -231,7 +231,7 @@ func TestADeadlineIsKept(t *testing.T) {
 		require.Regexp(p.t, `going on, although ct 105 .* backup`, out)
 		require.Equal(p.t, map[int][]string{106: {"pve1"}}, p.lab.Guests().Places(), "its own guest outlasts the run")
 		p.offBy(limit)
-		p.inOrder("-105", "-102", "-101", "-100", "-106", "-pve1")
+		p.inOrder("-105", "-101", "-100", "-102", "-106", "-pve1") // the deaf guest has had all the time there was
 
 		p.switchOn(p.nodes...) // at night
 		p.pass(4 * time.Minute)
@@ -266,7 +266,11 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 				}
 				p.pass(20 * time.Second)
 				limit := time.Now().Add(3 * time.Minute)
-				require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=3m"), c.says)
+				code := 0
+				if len(c.stays) > 0 {
+					code = engine.ExitFailed
+				}
+				require.Contains(p.t, p.apply(code, "cluster_stop", "deadline=3m"), c.says)
 				p.offBy(limit, c.stays...)
 				for _, id := range ids {
 					require.NoError(p.t, p.lab.ClearFault(id))

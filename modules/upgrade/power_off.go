@@ -113,7 +113,9 @@ func (s *stopping) held(g guest.Guest) bool {
 // holds are the guests whose onboot is turned off, and those that HA is told to leave stopped.
 func (s *stopping) holds() (onboots, resources []guest.Guest) {
 	return s.guests(func(g guest.Guest) bool { return g.Autostarts() && s.held(g) && slices.Contains(s.up, g.Node) }),
-		s.guests(func(g guest.Guest) bool { return g.Managed.State == "started" && s.held(g) })
+		s.guests(func(g guest.Guest) bool { // HA neither starts a resource in the state error nor lets it be set to stopped
+			return g.Managed.State == "started" && g.Managed.Service.State != "error" && s.held(g)
+		})
 }
 
 // entries are what the record must hold before anything changes, with all that it held.
@@ -142,6 +144,13 @@ func (s *stopping) entries() power.Record {
 	return r
 }
 
+// undeclared are the members of the cluster that the site lacks.
+func (s *stopping) undeclared() []string { return without(s.site.Names(), s.all) }
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
+}
+
 // closed are the gates that are closed, by name.
 func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all module.Refusals) {
 	add := func(name, saw, want, look string) {
@@ -151,7 +160,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all m
 	if len(s.away) > 0 {
 		add("nodes", fmt.Sprintf("no answer from %s: %v", strings.Join(s.away, ", "), s.why), "all nodes answer", "pxrun status")
 	}
-	if others := slices.DeleteFunc(s.site.Names(), func(n string) bool { return slices.Contains(s.all, n) }); len(others) > 0 {
+	if others := s.undeclared(); len(others) > 0 {
 		add("nodes", "the site does not declare "+strings.Join(others, ", "), "all members are in the site", "pvecm nodes")
 	}
 	if !s.quorate() {
@@ -159,6 +168,11 @@ func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all m
 	}
 	if why := s.site.Missing("configs"); why != "" {
 		add("guests", why, "all guests can be read", "pxrun status")
+	}
+	for _, id := range s.args.Last {
+		if _, exists := s.site.Guest(id); !exists && s.quorate() {
+			add("guests", fmt.Sprintf("last names guest %d, which does not exist", id), "the guests in last exist", "pxrun status")
+		}
 	}
 	for _, g := range s.guests(s.runs) {
 		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
@@ -312,6 +326,6 @@ func (s *stopping) ending() string {
 }
 
 func (s *stopping) farewell(t module.Target) {
-	module.Tell(t, s.all[0], fmt.Sprintf("the nodes power off within %s. To start the cluster: pxrun apply cluster_start",
+	module.Tell(t, s.all[0], fmt.Sprintf("the nodes begin to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }

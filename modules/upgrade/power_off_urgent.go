@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ type hurrying struct {
 
 	mu      sync.Mutex
 	ordered []string
+	boots   map[string]string // in which nodes were seen with their order
 }
 
 func (h *hurrying) spent() time.Duration { return module.SituationOf(h.t).Elapsed - h.began }
@@ -55,7 +57,7 @@ func (h *hurrying) withOrders() []string {
 
 func (s *stopping) hurry(ctx context.Context, t module.Target) error {
 	s.look(ctx, t, urgentPatience)
-	h := &hurrying{stopping: s, t: t, began: module.SituationOf(t).Elapsed}
+	h := &hurrying{stopping: s, t: t, began: module.SituationOf(t).Elapsed, boots: map[string]string{}}
 	s.Within = max(s.args.Deadline-h.began, 2*urgentPatience)
 	_, closed := s.closed(nil, nil)
 	for _, r := range closed {
@@ -70,15 +72,19 @@ func (s *stopping) hurry(ctx context.Context, t module.Target) error {
 	_ = onEach(ctx, s.up, 3*urgentPatience, h.order) // it is tried again
 	for _, node := range s.all {
 		retries.Go(func() {
-			for !slices.Contains(h.withOrders(), node) && t.Sleep(beside, time.Second) == nil {
-				_ = onEach(beside, []string{node}, 3*urgentPatience, h.order) // told below
+			for t.Sleep(beside, time.Second) == nil {
+				if !slices.Contains(h.withOrders(), node) {
+					_ = onEach(beside, []string{node}, 3*urgentPatience, h.order) // told below
+				}
 			}
 		})
 	}
 	done := make(chan struct{})
 	chores.Go(func() { defer close(done); h.chores(beside) })
 	for i := range s.Stages {
-		if err := h.follow(ctx, i, done); err != nil {
+		if err := h.follow(ctx, i, done); errors.Is(err, errWithdrawn) {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("%w\nThe nodes go on by themselves. To keep them on: pxrun apply cluster_start", err)
 		}
 	}
@@ -86,12 +92,30 @@ func (s *stopping) hurry(ctx context.Context, t module.Target) error {
 	if len(ordered) == 0 {
 		return errors.Join(errors.New("no node has taken its order to power off"), s.why)
 	}
-	for _, node := range s.all {
-		if !slices.Contains(ordered, node) {
-			t.Warn(node, "it has no order to power off. If it runs, it stays on")
+	s.farewell(t)
+	if left := slices.Concat(without(s.all, ordered), s.undeclared()); len(left) > 0 {
+		return fmt.Errorf("no order to power off has reached %s\nThe other nodes go off. Power off by hand what still runs", strings.Join(left, ", "))
+	}
+	return nil
+}
+
+var errWithdrawn = errors.New("the order to power off was withdrawn: the nodes stay on")
+
+// recount finds the nodes that have lost their order. One that has restarted gets it again.
+func (h *hurrying) recount(ordered []string, v *powerView) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, node := range ordered {
+		switch n, answers := v.nodes[node]; {
+		case !answers:
+		case n.ordered:
+			h.boots[node] = n.boot
+		case n.boot == cmp.Or(h.boots[node], h.nodes[node].boot):
+			return errWithdrawn
+		default:
+			h.ordered = without(h.ordered, []string{node})
 		}
 	}
-	s.farewell(t)
 	return nil
 }
 
@@ -133,18 +157,27 @@ func (h *hurrying) chores(ctx context.Context) {
 	}
 }
 
-// follow waits until a stage is down or has had its time, and tells the nodes. The last one also waits for HA and the chores.
+// follow waits until a stage is down or has had its time, and tells the nodes. The last one also waits for HA and the chores,
+// and for half of the guests' time for nodes without an order: they may be restarting.
 func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}) error {
 	last, kept, seen := stage == len(h.Stages)-1, h.Kept(stage), power.Record{}
+	var withdrawn error
 	check := func(ctx context.Context) error {
-		if len(h.withOrders()) == 0 {
+		ordered := h.withOrders()
+		if len(ordered) == 0 {
 			return errors.New("no node has its order")
 		}
-		v := lookAtNodes(ctx, h.t, union(h.up, h.withOrders()), urgentPatience)
+		v := lookAtNodes(ctx, h.t, union(h.up, ordered), urgentPatience)
 		seen.Add(v.record.String())
+		if withdrawn = h.recount(ordered, v); withdrawn != nil {
+			return nil
+		}
 		busy := v.where(func(n powerNode) bool {
 			return last && h.HA && n.ha || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
 		})
+		if last && h.spent() < h.End(stage)/2 {
+			busy = union(busy, without(h.all, h.withOrders()))
+		}
 		if busy = union(busy, v.away); len(busy) > 0 {
 			return errors.New("waiting for " + strings.Join(busy, ", "))
 		}
@@ -157,12 +190,20 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 		}
 		return nil
 	}
-	const hardStop = 3 * time.Second
+	var hardStop time.Duration
+	if last {
+		hardStop = 3 * time.Second
+	}
 	err := h.t.WaitFor(ctx, module.Condition{
 		Name: fmt.Sprintf("guests are down (stage %d of %d)", stage+1, len(h.Stages)), Check: check, Every: time.Second,
 		Timeout: max(h.End(stage)+hardStop-h.spent(), time.Second),
 	})
-	h.tellHard(h.t, seen, h.Stages[stage])
+	if last {
+		h.tellHard(h.t, seen, slices.Concat(h.Stages...))
+	}
+	if withdrawn != nil {
+		return withdrawn
+	}
 	if err != nil {
 		if stop := module.GoOn(ctx, h.t, h.all[0]); stop != nil {
 			return stop

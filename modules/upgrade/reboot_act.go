@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -88,6 +89,7 @@ const replyDelay, handOverDelay = "2", "20"
 // Without AccuracySec the timer fires up to a minute after the gates were read (systemd.timer(5)).
 const sendScript = guest.RunningFunc + `set -e
 [ "$(cat /proc/sys/kernel/random/boot_id)" = "$1" ] || { echo "the node has been restarted meanwhile" >&2; exit 1; }
+[ ! -e ` + power.Hurry + ` ] || { echo "the node is powering off under a deadline" >&2; exit 1; }
 guests=$(running_guests) || { echo "cannot tell which guests run on it" >&2; exit 1; }
 for g in $guests; do
 	case " $5 " in *" $g "*) ;; *) echo "$g has come to run on it" >&2; exit 1;; esac

@@ -19,6 +19,8 @@ type answer struct {
 	local, cluster string
 }
 
+var errPowersOff = errors.New("is powering off under a deadline. When the power is back: pxrun apply cluster_start")
+
 // verdict reads the answer of the script. A cluster lease that cannot be written is no hindrance: pmxcfs is away or
 // without quorum while a cluster forms, and mending that must be possible. The files on the hosts stand meanwhile.
 func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, err error) {
@@ -48,6 +50,8 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		switch word {
 		case "held":
 			return said, l.conflict(host, file, left, strings.Join(lines[i+1:], ""))
+		case "off":
+			return said, fmt.Errorf("%s %w", host, errPowersOff)
 		case "busy":
 			return said, fmt.Errorf("%s: the guard of %s is still held: another run is active there, or one was killed; a left-over guard expires within two minutes", host, file)
 		case "away":

@@ -110,6 +110,9 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	if other, ok := errors.AsType[*conflict](err); ok {
 		return h.lose(true, fmt.Errorf("it was taken over: %w", other.locked))
 	}
+	if errors.Is(err, errPowersOff) {
+		return h.lose(true, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ type Config struct {
 	TTL    time.Duration // default 120 s; renewed every third of it
 	Pmxcfs string        // default /etc/pve
 	Local  string        // default /run/lock/pxrun
+	// Yield names a file. A host that has it is about to power off: the lease is refused there, or lost.
+	Yield string
 	// Sleep waits between renewals, Pause between two tries of runs that want the same hosts at the same moment.
 	// Default: the system's clock.
 	Sleep, Pause func(ctx context.Context, d time.Duration) error

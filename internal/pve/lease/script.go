@@ -9,14 +9,14 @@ import (
 
 // script does one step on one host. Arguments: what to do (take, claim, keep, leave, drop), the run, the seconds a lease
 // lasts, the mount point of pmxcfs, the folder for local files, the host's name, the owner as one line of JSON, the holder
-// (engine.Owner.Holder), the lease's number. claim
+// (engine.Owner.Holder), the lease's number, Config.Yield. claim
 // and leave are take and drop of the local lease alone; look tells who else has a lease, and writes nothing.
 //
 // It answers with lines: "boot ID" with the id of the host's boot; "local ok", "cluster ok", or "new" in place of "ok" when there was no
 // lease of this run; "cluster away" while pmxcfs cannot be written; "cluster none" on a
 // host without a cluster; "cluster later" where claim and leave left out a cluster; "local held LEFT" or "cluster held
 // LEFT" with the seconds that the lease has to go, followed by the file of whoever has it; "… busy" when the guard stayed
-// taken; "alias NAME" when this run has the local lease under another host name.
+// taken; "local off" on a host that powers off; "alias NAME" when this run has the local lease under another host name.
 //
 // A lease is the caller's if run and holder match. Taking one that has run out raises its number, which the line "number N" reports. A
 // renewal with a lower number than the file's is refused. Files without holder and number, of older versions, count as "" and 0.
@@ -46,7 +46,7 @@ import (
 // Everybody may make folders below /run/lock. One that somebody else made is not used: its owner could put links where
 // root writes.
 const script = `# take, claim, keep, leave, drop or look at the lease
-verb=$1 run=$2 ttl=$3 pve=$4 dir=$5 host=$6 owner=$7 holder=$8 number=$9
+verb=$1 run=$2 ttl=$3 pve=$4 dir=$5 host=$6 owner=$7 holder=$8 number=$9 yield=${10}
 trap '' HUP PIPE 2>/dev/null
 umask 022
 margin=$((ttl / 4)) patience=$((ttl / 6)) boot=none
@@ -247,6 +247,7 @@ cluster_lease() {
 stopping() { [ "$verb" = keep ] && [ "$(systemctl is-system-running 2>/dev/null)" = stopping ]; }
 
 echo "boot $boot"
+if [ $does = take ] && [ -e "$yield" ]; then echo "local off"; exit 0; fi
 first=$verb
 [ "$verb" != keep ] || [ -e "$dir/lease.json" ] || first=take # a former holder must not occupy a host that has restarted
 if [ "$first" = take ] && [ -e "$pve/priv/pxrun-lease.json" ]; then # whose run did not get through to this host for a while still has the cluster
@@ -282,7 +283,7 @@ func (h *holding) command(verb, host string) transport.Command {
 	l := h.l
 	return transport.Command{
 		Script:  script,
-		Argv:    []string{verb, h.run, strconv.Itoa(int(l.cfg.TTL / time.Second)), l.cfg.Pmxcfs, l.cfg.Local, host, string(h.owner), h.holder, strconv.Itoa(h.number)},
+		Argv:    []string{verb, h.run, strconv.Itoa(int(l.cfg.TTL / time.Second)), l.cfg.Pmxcfs, l.cfg.Local, host, string(h.owner), h.holder, strconv.Itoa(h.number), l.cfg.Yield},
 		Mutates: verb != "look",
 		Timeout: stepTimeout,
 	}

@@ -16,6 +16,9 @@ import (
 // Orders is the folder of a node's orders. Removing it withdraws them.
 const Orders = "/run/pxrun-power"
 
+// Hurry exists on a node that powers off under a deadline. Other runs give way to it.
+const Hurry = Orders + "/deadline"
+
 //go:embed order.sh
 var functions string
 
@@ -77,7 +80,7 @@ func (s Stop) Delay(wave int) time.Duration {
 	return s.shrunk(until).Truncate(time.Second)
 }
 
-// End is when a stage is stopped hard, under a deadline. Stages have equal shares, and inherit what earlier ones leave.
+// End is when a stage's time is over, under a deadline. Stages have equal shares, and inherit what earlier ones leave.
 func (s Stop) End(stage int) time.Duration {
 	_, all := s.tail(0)
 	return ((s.Within - s.shrunk(all)) * time.Duration(stage+1) / time.Duration(len(s.Stages))).Truncate(time.Second)
@@ -96,10 +99,14 @@ func seconds(d time.Duration) int { return int(d / time.Second) }
 func (s Stop) dir() string { return Orders + "/" + strconv.FormatInt(s.ID, 10) }
 
 func (s Stop) script(lines ...string) string {
-	return fmt.Sprintf("stop=%d record=%s dir=%s\n%s%s%s\n", s.ID, File, s.dir(), guest.RunningFunc, functions, strings.Join(lines, "\n"))
+	return fmt.Sprintf("stop=%d record=%s dir=%s ordered=\n%s%s%s\n", s.ID, File, s.dir(), guest.RunningFunc, functions, strings.Join(lines, "\n"))
 }
 
-func (s Stop) down(stage int, by time.Duration, how string) string {
+func (s Stop) down(stage int, by time.Duration, hard bool) string {
+	how := "soft"
+	if hard {
+		how = "hard"
+	}
 	return fmt.Sprintf("down %d %s %s", seconds(by), how, shellescape.Quote(strings.Join(s.Kept(stage), " ")))
 }
 
@@ -110,29 +117,28 @@ func (s Stop) StopHA() transport.Command {
 
 // Down shuts down a node's guests of a stage, and waits for that.
 func (s Stop) Down(stage int, within time.Duration, hard bool) transport.Command {
-	how := "soft"
-	if hard {
-		how = "hard"
-	}
-	return transport.Command{Script: s.script(s.down(stage, within, how)), Mutates: true, Timeout: within + time.Minute}
+	return transport.Command{Script: s.script(s.down(stage, within, hard)), Mutates: true, Timeout: within + time.Minute}
 }
 
 // launch starts the order on its standard input, once. Without default dependencies it outlasts the other units.
-const launch = `[ ! -e "$1/started" ] || exit 0
-mkdir -p "$1" && cat >"$1/order" || exit 1
-systemd-run --quiet --collect --unit="pxrun-power-${1##*/}" -p DefaultDependencies=no /bin/sh "$1/order" && : >"$1/started"`
+// Two stops may share an ID, and neither may rewrite a file that a shell is reading.
+const launch = `unit=pxrun-power-${1##*/}
+mkdir -p "$1" && order=$(mktemp "$1/order.XXXXXX") && cat >"$order" || exit 1
+systemd-run --quiet --collect --unit="$unit" -p DefaultDependencies=no /bin/sh "$order" || systemctl is-active --quiet "$unit"`
 
 // Order has a node go on by itself until it is off. Without a deadline, it begins after the last stage. With one it has all
 // stages, and begins each on its Signal or when the one before has had its time, of which spent is over.
 func (s Stop) Order(node string, spent time.Duration) transport.Command {
-	var lines []string
+	lines := []string{"ordered=1"}
 	if s.Within > 0 {
-		lines = append(lines, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &")
+		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &")
 		if s.HA {
 			lines = append(lines, "stop_ha &", "sleep 2")
 		}
 		for i := range s.Stages {
-			lines = append(lines, s.down(i, s.End(i)-spent, "hard"), fmt.Sprintf("await after-%d %d", i, seconds(s.End(i)-spent)))
+			// A slow guest loses its place in the order, but is cut off only when the time of all guests is over.
+			down := s.down(i, s.End(i)-spent, i == len(s.Stages)-1)
+			lines = append(lines, down, fmt.Sprintf("await after-%d %d", i, seconds(s.End(i)-spent)))
 		}
 	}
 	// An order that arrives late must not take more time for that.
@@ -145,6 +151,7 @@ func (s Stop) Order(node string, spent time.Duration) transport.Command {
 		fmt.Sprintf("await never $((from + %d))", seconds(s.shrunk(runEnds))),
 		fmt.Sprintf("down $((from + %d)) hard ''", seconds(s.Delay(0))),
 		fmt.Sprintf("await never $((from + %d))", seconds(s.Delay(wave))),
+		fmt.Sprintf("await_dpkg %d", seconds(s.Within-s.shrunk(powerOff)-spent)), // not without a deadline
 		"systemctl poweroff")
 	if s.Within > 0 {
 		lines = append(lines, fmt.Sprintf("await never %d", seconds(s.Within-lastResort-spent)), "systemctl poweroff --force")

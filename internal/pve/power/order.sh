@@ -4,14 +4,22 @@ began=0; clock; began=$now
 
 note() { mkdir -p "${record%/*}" && echo "$stop $1 $2 open" >>"$record"; }
 
-# await NAME TIME waits for the controller's signal or for the time. Without its folder the order is withdrawn.
+# An order ends when its folder is removed.
+obey() { [ -z "$ordered" ] || [ -d "$dir" ] || exit 0; }
+
+# await NAME TIME waits for the controller's signal or for the time.
 await() {
 	while :; do
-		[ -d "$dir" ] || exit 0
+		obey
 		clock
 		if [ -e "$dir/$1" ] || [ "$now" -ge "$2" ]; then return; fi
 		sleep 1
 	done
+}
+
+# await_dpkg TIME lets an installation end: a node with half a kernel may not boot again.
+await_dpkg() {
+	while clock; [ "$now" -lt "$1" ] && pgrep -x 'dpkg|apt|apt-get' >/dev/null; do await never $((now + 1)); done
 }
 
 # The agent has the master freeze its resources before it ends: nothing is moved, restarted or fenced afterwards.
@@ -45,6 +53,7 @@ cut_off() {
 down() {
 	asked=' ' signal=TERM
 	while :; do
+		obey
 		left=
 		for g in $(running_guests); do
 			case " $3 $left " in *" $g "*) ;; *) left="$left $g" ;; esac
