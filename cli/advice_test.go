@@ -47,6 +47,12 @@ var neverShown = map[string]string{
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks",
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
+	// It migrates only stopped guests, and replaces the advice on storages.
+	"replacement": "restart target_storage ignore_options overcommit ensure",
+	// Each of its steps is given the arguments that it uses.
+	"replace_node/replacement": `with_local_disks policy=true abandon abandon=["X"] again fingerprint reused_addresses`,
+	// Left out on purpose: no guest can stay on the node, and it does not come back to restore quorum.
+	"replace_node/drain": "guests window allow_quorum_loss",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
@@ -95,7 +101,13 @@ func TestAdviceCanBeFollowed(t *testing.T) {
 	})
 
 	c := adviceCheck{t: t, site: filepath.Join(t.TempDir(), "site.hcl"), excused: map[string]bool{}, loaded: map[string]bool{}}
-	require.NoError(t, os.WriteFile(c.site, []byte("cluster \"c\" {\n node \"X\" { address = \"127.0.0.1\" }\n}\n"), 0o600))
+	require.NoError(t, os.WriteFile(c.site, []byte(`
+cluster "c" {
+  node "X" { address = "127.0.0.1" }
+}
+runbook "site" {
+  task "command" "nothing" { run = "true" }
+}`), 0o600))
 	c.fields = map[string][]*schema.Field{}
 	for _, m := range modules.All() {
 		c.fields[m.Spec().Name] = fieldsOf(m.Args())
@@ -222,6 +234,9 @@ var onlyInACopy = regexp.MustCompile(`\(([\w, ]+) can be set only in your own co
 
 // arguments checks advice as a built-in runbook shows it, and gives each --arg to that runbook as a shell would.
 func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) {
+	if task.Advise == nil { // a task of the site
+		return
+	}
 	shown := task.Advise(a.text)
 	if found := onlyInACopy.FindStringSubmatch(shown); found != nil {
 		for name := range strings.SplitSeq(found[1], ", ") {
@@ -253,7 +268,7 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 }
 
 func (c adviceCheck) load(runbook string, arguments ...string) (*runbooks.Document, diag.List) {
-	required := map[string][]string{"maintenance": {"node=X"}, "ceph_upgrade": {"to=squid"}}
+	required := map[string][]string{"maintenance": {"node=X"}, "replace_node": {"node=X"}, "ceph_upgrade": {"to=squid"}}
 	o := runbooks.Options{Modules: module.NewRegistry(modules.All()...), Scripted: scripts.Scripted, Runbook: runbook, CommandLine: true}
 	for _, text := range slices.Concat(required[runbook], arguments) {
 		argument, err := runbooks.ParseAssignment(text)

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -27,7 +28,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	if !found {
 		if bu.env.base.Variables["arg"].IsWhollyKnown() && !diags.HasErrors() { // else nobody runs it now
 			l.report(diag.Error("Unknown runbook", fmt.Sprintf("The site has no runbook %q. Name the one that sets the cluster up; it has: %s.",
-				name, strings.Join(l.decls.runbooks.order, ", ")), content.Attributes["name"].Expr.Range()))
+				name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
 		}
 		return nil, nil
 	}

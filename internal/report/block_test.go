@@ -117,7 +117,7 @@ func TestATurnShowsItsChangesAsTheyStart(t *testing.T) {
 		} {
 			say("weekly/upgrade", "pve1", event.ChangeStarted{Change: c})
 		}
-		time.Sleep(time.Second) // the fake clock
+		<-time.After(time.Second) // the fake clock
 		synctest.Wait()
 		shown := screen(t, bytes.Clone(out.Bytes()))
 		require.Contains(t, shown, "▸ pve1 (1 of 1), about 6m00s\n~ upgrade packages: 16 upgraded\n─")

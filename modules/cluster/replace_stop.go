@@ -123,8 +123,11 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 	for _, to := range r.targets(site) {
 		move := guest.CanMove(site, g, to, guest.Options{LocalDisks: r.given.LocalDisks})
 		if reasons := slices.DeleteFunc(move.Reasons, func(x guest.Reason) bool { return x.Code == guest.IsTemplate }); len(reasons) > 0 {
-			if why = reasons[0]; why.Code == guest.LocalDisk {
+			switch why = reasons[0]; why.Code {
+			case guest.LocalDisk:
 				why.Fix = "to copy its disks, run replace_node with --arg policy=migrate_with_disks"
+			case guest.StorageMissing, guest.StorageContent:
+				why.Fix = "migrate it yourself, to a storage that the other node has"
 			}
 			continue
 		}
