@@ -243,3 +243,26 @@ func TestAMovedNodeIsFollowed(t *testing.T) {
 		b.isBack(trial)
 	})
 }
+
+// hurried is a target as in a rehearsal: its waits take next to none of the time that the nodes' uptimes count.
+type hurried struct {
+	module.Target
+	slept *time.Duration
+}
+
+func (h hurried) Sleep(_ context.Context, d time.Duration) error { *h.slept += d; return nil }
+
+func TestCorosyncGetsItsTimeOnTheClockOfTheRun(t *testing.T) {
+	onLab(t, "two nodes", 2, func(b *bench) {
+		var slept time.Duration
+		ctx := b.t.Context()
+		before, err := Baseline(ctx, hurried{b.Target, &slept}, "pve1")
+		require.NoError(b.t, err)
+		conn, err := b.Conn(ctx, "pve1")
+		require.NoError(b.t, err)
+		fresh := map[string]transport.Conn{"pve1": conn}
+		require.ErrorIs(b.t, before.Prove(ctx, fresh), errEarly)
+		require.Equal(b.t, 3250*time.Millisecond, slept, "three quarters of the token time, and a second")
+		require.NoError(b.t, before.Prove(ctx, fresh))
+	})
+}
