@@ -72,6 +72,9 @@ func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
 	if len(o.Positional) > 0 {
 		values["vmid"] = strings.Join(o.Positional, ",")
 	}
+	if len(values) == 1 && values["stop"] == "1" { // as at every shutdown; running backups are not aborted here
+		return 0
+	}
 	if err := verify(values, true); err != nil {
 		return n.die(ctx, p, err)
 	}

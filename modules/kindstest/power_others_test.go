@@ -122,6 +122,15 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 	}
 }
 
+// A rehearsal's nodes sleep faster than their clocks go.
+func TestAnOrderCountsWhatItHasSlept(t *testing.T) {
+	onPlant(t, 1, []fitting{func(spec *lab.Spec, _ *lab.Formed) { spec.Speed = 60 }}, func(p *plant) {
+		p.apply(0, "cluster_stop")
+		p.pass(2 * time.Minute)
+		require.Empty(p.t, p.powered())
+	})
+}
+
 func TestScenarioHAStatesSurviveAStop(t *testing.T) {
 	onPlant(t, 3, []fitting{withHA}, func(p *plant) {
 		p.shell(`ha-manager add vm:100 --state ignored; ha-manager add ct:105 --state disabled; ha-manager add vm:106 --state stopped

@@ -196,7 +196,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 	}
 	err := h.t.WaitFor(ctx, module.Condition{
 		Name: fmt.Sprintf("guests are down (stage %d of %d)", stage+1, len(h.Stages)), Check: check, Every: time.Second,
-		Timeout: max(h.End(stage)+hardStop-h.spent(), time.Second),
+		Timeout: max(h.End(stage)+hardStop-h.spent(), time.Second).Round(time.Second),
 	})
 	if last {
 		h.tellHard(h.t, seen, slices.Concat(h.Stages...))

@@ -133,7 +133,7 @@ func (s Stop) Order(node string, spent time.Duration) transport.Command {
 	if s.Within > 0 {
 		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &")
 		if s.HA {
-			lines = append(lines, "stop_ha &", "sleep 2")
+			lines = append(lines, "stop_ha &", "nap; nap")
 		}
 		for i := range s.Stages {
 			// A slow guest loses its place in the order, but is cut off only when the time of all guests is over.

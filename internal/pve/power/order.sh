@@ -1,6 +1,8 @@
 # $stop identifies the stop, $record is its file, $dir the folder of this order. Times are seconds since the order began.
-clock() { read -r now _ </proc/uptime; now=$((${now%.*} - began)); }
-began=0; clock; began=$now
+# What was slept has passed, whatever the clock says.
+clock() { read -r now _ </proc/uptime; now=$((${now%.*} - began)); [ "$now" -ge "$slept" ] || now=$slept; }
+nap() { sleep 1; slept=$((slept + 1)); }
+began=0 slept=0; clock; began=$now
 
 note() { mkdir -p "${record%/*}" && echo "$stop $1 $2 open" >>"$record"; }
 
@@ -13,7 +15,7 @@ await() {
 		obey
 		clock
 		if [ -e "$dir/$1" ] || [ "$now" -ge "$2" ]; then return; fi
-		sleep 1
+		nap
 	done
 }
 
@@ -76,8 +78,8 @@ down() {
 				cut_off "$g" "$signal" </dev/null >/dev/null 2>&1 &
 			done
 			signal=KILL
-			sleep 1
+			nap
 		fi
-		sleep 1
+		nap
 	done
 }
