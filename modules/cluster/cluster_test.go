@@ -142,7 +142,10 @@ func TestBadArguments(t *testing.T) {
 }
 
 // least are the arguments without which a module cannot be planned.
-var least = map[string]string{"qdevice": `arbiter = "arbiter"`, "node_remove": "node = \"pve9\"\nconfirm = \"pve9\""}
+var least = map[string]string{
+	"qdevice": `arbiter = "arbiter"`, "node_remove": "node = \"pve9\"\nconfirm = \"pve9\"",
+	"replacement": "node = \"pve1\"\nstep = \"check\"",
+}
 
 func TestRunbookWithoutCluster(t *testing.T) {
 	w := newWorld(t, "pve1")

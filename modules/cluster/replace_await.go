@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -20,7 +21,7 @@ const knockEvery = 10 * time.Second
 func (r *replacing) planAwait(ctx context.Context, t module.Target) ([]module.Change, error) {
 	if r.record.Admitted {
 		s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
-		if s.Err == nil && slices.Contains(fingerprints(s.HostKeys), r.record.NewKey) {
+		if s.Err == nil && slices.Contains(sshkey.Fingerprints(s.HostKeys), r.record.NewKey) {
 			return nil, nil
 		}
 		if key, err := r.shownKey(ctx, t); r.listed && (err != nil && !r.online(r.node) || err == nil && key.Fingerprint != r.record.NewKey) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/transport"
-	"golang.org/x/crypto/ssh"
 )
 
 // replaceRecord is what the cluster keeps of a node's last replacement, for every controller. The zero value is none.
@@ -86,14 +85,4 @@ func (r *replacing) noting(id, summary string, change func(*replaceRecord)) modu
 		ID: r.node + "/" + id, Host: r.from, Action: module.Update, Summary: summary, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error { return r.note(ctx, t, change) },
 	}
-}
-
-// fingerprints are those of lines of public keys.
-func fingerprints(lines []string) (all []string) {
-	for _, line := range lines {
-		if key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err == nil {
-			all = append(all, ssh.FingerprintSHA256(key))
-		}
-	}
-	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -89,7 +90,7 @@ func (r *replacing) guestsOf(ctx context.Context, t module.Target) (*guest.Site,
 
 // begin records by which keys the old machine is known.
 func (r *replacing) begin(ctx context.Context, t module.Target) module.Change {
-	old := fingerprints(r.self.HostKeys)
+	old := sshkey.Fingerprints(r.self.HostKeys)
 	if len(old) == 0 {
 		if key, err := r.shownKey(ctx, t); err != nil || !key.Trusted || !r.reinstalled(ctx, t, key) {
 			old = key.Known

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -119,7 +120,7 @@ func survey(ctx context.Context, t module.Target, args replacementArgs) (*replac
 		r.self = pve.ReadCluster(ctx, []string{node}, pve.Options{}, t.Conn)[0]
 	}
 	// Somebody may have reinstalled and joined it by hand since the record was made.
-	another := r.record.Format > 0 && r.self.Hostname != "" && !slices.ContainsFunc(fingerprints(r.self.HostKeys), r.record.isOld)
+	another := r.record.Format > 0 && r.self.Hostname != "" && !slices.ContainsFunc(sshkey.Fingerprints(r.self.HostKeys), r.record.isOld)
 	r.leaving = !r.record.Removed && r.record.NewKey == "" && !another
 	return r, nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
@@ -47,10 +48,10 @@ func (a accountArgs) Validate() error {
 		if n >= len(a.SSHKeys) {
 			at = fmt.Sprintf("revoked_keys[%d]", n-len(a.SSHKeys))
 		}
-		key, ok := parseKey(line)
+		key, ok := sshkey.Parse(line)
 		errs.add(!ok, at, `it must be one public key, such as "ssh-ed25519 AAAA… ann@laptop"`)
-		errs.add(ok && seen[key.fingerprint], at, "this key is listed twice")
-		seen[key.fingerprint] = true
+		errs.add(ok && seen[key.Fingerprint], at, "this key is listed twice")
+		seen[key.Fingerprint] = true
 	}
 	return errors.Join(errs...)
 }

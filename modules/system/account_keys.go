@@ -1,72 +1,38 @@
 package system
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/binary"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 )
 
 // clusterKeys is where root's authorized_keys leads on a node. The nodes log in to each other with keys in it.
 const clusterKeys = "/etc/pve/priv/authorized_keys"
 
-// sshKey is a line of authorized_keys.
-type sshKey struct{ options, fingerprint, comment string }
-
-var keyLine = regexp.MustCompile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
-
-func parseKey(line string) (sshKey, bool) {
-	m := keyLine.FindStringSubmatch(strings.TrimSpace(line))
-	if m == nil {
-		return sshKey{}, false
-	}
-	blob, err := base64.StdEncoding.DecodeString(m[3])
-	if err != nil || !wellFormed(blob, m[2]) {
-		return sshKey{}, false
-	}
-	sum := sha256.Sum256(blob)
-	return sshKey{options: m[1], fingerprint: "SHA256:" + base64.RawStdEncoding.EncodeToString(sum[:]), comment: m[4]}, true
-}
-
-// wellFormed reports whether a key consists of whole fields, of which the first is its type. One that was cut off does not.
-func wellFormed(blob []byte, kind string) bool {
-	var fields []string
-	for len(blob) >= 4 {
-		size := int64(binary.BigEndian.Uint32(blob))
-		if blob = blob[4:]; size > int64(len(blob)) {
-			return false
-		}
-		fields, blob = append(fields, string(blob[:size])), blob[size:]
-	}
-	return len(blob) == 0 && len(fields) > 1 && fields[0] == kind
-}
-
 // hasKey returns a test for the lines with the same key as a given one.
 func hasKey(line string) func(string) bool {
-	want, _ := parseKey(line)
+	want, _ := sshkey.Parse(line)
 	return func(other string) bool {
-		key, ok := parseKey(other)
-		return ok && key.fingerprint == want.fingerprint
+		key, ok := sshkey.Parse(other)
+		return ok && key.Fingerprint == want.Fingerprint
 	}
 }
 
 // sameAccess returns a test for the lines with the same key and options as a given one.
 func sameAccess(line string) func(string) bool {
-	want, _ := parseKey(line)
+	want, _ := sshkey.Parse(line)
 	return func(other string) bool {
-		key, ok := parseKey(other)
-		return ok && key.fingerprint == want.fingerprint && key.options == want.options
+		key, ok := sshkey.Parse(other)
+		return ok && key.Fingerprint == want.Fingerprint && key.Options == want.Options
 	}
 }
 
 // editKeys leaves comments, unknown lines and the comments of keys as they are.
 func (a accountArgs) editKeys(lines []string) []string {
 	lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
-		if _, ok := parseKey(line); !ok {
+		if _, ok := sshkey.Parse(line); !ok {
 			return false
 		}
 		if slices.ContainsFunc(a.SSHKeys, hasKey(line)) {
@@ -85,17 +51,17 @@ func (a accountArgs) editKeys(lines []string) []string {
 // refuseKeys says no if a key that pxrun or a node logs in with would go, or get other options.
 func refuseKeys(s accountState, before, after []string) *module.Refusal {
 	for _, line := range before {
-		key, ok := parseKey(line)
+		key, ok := sshkey.Parse(line)
 		switch {
 		case !ok || slices.ContainsFunc(after, sameAccess(line)):
-		case s.login && (key.fingerprint == s.loginKey || s.loginKey == "" || strings.Contains(key.options, "cert-authority")):
+		case s.login && (key.Fingerprint == s.loginKey || s.loginKey == "" || strings.Contains(key.Options, "cert-authority")):
 			return &module.Refusal{
-				Saw: "it would remove or restrict the key " + words(key.fingerprint+" "+key.comment) + ", which pxrun's login may need",
+				Saw: "it would remove or restrict the key " + words(key.Fingerprint+" "+key.Comment) + ", which pxrun's login may need",
 				Fix: "keep that key as it is, or log in with another key first",
 			}
 		case s.keys.path == clusterKeys && slices.Contains(strings.Fields(s.facts["nodes"]), nodeOf(key)):
 			return &module.Refusal{
-				Saw: "it would remove or restrict the key " + key.comment + ", with which that node logs in to the others",
+				Saw: "it would remove or restrict the key " + key.Comment + ", with which that node logs in to the others",
 				Fix: "leave that key to Proxmox VE",
 			}
 		}
@@ -104,8 +70,8 @@ func refuseKeys(s accountState, before, after []string) *module.Refusal {
 }
 
 // nodeOf is the node that a key's comment names: root@pve1 or root@pve1.example.org.
-func nodeOf(key sshKey) string {
-	host, ok := strings.CutPrefix(key.comment, "root@")
+func nodeOf(key sshkey.Key) string {
+	host, ok := strings.CutPrefix(key.Comment, "root@")
 	if !ok {
 		return ""
 	}

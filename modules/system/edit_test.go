@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/stretchr/testify/require"
@@ -72,9 +73,9 @@ func testKey(letter string) string {
 
 func TestKeyEdits(t *testing.T) {
 	login, other, node := testKey("B"), testKey("C"), testKey("D")+" root@pve2"
-	key, ok := parseKey(login)
+	key, ok := sshkey.Parse(login)
 	require.True(t, ok)
-	s := accountState{login: true, loginKey: key.fingerprint, keys: textFile{path: clusterKeys}, facts: map[string]string{"nodes": "pve1 pve2"}}
+	s := accountState{login: true, loginKey: key.Fingerprint, keys: textFile{path: clusterKeys}, facts: map[string]string{"nodes": "pve1 pve2"}}
 	limited := `command="echo ssh-x y",no-pty ` + other
 	for name, tt := range map[string]struct {
 		args          accountArgs

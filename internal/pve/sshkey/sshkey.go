@@ -1,0 +1,52 @@
+// Package sshkey reads the public keys that a node keeps in its files.
+package sshkey
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"regexp"
+	"strings"
+)
+
+// Key is a line of authorized_keys.
+type Key struct{ Options, Fingerprint, Comment string }
+
+var keyLine = regexp.MustCompile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
+
+// Parse reads a line of authorized_keys or of a public key file.
+func Parse(line string) (Key, bool) {
+	m := keyLine.FindStringSubmatch(strings.TrimSpace(line))
+	if m == nil {
+		return Key{}, false
+	}
+	blob, err := base64.StdEncoding.DecodeString(m[3])
+	if err != nil || !wellFormed(blob, m[2]) {
+		return Key{}, false
+	}
+	sum := sha256.Sum256(blob)
+	return Key{Options: m[1], Fingerprint: "SHA256:" + base64.RawStdEncoding.EncodeToString(sum[:]), Comment: m[4]}, true
+}
+
+// wellFormed reports whether a key consists of whole fields, of which the first is its type. One that was cut off does not.
+func wellFormed(blob []byte, kind string) bool {
+	var fields []string
+	for len(blob) >= 4 {
+		size := int64(binary.BigEndian.Uint32(blob))
+		if blob = blob[4:]; size > int64(len(blob)) {
+			return false
+		}
+		fields, blob = append(fields, string(blob[:size])), blob[size:]
+	}
+	return len(blob) == 0 && len(fields) > 1 && fields[0] == kind
+}
+
+// Fingerprints are those of the lines that hold a key.
+func Fingerprints(lines []string) (all []string) {
+	for _, line := range lines {
+		if key, ok := Parse(line); ok {
+			all = append(all, key.Fingerprint)
+		}
+	}
+	return all
+}
