@@ -41,7 +41,7 @@ func TestWhatWasTypedBeforeAQuestionDoesNotAnswerIt(t *testing.T) {
 	press("y\n")
 	_, err := keyboard.Read(make([]byte, 1)) // the echo shows that it has arrived
 	require.NoError(t, err)
-	yes, err := prompter{app: a}.Confirm(t.Context(), "Erase these disks?")
+	yes, err := prompter{app: a}.ConfirmShown(t.Context(), "Erase these disks?")
 	require.NoError(t, err)
 	require.False(t, yes)
 }

@@ -19,8 +19,11 @@ type prompter struct {
 	askAboutTask func(ctx context.Context, question string) (string, error)
 }
 
-// Confirm asks in the middle of a run. What was typed before the question, during a wait or for an earlier one, is no answer to it.
 func (p prompter) Confirm(ctx context.Context, question string) (bool, error) {
+	return p.confirm(ctx, question)
+}
+
+func (p prompter) ConfirmShown(ctx context.Context, question string) (bool, error) {
 	if p.InTerminal && p.DiscardTyped != nil {
 		if err := p.DiscardTyped(); err != nil {
 			return false, err

@@ -166,11 +166,11 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 						}
 						return nil
 					}
-					ask := fmt.Sprintf("Start %s?", q.Hosts())
+					ask, confirm := fmt.Sprintf("Start %s?", q.Hosts()), s.c.Prompter.Confirm
 					if p.Question != "" {
-						ask = "Confirm that?"
+						ask, confirm = "Confirm that?", s.c.Prompter.ConfirmShown
 					}
-					yes, err := s.c.Prompter.Confirm(ctx, ask+" (or elsewhere: pxrun approve)")
+					yes, err := confirm(ctx, ask+" (or elsewhere: pxrun approve)")
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})

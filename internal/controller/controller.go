@@ -92,6 +92,8 @@ type View interface {
 // Prompter asks a person.
 type Prompter interface {
 	Confirm(ctx context.Context, question string) (bool, error)
+	// ConfirmShown asks about something that the person must have seen, such as a host key. What was typed earlier is no answer.
+	ConfirmShown(ctx context.Context, question string) (bool, error)
 	// WorkDone waits until the person confirms that manual work on a host is done. It returns false if it cannot ask any more.
 	WorkDone(ctx context.Context, host string) bool
 	// ApprovePlan returns an error unless the plan that was just shown may be applied.
