@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 )
@@ -231,4 +232,24 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 		return err
 	}))
 	require.Equal(t, []string{"internal/controller/load.go", "internal/controller/session.go"}, callers)
+}
+
+func TestTheManualStaysShort(t *testing.T) {
+	testName, words := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`), 0
+	texts(t, func(path, text string) {
+		if filepath.Dir(path) != "docs" || filepath.Ext(path) != ".md" || strings.HasPrefix(text, "<!-- Generated") {
+			return
+		}
+		words += len(strings.Fields(text))
+		for i, line := range strings.Split(text, "\n") {
+			if width := utf8.RuneCountInString(line); width > 200 {
+				t.Errorf("%s:%d has %d columns", path, i+1, width)
+			}
+			if found := testName.FindString(line); found != "" {
+				t.Errorf("%s:%d names a Go test: %s", path, i+1, found)
+			}
+		}
+	})
+	require.Positive(t, words)
+	require.LessOrEqual(t, words, 39_000, "the written pages of docs/ have too many words")
 }
