@@ -31,6 +31,9 @@ func create(ctx context.Context, c *call) int {
 	if err := c.reserve(ctx, c.id, "create"); err != nil {
 		return c.fail(fmt.Errorf("%s - %w", failure, err))
 	}
+	if c.node.Phase(ctx, "guest:worker", 0) != nil { // pvedaemon, when another worker ends at this moment
+		return c.fail(errors.New("got no worker upid - start worker failed"))
+	}
 	return c.task(ctx, c.k.task+"create", func(ctx context.Context, say func(string)) error {
 		e := c.editing(c.k, c.id, newConfig(), say)
 		if err := e.orDiscard(ctx, c.build(ctx, e, values)); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
 )
@@ -57,6 +58,21 @@ func TestACreationThatIsCutOffAnywhereIsFinished(t *testing.T) {
 				grep -q 'vm-%[2]d-disk-0.*size=2G' %[2]d.conf
 				qm status %[2]d | grep -q running`, template, web))
 		}
+	})
+}
+
+func TestACreationWhoseTaskIsLostIsRepeated(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		defer s.close()
+		s.declare(fmt.Sprintf(templateAndClone, 1000, 1001))
+		_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "guest:worker"})
+		require.NoError(t, err)
+		code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
+		require.Zero(t, code, out)
+		require.Contains(t, out, "removed the half-made")
+		s.shell("grep -q base-1000-disk-0 /etc/pve/qemu-server/1000.conf")
 	})
 }
 

@@ -81,7 +81,7 @@ func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c 
 			return err
 		}
 	}
-	err := callPatiently(ctx, t, node, c)
+	err := l.callCreation(ctx, t, node, c)
 	if api.Says(err, "is locked (disk)") {
 		if err = l.awaitSource(ctx, t); err == nil {
 			err = callPatiently(ctx, t, node, c)
@@ -91,6 +91,28 @@ func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c 
 		return l.create(ctx, t, node, c, true)
 	}
 	return err
+}
+
+// callCreation makes the call that creates the guest. Proxmox VE locks the ID before it starts the task, and keeps that
+// empty config if it loses the task. Only this call can have made it, so it is removed without the mark.
+func (l *lifecycle) callCreation(ctx context.Context, t module.Target, node string, c api.Call) error {
+	const attempts = 4
+	for attempt := 1; ; attempt++ {
+		err := callPatiently(ctx, t, node, c)
+		if attempt == attempts || !errors.Is(err, members.ErrLostTask) || !api.Says(err, fmt.Sprint(l.ID, " already exists")) {
+			return err
+		}
+		now, unread := observe(ctx, t, l.ID)
+		if unread != nil || strings.TrimSpace(now.text) != "lock: create" || now.Node != node {
+			return err
+		}
+		if active, unread := l.beingMade(ctx, t, node); active || unread != nil {
+			return err
+		}
+		if err := discard(ctx, t, now.Guest); err != nil {
+			return err
+		}
+	}
 }
 
 func (l *lifecycle) awaitSource(ctx context.Context, t module.Target) error {

@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -16,8 +17,11 @@ import (
 const lockWait = 130 * time.Second
 
 // noWorker is the answer when Proxmox VE loses a task as it starts it, which happens now and then while other tasks end.
-// Such a task has done nothing.
+// Such a task has done nothing, but the call may have prepared something for it.
 const noWorker = "got no worker upid"
+
+// ErrLostTask marks the failure of a call that was repeated because Proxmox VE had lost its task.
+var ErrLostTask = errors.New("Proxmox VE lost the task of an earlier attempt") //nolint:staticcheck // a proper name
 
 // Run runs a command of Proxmox on a host and repeats it while a lock of pmxcfs is taken. name is what it is called in
 // messages. It is for commands that work in the foreground and whose exit status can be relied on when they fail.
@@ -35,6 +39,7 @@ func Run(ctx context.Context, t module.Target, host, name string, c transport.Co
 // start. A command whose end is not known is never run again.
 func whileLocked(ctx context.Context, t module.Target, host, name string, c transport.Command, judge func(transport.Result) error) (transport.Result, error) {
 	var result transport.Result
+	lost := false
 	err := retry(ctx, t, host+": "+name, func(waiting context.Context) (again bool, err error) {
 		conn, err := t.Conn(waiting, host)
 		if err != nil {
@@ -44,9 +49,15 @@ func whileLocked(ctx context.Context, t module.Target, host, name string, c tran
 		if result, err = conn.Run(ctx, c); err != nil {
 			return false, err
 		}
-		err = judge(result)
-		return err != nil && (Locked(err.Error()) || strings.Contains(err.Error(), noWorker)), err
+		if err = judge(result); err != nil && strings.Contains(err.Error(), noWorker) {
+			lost = true
+			return true, err
+		}
+		return err != nil && Locked(err.Error()), err
 	})
+	if err != nil && lost {
+		err = fmt.Errorf("%w; %w", err, ErrLostTask)
+	}
 	return result, err
 }
 
