@@ -20,10 +20,10 @@ var (
 // atOnce are the mixes between two looks at the clock.
 const atOnce = 16
 
-// TestMixes upgrades clusters in which several things go wrong, drawn from a seed. One of them again:
+// TestScenarioMixes upgrades clusters in which several things go wrong, drawn from a seed. One of them again:
 //
-//	go test ./rollingtest -run TestMixes -seed N
-func TestMixes(t *testing.T) {
+//	go test ./rollingtest -run TestScenarioMixes -seed N
+func TestScenarioMixes(t *testing.T) {
 	if raceDetector() && *seedFlag == 0 {
 		t.Skip(tooSlowWithRace)
 	}
@@ -78,7 +78,7 @@ func mixes(t *testing.T, first uint64, n int) {
 			t.Parallel()
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("again: go test ./rollingtest -run TestMixes -seed %d", seed)
+					t.Logf("again: go test ./rollingtest -run TestScenarioMixes -seed %d", seed)
 				}
 			})
 			mixOf(t, seed)

@@ -277,8 +277,8 @@ func isOut(node string) func(*mix) bool {
 	}
 }
 
-// TestSingleFaults plays every fault alone.
-func TestSingleFaults(t *testing.T) {
+// TestScenarioSingleFaults plays every fault alone.
+func TestScenarioSingleFaults(t *testing.T) {
 	playAll(t, slices.Concat(guestFaults, nodeFaults, cephFaults, packageFaults, controlFaults, deadlineFaults, hookFaults()))
 }
 
