@@ -129,6 +129,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 				why.Fix = "to copy its disks, run replace_node with --arg policy=migrate_with_disks"
 			case guest.StorageMissing, guest.StorageContent:
 				why.Fix = "migrate it yourself, to a storage that the other node has"
+			default:
 			}
 			continue
 		}

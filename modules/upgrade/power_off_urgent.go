@@ -170,7 +170,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 		v := lookAtNodes(ctx, h.t, union(h.up, ordered), urgentPatience)
 		seen.Add(v.record.String())
 		if withdrawn = h.recount(ordered, v); withdrawn != nil {
-			return nil
+			return nil //nolint:nilerr // it ends the wait, and is returned after it
 		}
 		busy := v.where(func(n powerNode) bool {
 			return last && h.HA && n.ha || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
