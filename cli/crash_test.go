@@ -123,9 +123,9 @@ runbook "crash" {
 }
 `
 
-// TestStoppedAtEveryEvent interrupts and kills a run at each of its events. Whatever the moment, resume completes it and
+// TestScenarioStoppedAtEveryEvent interrupts and kills a run at each of its events. Whatever the moment, resume completes it and
 // the next run finds nothing to do.
-func TestStoppedAtEveryEvent(t *testing.T) {
+func TestScenarioStoppedAtEveryEvent(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"interrupted": syscall.SIGINT, "killed": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -75,10 +75,10 @@ func (s *site) args(command string, more ...string) []string {
 	return append(append(out, "-i", s.path, "--lab"), more...)
 }
 
-// TestExampleSites applies every complete example to fresh machines; and again and again, each time until the next change
+// TestScenarioExampleSites applies every complete example to fresh machines; and again and again, each time until the next change
 // has been started, or its first command that writes has run, or it is done, when the run is killed. In the end there must
 // be what a run makes that nobody kills.
-func TestExampleSites(t *testing.T) {
+func TestScenarioExampleSites(t *testing.T) {
 	binary := swift()
 	for _, e := range exampleSites {
 		t.Run(e.folder, func(t *testing.T) {

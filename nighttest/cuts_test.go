@@ -56,10 +56,10 @@ type result struct {
 	Messages []string
 }
 
-// TestCutAnywhereSameResult stops the controller of a scheduled run after an event, and lets another one go on. One cut again:
+// TestScenarioCutAnywhereSameResult stops the controller of a scheduled run after an event, and lets another one go on. One cut again:
 //
-//	go test ./nighttest -run 'TestCutAnywhereSameResult/major_upgrade/^120-kill' -seed N
-func TestCutAnywhereSameResult(t *testing.T) {
+//	go test ./nighttest -run 'TestScenarioCutAnywhereSameResult/major_upgrade/^120-kill' -seed N
+func TestScenarioCutAnywhereSameResult(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	for i, rb := range cutRunbooks {

@@ -36,10 +36,10 @@ run() {
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -for $((total / 5))s
-  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestCutAnywhere -seed $first -for $((total / 5))s
+  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first -for $((total / 5))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -mixes 3000
-  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestCutAnywhere -seed $first
+  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first
 fi
 
 # Upgrades in bubbles of time are too much for the race detector: those tests run without it.
@@ -48,7 +48,7 @@ for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestCutAnywhere' ;;
+    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
     */cli)
       run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package"
       run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'
