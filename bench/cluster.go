@@ -52,7 +52,7 @@ func openCluster(ctx context.Context, o options, dir string) (c *cluster, err er
 		return nil, fmt.Errorf("the import of %s has no cluster", c.login)
 	}
 	text := fmt.Sprintf(runbooks, name[1], c.node, prefix, users, firstGuest, firstGuest+guests)
-	return c, os.WriteFile(c.file("bench.hcl"), []byte(text), 0o600)
+	return c, os.WriteFile(c.file("bench.hcl"), []byte(text), 0o600) //nolint:gosec // its own temporary folder
 }
 
 func (c *cluster) file(name string) string { return filepath.Join(c.path, name) }
