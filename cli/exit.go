@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
@@ -54,10 +55,8 @@ func exitHelp(codes ...int) string {
 	var b strings.Builder
 	b.WriteString("Exit status:\n")
 	for _, known := range exitCodes {
-		for _, code := range codes {
-			if code == known.code {
-				fmt.Fprintf(&b, "  %-4d %s\n", known.code, known.text)
-			}
+		if slices.Contains(codes, known.code) {
+			fmt.Fprintf(&b, "  %-4d %s\n", known.code, known.text)
 		}
 	}
 	return strings.TrimRight(b.String(), "\n")

@@ -47,6 +47,7 @@ func everyCommand(t *testing.T, visit func(*cobra.Command)) {
 func TestEveryCommandDocumentsItsExitStatus(t *testing.T) {
 	everyCommand(t, func(cmd *cobra.Command) {
 		require.Contains(t, cmd.Long, "Exit status:\n  0    done", cmd.CommandPath())
+		require.Equal(t, 1, strings.Count(cmd.Long, "\n  3    invalid"), cmd.CommandPath())
 		require.NotEmpty(t, cmd.Short, cmd.CommandPath())
 		require.False(t, strings.HasSuffix(cmd.Short, "."), cmd.CommandPath())
 		require.NotNil(t, cmd.RunE, cmd.CommandPath())
@@ -59,7 +60,7 @@ func TestEveryCommandDocumentsItsExitStatus(t *testing.T) {
 // TestReferenceIsCurrent compares docs/cli.md with the commands. Run with -update to rewrite it.
 func TestReferenceIsCurrent(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("<!-- Generated from the commands by go test ./cli -run TestReference -update. Do not edit. -->\n\n# Commands\n")
+	b.WriteString("<!-- Generated from the commands; do not edit. Run: make docs -->\n\n# Commands\n")
 	everyCommand(t, func(cmd *cobra.Command) {
 		if cmd.HasParent() {
 			cmd.InitDefaultHelpFlag()

@@ -196,7 +196,7 @@ func clock(env Environment) []Func {
 		},
 		{
 			Name: "time.format", Doc: "A time as text, in UTC.",
-			Params:  []Param{seconds, {Name: "layout", Type: typeText, Optional: true, Default: time.RFC3339, Doc: "a Go time layout, not strftime: \"2006-01-02 15:04\"; otherwise 2006-01-02T15:04:05Z"}},
+			Params:  []Param{seconds, {Name: "layout", Type: typeText, Optional: true, Default: time.RFC3339, Doc: "a Go time layout, not strftime: \"2006-01-02 15:04\""}},
 			Returns: []Param{{Name: "text", Type: typeText, Doc: "the time"}}, Errors: "the time is outside the years 1 to 9999",
 			Example: `print(time.format(0, "2006-01-02"))`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {

@@ -19,7 +19,12 @@ var stepBlocks = []hcl.BlockHeaderSchema{
 }
 
 var (
-	runbookSchema  = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"}}, Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...)}
+	runbookSchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{
+			{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
+		},
+		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...),
+	}
 	parallelSchema = &hcl.BodySchema{Blocks: stepBlocks}
 )
 

@@ -12,7 +12,8 @@ func monCommands() map[string]handler {
 	return map[string]handler{
 		"mon stat": (*call).monStat, "mon dump": (*call).monDump, "quorum_status": (*call).quorumStatus, "mon ok-to-stop": (*call).monOKToStop, "mon metadata": (*call).monMetadata, "mon versions": (*call).versions,
 		"mon remove": (*call).monRemove, "mon rm": (*call).monRemove, "mon enable-msgr2": func(*call) error { return nil },
-		"mgr dump": (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail, "mgr module ls": (*call).mgrModules, "mgr module enable": (*call).mgrEnable, "mgr module disable": (*call).mgrDisable,
+		"mgr dump": (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail,
+		"mgr module ls": (*call).mgrModules, "mgr module enable": (*call).mgrEnable, "mgr module disable": (*call).mgrDisable,
 		"mgr versions": (*call).versions, "mgr metadata": (*call).mgrMetadata,
 		"mds stat": (*call).mdsStat, "mds ok-to-stop": (*call).mdsOKToStop, "mds metadata": (*call).mdsMetadata, "fs ls": (*call).fsList, "fs dump": (*call).fsDump, "fs status": (*call).fsStatus, "fs get": (*call).fsDump, "fs set": (*call).fsSet,
 	}
@@ -200,7 +201,13 @@ func (k *call) mgrDisable() error {
 }
 
 func (k *call) mgrModules() error {
-	return k.print(object{"always_on_modules": []string{"balancer", "crash", "devicehealth", "orchestrator", "pg_autoscaler", "progress", "rbd_support", "status", "telemetry", "volumes"}, "enabled_modules": k.c.enabledModules(), "disabled_modules": []object{}}, nil)
+	return k.print(object{
+		"always_on_modules": []string{
+			"balancer", "crash", "devicehealth", "orchestrator", "pg_autoscaler", "progress", "rbd_support", "status",
+			"telemetry", "volumes",
+		},
+		"enabled_modules": k.c.enabledModules(), "disabled_modules": []object{},
+	}, nil)
 }
 
 func (k *call) mdsStat() error {

@@ -18,7 +18,7 @@ import (
 var mgrDoc string
 
 type mgrArgs struct {
-	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a manager (default: the hosts of the task; in ceph_init those with a monitor). One is active, the others stand by." example:"cluster.lab.nodes"`
+	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"Nodes with a manager (default: the task's hosts; in ceph_init those with a monitor). One is active, others stand by." example:"cluster.lab.nodes"`
 	Modules []string       `hcl:"modules,optional" doc:"Modules of the manager to enable. Others stay as they are." example:"[\"prometheus\"]"`
 	Ensure  string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
 }

@@ -34,7 +34,7 @@ type Block struct {
 	Gateway6 *string                  `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
 	MTU      int                      `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
 	Comment  *string                  `hcl:"comment,optional" doc:"One line, which the web interface shows."`
-	Options  map[string]config.Scalar `hcl:"options,optional" doc:"Further options of ifupdown2; \"\" removes one. A hook such as post-up is added to those that are there." example:"{ bridge-ageing = 150 }"`
+	Options  map[string]config.Scalar `hcl:"options,optional" doc:"Further options of ifupdown2; \"\" removes one. A hook such as post-up is added to existing ones." example:"{ bridge-ageing = 150 }"`
 }
 
 type nicBlock struct{ Block }

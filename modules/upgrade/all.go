@@ -14,7 +14,8 @@ func All() []module.Module { return AllOn(os.ReadFile) }
 // AllOn is All for a pxrun whose own machine has the files that read gives.
 func AllOn(read func(name string) ([]byte, error)) []module.Module {
 	return []module.Module{
-		drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(), upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read)),
+		drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(),
+		upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read)),
 		powerOff(ownBootID(read), ownMachine(read)), powerOn(), powerRestore(),
 	}
 }
