@@ -13,6 +13,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/pxrun/pxrun/internal/docwidth"
 	"github.com/stretchr/testify/require"
 )
 
@@ -237,12 +238,14 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 func TestTheManualStaysShort(t *testing.T) {
 	testName, words := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`), 0
 	texts(t, func(path, text string) {
-		if filepath.Dir(path) != "docs" || filepath.Ext(path) != ".md" || strings.HasPrefix(text, "<!-- Generated") {
+		if !strings.HasPrefix(path, "docs/") && path != "README.md" || filepath.Ext(path) != ".md" {
 			return
 		}
-		words += len(strings.Fields(text))
+		if filepath.Dir(path) == "docs" && !strings.HasPrefix(text, "<!-- Generated") {
+			words += len(strings.Fields(text))
+		}
 		for i, line := range strings.Split(text, "\n") {
-			if width := utf8.RuneCountInString(line); width > 200 {
+			if width := utf8.RuneCountInString(line); width > docwidth.Limit {
 				t.Errorf("%s:%d has %d columns", path, i+1, width)
 			}
 			if found := testName.FindString(line); found != "" {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/docwidth"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,7 @@ import (
 
 // TestReferenceOfLuaIsCurrent compares docs/lua.md with the declarations. Run with -update to rewrite it.
 func TestReferenceOfLuaIsCurrent(t *testing.T) {
-	want := lua.Declare(lua.Environment{}).Markdown()
+	want := docwidth.Fit(lua.Declare(lua.Environment{}).Markdown())
 	path := filepath.Join("..", "docs", "lua.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
@@ -44,11 +45,11 @@ func TestTypesNameEveryFunction(t *testing.T) {
 func TestReferenceOfScriptsIsCurrent(t *testing.T) {
 	path := filepath.Join("..", "docs", "scripts.md")
 	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(stock.Markdown()), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte(docwidth.Fit(stock.Markdown())), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, stock.Markdown(), string(have), "docs/scripts.md is stale: make generate")
+	require.Equal(t, docwidth.Fit(stock.Markdown()), string(have), "docs/scripts.md is stale: make generate")
 }
 
 // TestDocumentedRunbookRuns runs the first runbook of the page against a lab.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/docwidth"
 	"github.com/pxrun/pxrun/lua/luatest"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -14,11 +15,11 @@ import (
 func TestReferenceOfTestsIsCurrent(t *testing.T) {
 	path := filepath.Join("..", "docs", "testing.md")
 	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(luatest.Markdown()), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte(docwidth.Fit(luatest.Markdown())), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, luatest.Markdown(), string(have), "docs/testing.md is stale: make generate")
+	require.Equal(t, docwidth.Fit(luatest.Markdown()), string(have), "docs/testing.md is stale: make generate")
 }
 
 // TestTestsLeaveNothingBehind ends tests in every way: well, with a failure, at their deadline while a command hangs.

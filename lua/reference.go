@@ -9,7 +9,7 @@ import (
 // Markdown is the reference page of an API: docs/lua.md.
 func (a *API) Markdown() string {
 	var b strings.Builder
-	b.WriteString("<!-- Generated from the declarations of package lua by go test ./cli -run TestReference -update. Do not edit. -->\n\n")
+	b.WriteString("<!-- Generated from the declarations of package lua; do not edit. Run: make docs -->\n\n")
 	b.WriteString(strings.ReplaceAll(introduction, "%LIMITS%\n", limitRows()+"\n"))
 	b.WriteString(a.Reference())
 	return b.String()

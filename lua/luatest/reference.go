@@ -10,5 +10,5 @@ var introduction string
 
 // Markdown is the page about tests: docs/testing.md.
 func Markdown() string {
-	return "<!-- Generated from package lua/luatest by go test ./cli -run TestReference -update. Do not edit. -->\n\n" + strings.TrimSpace(introduction) + "\n" + Declare().Reference()
+	return "<!-- Generated from package lua/luatest; do not edit. Run: make docs -->\n\n" + strings.TrimSpace(introduction) + "\n" + Declare().Reference()
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/stock by go test ./cli -run TestReference -update. Do not edit. -->
+const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/stock; do not edit. Run: make docs -->
 
 # Built-in scripts
 

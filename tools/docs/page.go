@@ -6,15 +6,16 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/docwidth"
 )
 
 const header = "<!-- Generated from the declarations of the modules; do not edit. Run: make docs -->\n"
 
 // pages are all files of the reference, by name.
 func pages(all []module.Module) map[string]string {
-	files := map[string]string{"README.md": index(all)}
+	files := map[string]string{"README.md": docwidth.Fit(index(all))}
 	for _, m := range all {
-		files[m.Spec().Name+".md"] = page(m)
+		files[m.Spec().Name+".md"] = docwidth.Fit(page(m))
 	}
 	return files
 }
