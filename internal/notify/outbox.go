@@ -37,7 +37,7 @@ type Outbox struct {
 	mu        sync.Mutex
 	memory    *localBox       // nil while the file works
 	withdrawn map[string]bool // IDs
-	turn      chan struct{}   // held during an exchange with the shared box; guards downUntil
+	turn      chan struct{}   // held during an exchange; guards downUntil
 	downUntil time.Time
 	unstored  atomic.Pointer[error] // why the file cannot be written, until that is reported
 }
@@ -216,14 +216,12 @@ func (o *Outbox) exchange(ctx context.Context, share bool, note, use func(*outbo
 		}
 		turn, withdrawn = o.turn, slices.Collect(maps.Keys(o.withdrawn))
 		update(&b.Box, o.Now())
-		share = o.Shared != nil && (share || !b.Look.IsZero())
 	})
-	if share {
-		turn <- struct{}{}
-		defer func() { <-turn }()
-		if o.share(ctx, func(b *outbox.Box, now time.Time) { update(b, now); use(b, now) }) {
-			return true
-		}
+	turn <- struct{}{} // also for this machine's box: what is taken from it must not be on its way to the shared one
+	defer func() { <-turn }()
+	share = o.Shared != nil && (share || !o.read().Look.IsZero())
+	if share && o.share(ctx, func(b *outbox.Box, now time.Time) { update(b, now); use(b, now) }) {
+		return true
 	}
 	o.local(func(b *localBox) { use(&b.Box, o.Now()) })
 	return false
@@ -284,5 +282,7 @@ func (o *Outbox) Waiting(shared outbox.Box) []outbox.Item {
 	all := shared.Clone()
 	all.Merge(o.read().Box)
 	all.Trim(o.Now())
-	return slices.DeleteFunc(all.Waiting, func(i outbox.Item) bool { return i.Error == "" && o.Now().Sub(i.Created) < time.Minute })
+	return slices.DeleteFunc(all.Waiting, func(i outbox.Item) bool {
+		return i.Stale(o.Now()) || i.Error == "" && o.Now().Sub(i.Created) < time.Minute
+	})
 }

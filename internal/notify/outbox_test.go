@@ -273,3 +273,44 @@ func TestAQuestionThatAResumeRepeatsIsSentOnlyIfItWasNotDelivered(t *testing.T) 
 		})
 	}
 }
+
+func TestAQuestionThatIsAnsweredOnItsWayIsNotOvertaken(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		o := s.machine("ann")()
+		o.Send = func(ctx context.Context, url secret.String, subject, body string) error {
+			if strings.Contains(subject, "waits") {
+				<-time.After(time.Second)
+			}
+			return s.send(ctx, url, subject, body)
+		}
+		sink := notify.New(notify.Options{Outbox: o, Run: notify.Run{Schedule: "night"}})
+		for _, e := range attempt(question, answer, event.RunDone{Status: event.OK}) {
+			require.NoError(t, sink.Handle(t.Context(), e))
+			synctest.Wait()
+		}
+		require.NoError(t, sink.Close())
+		require.Len(t, s.got, 2)
+		require.Contains(t, s.got[0], "waits")
+	})
+}
+
+func TestAMessageOnItsWayToTheSharedBoxIsNotAlsoSentFromHere(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		o := s.machine("ann")()
+		o.Shared = func(ctx context.Context, change func(*outbox.Box, time.Time)) error {
+			<-time.After(time.Second)
+			return s.update(ctx, change)
+		}
+		o.Send = func(ctx context.Context, url secret.String, subject, body string) error {
+			<-time.After(3 * time.Second)
+			return s.send(ctx, url, subject, body)
+		}
+		var sharing sync.WaitGroup
+		sharing.Go(func() { s.page(o, "one") })
+		synctest.Wait()
+		sink := notify.New(notify.Options{Outbox: o}) // of a run that shares nothing, and finds a message due
+		sharing.Wait()
+		require.NoError(t, sink.Close())
+		require.Equal(t, []string{"pager: one"}, s.got)
+	})
+}

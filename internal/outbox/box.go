@@ -148,12 +148,16 @@ func (i Item) Stale(now time.Time) bool {
 	return !now.Before(i.Expires) && (i.Tries > 0 || age > firstTryWithin)
 }
 
+// holds reports whether an item keeps the controllers off its block. It may be stale: a question can be answered while
+// it is sent, and the next message must not overtake it.
+func (i Item) holds(now time.Time) bool { return plausible(i.Held, now).After(now) }
+
 // Trim drops what is stale, and then the oldest of what exceeds the limits.
 func (b *Box) Trim(now time.Time) {
 	var kept []Item
 	count, size := map[string]int{}, 0
 	for _, item := range slices.Backward(b.Waiting) {
-		if item.Stale(now) || count[item.To] == maxPerBlock {
+		if item.Stale(now) && !item.holds(now) || count[item.To] == maxPerBlock {
 			continue
 		}
 		count[item.To]++
@@ -176,7 +180,10 @@ func (b *Box) Trim(now time.Time) {
 func (b *Box) Next(block, controller string, now time.Time) (at time.Time, ok bool) {
 	var held time.Time
 	for _, item := range b.Waiting {
-		if item.To != block || item.Stale(now) {
+		if item.To != block {
+			continue
+		}
+		if held = later(held, plausible(item.Held, now)); item.Stale(now) {
 			continue
 		}
 		due := now
@@ -186,7 +193,6 @@ func (b *Box) Next(block, controller string, now time.Time) (at time.Time, ok bo
 		if !ok || due.Before(at) {
 			at, ok = due, true
 		}
-		held = later(held, plausible(item.Held, now))
 	}
 	return later(at, held), ok
 }
@@ -232,7 +238,7 @@ func (b *Box) Take(block, controller string, now time.Time, failed []string, new
 }
 
 func (b *Box) held(block string, now time.Time) bool {
-	return slices.ContainsFunc(b.Waiting, func(i Item) bool { return i.To == block && plausible(i.Held, now).After(now) })
+	return slices.ContainsFunc(b.Waiting, func(i Item) bool { return i.To == block && i.holds(now) })
 }
 
 // Delivered notes that an item has arrived. The others of its block are due at once.
