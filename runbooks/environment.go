@@ -52,7 +52,7 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 		secrets: l.opts.Redactor,
 		base:    &hcl.EvalContext{Variables: values, Functions: l.functions(filename)},
 		site:    l.site,
-		objects: &l.selves,
+		objects: l.selves,
 		tasks:   map[string]*taskShape{},
 	}
 	e.hosts = l.skeleton.hostNames()

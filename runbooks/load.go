@@ -81,7 +81,7 @@ type loader struct {
 	stock       map[string]*hcl.Block // built-in runbooks that were asked for
 
 	bareSite  *inventory.Site // see namesOnly
-	selves    sync.Map        // see environment.objects
+	selves    *sync.Map       // see environment.objects
 	taskCount int             // see maxExpandedTasks
 
 	site      *inventory.Site
@@ -106,6 +106,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		functionsIn: map[string]map[string]function.Function{},
 		clusterSSH:  map[string]inventory.SSH{},
 		stock:       map[string]*hcl.Block{},
+		selves:      &sync.Map{},
 	}
 	l.around.budget = src.budget
 	if o.Now != nil {
