@@ -27,7 +27,7 @@ func (a *app) stopLab(ctx context.Context, made *lab.Lab, o runOptions, clock en
 		}
 	}
 	r := o.request(a)
-	r.Runbook, r.Arguments = "cluster_stop", []string{"force=true", `ignore=["nodes","quorum","guests","ceph"]`}
+	r.Runbook, r.Arguments = "cluster_stop", []string{"force=true", `ignore=["nodes","quorum","guests","ceph","gates"]`}
 	c := a.controller(o.network)
 	c.View.Info("The copy is stopped first.")
 	if _, err := c.Apply(ctx, r, signals); err != nil {

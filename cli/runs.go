@@ -139,7 +139,7 @@ func (a *app) aboutRun(r *journal.Record) error {
 		text = "The run is still running.\n"
 	case journal.Interrupted:
 		text = fmt.Sprintf("The run was interrupted.\n%s", unknownOutcomes(r.History))
-		if r.Command != "rehearse" {
+		if r.Command != "rehearse" && !r.Urgent {
 			text += "To continue: pxrun resume " + r.ID + a.stateFlag() + "\n"
 		}
 	}

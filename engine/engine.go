@@ -99,7 +99,7 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 	e.book = b
 	if !e.opened {
 		e.opened = true
-		started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Tasks: len(b.nodes), Hosts: b.hosts}
+		started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Tasks: len(b.nodes), Hosts: b.hosts, Urgent: e.cfg.Urgent}
 		if rb.Cluster != nil {
 			started.Cluster = rb.Cluster.Name
 		}

@@ -110,6 +110,8 @@ type Task struct {
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.
 	Checks        []*Hook
 	Before, After *Hook
+	// Gates are the site's gate blocks, for a module that asks them itself: see module.Gated.
+	Gates []*Task
 	// NeedsFacts says that an expression uses self.facts.
 	NeedsFacts bool
 

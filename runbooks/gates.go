@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -50,11 +51,7 @@ func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, sc scope, p positio
 }
 
 func (bu *builder) hook(t *engine.Task, b *hcl.Block, name string, sc scope, p position) *engine.Hook {
-	module := hookModule
-	if b.Type == "check" {
-		module = gateModule
-	}
-	block := inPlaceOf(b, module, t.Name)
+	block := inPlaceOf(b, scripted[b.Type], t.Name)
 	m, ok := bu.module(block)
 	if !ok {
 		return nil
@@ -70,9 +67,9 @@ func (bu *builder) hook(t *engine.Task, b *hcl.Block, name string, sc scope, p p
 }
 
 // inPlaceOf is the task that a check, before, after or gate block stands for, with what was written in the block.
-func inPlaceOf(b *hcl.Block, module, name string) *hcl.Block {
+func inPlaceOf(b *hcl.Block, kind, name string) *hcl.Block {
 	task := *b
-	task.Type, task.Labels, task.LabelRanges = "task", []string{module, name}, []hcl.Range{b.TypeRange, b.TypeRange}
+	task.Type, task.Labels, task.LabelRanges = "task", []string{kind, name}, []hcl.Range{b.TypeRange, b.TypeRange}
 	if len(b.LabelRanges) > 0 {
 		task.LabelRanges[1] = b.LabelRanges[0]
 	}
@@ -87,8 +84,7 @@ func (bu *builder) bound(r *engine.Rolling) (before, between []engine.Step) {
 	}
 	for _, name := range bu.l.decls.gates.order {
 		b := bu.l.decls.gates.byName[name]
-		own := *bu
-		own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, bu.cluster), nil
+		own := bu.forGate(b)
 		at := position{rolling: r, hook: true}
 		if t := own.task(inPlaceOf(b, gateModule, r.Name+"/"+name), at); t != nil {
 			before = append(before, t)
@@ -101,6 +97,30 @@ func (bu *builder) bound(r *engine.Rolling) (before, between []engine.Step) {
 		bu.checks = own.checks
 	}
 	return before, between
+}
+
+// forGate is a builder for a gate block, which sees nothing of the runbook but its cluster.
+func (bu *builder) forGate(b *hcl.Block) *builder {
+	own := *bu
+	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, bu.cluster), nil
+	own.hosts, own.defaultHosts = nil, nil
+	return &own
+}
+
+// gated gives the gate blocks to a task that stops a whole cluster.
+func (bu *builder) gated(t *engine.Task) {
+	if _, stops := t.Module.NewArgs().(module.Urgency); !stops || bu.cluster == nil || bu.l.opts.WithoutGates {
+		return
+	}
+	for _, name := range bu.l.decls.gates.order {
+		b := bu.l.decls.gates.byName[name]
+		own := bu.forGate(b)
+		if gate := own.task(inPlaceOf(b, gateModule, name), position{hook: true}); gate != nil {
+			gate.Path, gate.Label = t.Path, name
+			t.Gates = append(t.Gates, gate)
+		}
+		bu.checks = own.checks
+	}
 }
 
 // withTrue is a body with one attribute more.

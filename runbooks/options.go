@@ -35,6 +35,8 @@ type Options struct {
 	SecretsOf []string
 	// OptionalNotify leaves the URL of a notify block empty if its secret cannot be read.
 	OptionalNotify bool
+	// WithoutGates keeps the gate blocks from a task that stops a cluster, and makes their secrets optional.
+	WithoutGates bool
 	// Redactor, if set, learns each secret before an expression yields it: while loading, and later while tasks are evaluated.
 	Redactor *secret.Redactor
 	// Prompt asks for the passphrase of an encrypted age identity. Without it such an identity is an error.

@@ -77,9 +77,11 @@ func (l *loader) loadRunbooks() {
 	for _, b := range l.decls.hooks {
 		l.askForSecrets(b.Body)
 	}
+	l.optional = l.opts.WithoutGates
 	for _, name := range l.decls.gates.order {
 		l.askForSecrets(l.decls.gates.byName[name].Body)
 	}
+	l.optional = false
 	for _, name := range l.wanted() {
 		if b, ok := l.callable(name); ok {
 			l.loadRunbook(b, nil)

@@ -71,6 +71,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	t.Args = args.evaluate
 	t.NeedsFacts = when.facts || args.uses.facts
 	bu.around(t, content.Blocks, sc, p)
+	bu.gated(t)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	bu.env.tasks[b.Labels[1]] = shape
 	return t

@@ -38,6 +38,8 @@ type (
 		Cluster string   `json:"cluster,omitempty"`
 		Tasks   int      `json:"tasks"` // 0 if a script decides on them
 		Hosts   []string `json:"hosts"`
+		// Urgent says that the run powers a cluster off under a deadline. Nobody is to be told to resume it.
+		Urgent bool `json:"urgent,omitempty"`
 	}
 	// HostConnected is a host that was dialled; Error says why it could not be.
 	HostConnected struct {

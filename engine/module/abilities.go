@@ -91,6 +91,24 @@ type Situation struct {
 // task takes no lease, and needs no approval if it has no other task.
 type Urgency interface{ Urgent() bool }
 
+// Gate is a gate block of the site, for one host.
+type Gate struct {
+	Name, Host string
+	// Ask is nil if the run may go on. Like a gate task, it waits only while the plan is carried out.
+	Ask func(context.Context) error
+}
+
+// Gated is a Target that has the site's gate blocks. A task with Urgency gets them, and decides itself what a closed one means.
+type Gated interface{ Gates() []Gate }
+
+// GatesOf returns the gates of a target.
+func GatesOf(t Target) []Gate {
+	if g, ok := t.(Gated); ok {
+		return g.Gates()
+	}
+	return nil
+}
+
 // Situated is a Target that knows its Situation.
 type Situated interface{ Situation() Situation }
 

@@ -193,7 +193,7 @@ func (f *follower) result(run journal.Info) error {
 	if info, err := os.Stat(log); err == nil && info.Size() > 0 {
 		advice = "\nIts last messages: " + log
 	}
-	if f.c.resumable(run, Request{}) == nil {
+	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
 		advice += "\nTo continue: pxrun resume " + run.ID
 	}
 	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or its machine is down or cut off%s", run.ID, advice))

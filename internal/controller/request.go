@@ -32,8 +32,8 @@ type Request struct {
 	CheckUnused bool `json:"-"`
 	// SecretsOf are the runbooks whose secrets are read; nil means all.
 	SecretsOf []string
-	// optionalNotify is that of runbooks.Options.
-	optionalNotify bool
+	// optionalNotify and withoutGates are those of runbooks.Options.
+	optionalNotify, withoutGates bool
 
 	// Runbook may be "" if the site has only one.
 	Runbook               string

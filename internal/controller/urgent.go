@@ -72,8 +72,8 @@ func hasRoom(dir string) error {
 	return errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
-// loadToRun is Load, except that an urgent runbook does without the notify blocks whose secrets it lacks: a UPS daemon passes
-// no environment.
+// loadToRun is Load, except that an urgent runbook does without the notify blocks whose secrets it lacks, and if need be without
+// the gate blocks: a UPS daemon passes no environment.
 func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Document, error) {
 	doc, problems, err := c.Read(ctx, r, true)
 	if err != nil {
@@ -81,18 +81,31 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	}
 	if problems.HasErrors() && r.Runbook != "" && c.Prompter == nil {
 		r.optionalNotify = true
-		if mute, rest, err := c.Read(ctx, r, true); err == nil && !rest.HasErrors() {
-			if book, _ := mute.Runbook(r.Runbook); book != nil && book.Urgent() {
-				c.View.Warn("going on without some notifications: " + problems.Error())
-				mute.Notifies = slices.DeleteFunc(mute.Notifies, func(n runbooks.Notify) bool { return n.URL.Reveal() == "" })
-				return mute, nil
+		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
+			if less := c.loadUrgent(ctx, r); less != nil {
+				c.View.Warn("going on without " + lost + ": " + problems.Error())
+				return less, nil
 			}
+			r.withoutGates = true
 		}
 	}
 	if err := c.check(problems); err != nil {
 		return nil, err
 	}
 	return doc, nil
+}
+
+// loadUrgent is nil unless the files have no error and the runbook is urgent.
+func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Document {
+	doc, problems, err := c.Read(ctx, r, true)
+	if err != nil || problems.HasErrors() {
+		return nil
+	}
+	if book, _ := doc.Runbook(r.Runbook); book == nil || !book.Urgent() {
+		return nil
+	}
+	doc.Notifies = slices.DeleteFunc(doc.Notifies, func(n runbooks.Notify) bool { return n.URL.Reveal() == "" })
+	return doc
 }
 
 func (s *session) dialInHaste(ctx context.Context, h inventory.Host) (transport.Conn, error) {

@@ -151,6 +151,8 @@ func (t *tracker) next(b event.RunDone) (action, command string) {
 	switch {
 	case !t.resumable():
 		return "check what is left", "pxrun release" + t.SharedFlags
+	case t.opening.Urgent:
+		return "when the power is back, start the cluster", "pxrun apply cluster_start" + t.Flags
 	case t.began:
 		action, command = "resume", "pxrun resume "+t.id+t.SharedFlags
 	case t.scheduled(): // without a change the cluster has no record of it

@@ -71,6 +71,7 @@ type Page struct {
 	changed  map[string]bool // hosts on which something was changed
 	location *time.Location
 	flags    string
+	hurried  bool // see event.RunStarted.Urgent
 }
 
 type (

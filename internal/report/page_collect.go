@@ -104,7 +104,7 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 	if n := len(m.p.Attempts); n > 0 && m.p.Attempts[n-1].Status == "" {
 		m.settle(m.last, true)
 	}
-	m.p.Status = ""
+	m.p.Status, m.p.hurried = "", m.p.hurried || b.Urgent
 	m.p.Attempts = append(m.p.Attempts, PageAttempt{Command: b.Command, Began: e.Time})
 	m.p.Runbook = cmp.Or(b.Runbook, m.p.Runbook)
 	m.p.Cluster = cmp.Or(b.Cluster, m.p.Cluster)

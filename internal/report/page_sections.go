@@ -178,6 +178,8 @@ func (p *Page) errorsSection() pageSection {
 	}
 	switch {
 	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal:
+	case p.hurried:
+		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.flags}
 	case len(p.Errors)+len(p.Unknown) > 0:
 		s.Notes, s.Commands = []string{"Fix the cause, then continue the run:"}, []string{"pxrun resume " + p.Run + p.flags}
 	}

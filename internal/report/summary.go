@@ -15,6 +15,12 @@ const tableHosts = 20
 // rehearsal is the command whose cluster ends with the run, so that nothing can be resumed or reverted.
 const rehearsal = "rehearse"
 
+// What follows a stop under a deadline, however it has ended.
+const (
+	afterUrgent  = "Do not resume this run: that would power the cluster off again. When the power is back:"
+	startCluster = "pxrun apply cluster_start"
+)
+
 // hostTally counts a host's tasks by how they ended.
 type hostTally struct {
 	host   string
@@ -292,6 +298,8 @@ func (t transcript) next(b event.RunDone) []string {
 		lead, command = "Fix the cause, then repeat this", "pxrun release"
 	case t.start.Command == rehearsal:
 		lead, command = "A rehearsal cannot be resumed. Start over with:", "pxrun rehearse"
+	case t.start.Urgent:
+		lead, command = afterUrgent, startCluster+t.Flags
 	case b.Status == event.Cancelled, b.Status == event.Deferred:
 		lead = "To continue:"
 	}

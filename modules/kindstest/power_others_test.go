@@ -1,12 +1,15 @@
 package kindstest_test
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -32,6 +35,20 @@ func (p *plant) backAgain() {
 	p.asBefore()
 }
 
+// restartAfter restarts a node when only one guest is left. The node takes a while to go, and answers meanwhile.
+func (p *plant) restartAfter(guest int, node string) {
+	p.shellOn(node, `printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\nExecStop=/bin/sleep 30\n' >/etc/systemd/system/slow.service
+systemctl daemon-reload; systemctl start slow`)
+	p.pipes.Go(func() {
+		for !slices.Equal(slices.Collect(maps.Keys(p.lab.Guests().Places())), []int{guest}) {
+			if p.lab.Clock().Sleep(p.t.Context(), time.Second) != nil {
+				return
+			}
+		}
+		p.lab.Machine(node).Shutdown(true)
+	})
+}
+
 func TestOtherRunsGiveWayToADeadline(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		p.declare("task \"command\" \"long\" { run = \"sleep 60\" }\ntask \"command\" \"next\" { run = \"touch /root/late\" }")
@@ -53,7 +70,7 @@ func TestOtherRunsGiveWayToADeadline(t *testing.T) {
 func TestANodeThatIsLeftOnFailsTheStop(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		p.write("site.hcl", strings.Replace(p.inventory, `node "pve2"`, `# node "pve2"`, 1))
-		out := p.apply(engine.ExitFailed, "cluster_stop", "deadline=1m")
+		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=1m")
 		require.Contains(p.t, out, "no order to power off has reached pve2")
 		require.NotContains(p.t, out, "stopped hard", "guests outlast their share, but not the time of all")
 		p.offBy(time.Now().Add(time.Minute), "pve2")
@@ -72,6 +89,16 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 			p.apply(0, "cluster_stop", "deadline=5m")
 			p.offBy(limit)
 		},
+		"a node restarts as the run ends": func(p *plant, limit time.Time) {
+			p.restartAfter(100, "pve2")
+			require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=5m"), "pve2 has restarted during the stop")
+			p.offBy(limit)
+		},
+		"a node restarts as a planned stop ends": func(p *plant, _ time.Time) {
+			p.shellOn("pve2", "qm set 101 --onboot 0; qm set 103 --onboot 0")
+			p.restartAfter(100, "pve2")
+			require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop"), "pve2 is restarting")
+		},
 		"a node is booting": func(p *plant, limit time.Time) {
 			p.lab.Machine("pve2").PowerOff()
 			p.switchOn("pve2")
@@ -82,8 +109,13 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 			p.fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1"})
 			p.shell(`systemd-run sh -c 'apt-get -o DPkg::Lock::Timeout=120 -y dist-upgrade; touch /root/ended'`)
 			p.apply(0, "cluster_stop", "deadline=5m")
+			p.pass(2 * time.Second)
+			p.shellOn("pve2", "qm start 103")
 			p.offBy(limit)
-			_, err := p.lab.Machine("pve1").FS.ReadFile("/root/ended")
+			record, err := p.lab.Machine("pve2").FS.ReadFile(power.File)
+			require.NoError(p.t, err)
+			require.NotContains(p.t, string(record), power.Hard, "a guest that starts late is asked, too")
+			_, err = p.lab.Machine("pve1").FS.ReadFile("/root/ended")
 			require.NoError(p.t, err)
 		},
 		"two stops at once": func(p *plant, limit time.Time) {

@@ -158,6 +158,13 @@ func (p *plant) apply(code int, runbook string, args ...string) string {
 	return out
 }
 
+// gate declares a gate block for a guest of pve1.
+func (p *plant) gate(name, script, more string) {
+	p.shell("qm set 106 --tags db")
+	p.write(name+".lua", script)
+	p.write(name+".hcl", fmt.Sprintf("gate %[1]q {\nguests = tag(\"db\")\nscript = \"%[1]s.lua\"\n%s\n}\n", name, more))
+}
+
 // offBy waits until only some nodes have power.
 func (p *plant) offBy(limit time.Time, but ...string) {
 	p.t.Helper()
@@ -224,8 +231,12 @@ func TestADeadlineIsKept(t *testing.T) {
 		p.fault(lab.Fault{Kind: "guest-deaf", Value: "102"})
 		p.fault(lab.Fault{Kind: "guest-lock", Target: "pve3", Value: "105"})
 		p.runsOn("/sys/class/dmi/id/product_uuid", []byte(ownUUID))
+		p.gate("behind", `retry("the replica is behind")`, "")
+		p.gate("stuck", `self:run("sleep 9999", {changes = false})`, `limit = "1h"`)
 		limit := time.Now().Add(4 * time.Minute)
 		out := p.apply(0, "cluster_stop", "deadline=4m")
+		require.Contains(p.t, out, `pve1: going on, although the gate "behind" is closed: retry: the replica is behind`)
+		require.Contains(p.t, out, `pve1: going on, although the gate "stuck" is closed: no answer within 5s`)
 		require.Regexp(p.t, `vm 102 .* was stopped hard`, out)
 		require.Equal(p.t, 1, strings.Count(out, "stopped hard"))
 		require.Regexp(p.t, `going on, although ct 105 .* backup`, out)
@@ -238,7 +249,7 @@ func TestADeadlineIsKept(t *testing.T) {
 		require.Equal(p.t, map[int][]string{101: {"pve2"}, 102: {"pve3"}, 104: {"pve2"}}, p.lab.Guests().Places())
 		_, status := p.run("status", "-i", p.dir)
 		require.Contains(p.t, status, "pxrun apply cluster_start")
-		p.apply(0, "cluster_start")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "the stop has cut off vm 102")
 		p.asBefore()
 	})
 }
@@ -249,14 +260,15 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 		with   []fitting
 		says   string
 		stays  []string
+		code   int
 	}{
 		"Ceph hangs":          {faults: []lab.Fault{{Kind: "hang", Match: `^\S*ceph `, Every: true}}, with: []fitting{withCeph}, says: "Ceph"},
-		"a login hangs":       {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "no order to power off", stays: []string{"pve1"}},
-		"no quorum":           {faults: []lab.Fault{{Kind: "partition", Value: "pve1|pve2|pve3"}}, says: "no node has quorum"},
+		"a login hangs":       {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "no order to power off", stays: []string{"pve1"}, code: engine.ExitPartly},
+		"no quorum":           {faults: []lab.Fault{{Kind: "partition", Value: "pve1|pve2|pve3", After: 12 * time.Second}, {Kind: "guest-deaf", Value: "105"}}, with: []fitting{withHA}, says: "no node has quorum"},
 		"/etc/pve hangs":      {faults: []lab.Fault{{Kind: "pmxcfs-hang", Target: "pve1", After: 23 * time.Second}}},
 		"a full disk":         {faults: []lab.Fault{{Kind: "disk-full", Target: "pve2"}}},
 		"the switch dies":     {faults: []lab.Fault{{Kind: "partition", Value: "pve1|pve2|pve3", After: time.Minute}, {Kind: "guest-deaf", Value: "100"}}, with: []fitting{withHA}},
-		"connections are cut": {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve2", After: 25 * time.Second}, {Kind: "cut-ssh", Target: "pve2", After: 26 * time.Second}}},
+		"connections are cut": {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve2", After: 25 * time.Second}, {Kind: "cut-ssh", Target: "pve2", After: 26 * time.Second}}, code: engine.ExitPartly},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlant(t, 3, c.with, func(p *plant) {
@@ -266,17 +278,15 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 				}
 				p.pass(20 * time.Second)
 				limit := time.Now().Add(3 * time.Minute)
-				code := 0
-				if len(c.stays) > 0 {
-					code = engine.ExitFailed
-				}
-				require.Contains(p.t, p.apply(code, "cluster_stop", "deadline=3m"), c.says)
+				out := p.apply(c.code, "cluster_stop", "deadline=3m")
+				require.Contains(p.t, out, c.says)
+				require.NotContains(p.t, out, "has restarted during", "no watchdog may fire")
 				p.offBy(limit, c.stays...)
 				for _, id := range ids {
 					require.NoError(p.t, p.lab.ClearFault(id))
 				}
 				p.switchOn(p.nodes...)
-				p.apply(0, "cluster_start")
+				require.Equal(p.t, len(c.stays) > 0, strings.Contains(p.apply(0, "cluster_start"), "pve1 did not answer when the stop began"))
 				p.asBefore()
 			})
 		})
@@ -288,7 +298,15 @@ func TestNodesFinishWithoutTheController(t *testing.T) {
 		limit := time.Now().Add(2 * time.Minute)
 		p.fault(lab.Fault{Kind: "sshd-refuse", Target: "pve1", After: 3 * time.Second})
 		p.fault(lab.Fault{Kind: "cut-ssh", Target: "pve1", After: 4 * time.Second})
-		p.apply(0, "cluster_stop", "deadline=2m")
+		p.write("notify.hcl", "secret \"chat\" { env = \"CHAT\" }\nnotify \"chat\" { url = secret.chat }\n")
+		p.env = []string{"CHAT=ntfy://chat.invalid/ops"}
+		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=2m")
+		require.Contains(p.t, out, "pve1 took its order and no longer answers")
+		require.Regexp(p.t, `Failed: 1 change made on 1 host\. (?s:.*)Not done:\n.* confirm that pve1 is going to power off\n\n`, out)
+		for _, text := range []string{out, p.sent.text.String(), p.expect(0, "report")} {
+			require.Contains(p.t, text, "pxrun apply cluster_start")
+			require.NotContains(p.t, text, "pxrun resume")
+		}
 		p.offBy(limit)
 		p.inOrder("-105", "-102", "-101", "-100", "-pve1")
 	})
@@ -299,10 +317,15 @@ func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 		id := p.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100"})
 		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), `--arg ignore='["guests"]'`)
 		require.NoError(p.t, p.lab.ClearFault(id))
+		p.gate("db", `fail("the primary is on " .. self.name)`, "")
+		require.Regexp(p.t, `"db" is closed: fail: the primary is on pve1(?s:.*)--arg ignore='\["gates"\]'`, p.apply(engine.ExitRefused, "cluster_stop"))
+		p.gate("db", `retry("behind")`, `within = "3s"`)
+		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), "says pass within 3s")
+		require.Equal(p.t, p.ran, p.lab.Guests().Places())
 		p.fault(lab.Fault{Kind: "guest-deaf", Value: "101"})
-		require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=20s"), "still running: vm:101")
+		require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=20s", `ignore=["gates"]`), "still running: vm:101")
 		require.Equal(p.t, map[int][]string{100: {"pve1"}, 101: {"pve2"}}, p.lab.Guests().Places())
-		require.Contains(p.t, p.apply(0, "cluster_stop", "shutdown_within=20s", "force=true"), "stopped hard")
+		require.Regexp(p.t, "gates are not asked(?s:.*)stopped hard", p.apply(0, "cluster_stop", "shutdown_within=20s", "force=true"))
 		require.Contains(p.t, p.apply(0, "cluster_start"), "withdraw the order")
 		p.pass(time.Minute)
 		p.asBefore()
@@ -337,6 +360,8 @@ func TestNeitherALeaseNorASecretHoldsUpADeadline(t *testing.T) {
 		p.apply(engine.ExitInvalid, "cluster_stop")
 		limit := time.Now().Add(2 * time.Minute)
 		require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=2m"), "without some notifications")
+		p.gate("db", `pass("yes")`, `secrets = { chat = secret.chat }`)
+		require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=2m"), "without the site's gates")
 		p.offBy(limit)
 	})
 }

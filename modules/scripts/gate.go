@@ -55,6 +55,9 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	if module.SituationOf(t).Urgent {
+		a.Within = 0
+	}
 	g := newQuestion(t, a, script)
 	if module.Performing(t) {
 		return nil, g.wait(ctx, t)

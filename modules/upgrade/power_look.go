@@ -23,8 +23,10 @@ type powerNode struct {
 	boot    string
 	running []string // "vm:100"
 	// monitor and ceph say what it has of Ceph; ha that an HA service has not ended, haOff that one is not active.
-	monitor, ceph, ha, haOff, ordered bool
-	record                            string
+	monitor, ceph, ha, haOff bool
+	// ordered says that it has an order, going that this powers it off now, stopping that it shuts down for whatever reason.
+	ordered, going, stopping bool
+	record                   string
 }
 
 const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
@@ -32,6 +34,8 @@ running_guests || exit 1
 for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
 [ ! -L /etc/ceph/ceph.conf ] || echo ceph
 [ ! -d ` + power.Orders + ` ] || echo ordered
+[ ! -e ` + power.Going + ` ] || echo going
+systemctl is-system-running
 systemctl is-active pve-ha-lrm pve-ha-crm
 echo record
 [ ! -e ` + power.File + ` ] || cat ` + power.File
@@ -50,10 +54,14 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 	n = powerNode{
 		boot: strings.TrimPrefix(lines[0], "boot "), record: record, monitor: has("monitor"), ceph: has("ceph"), ordered: has("ordered"),
 		ha: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
+		going: has("going"), stopping: has("stopping"),
 	}
 	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
 	return n, nil
 }
+
+// restarts reports whether a node is going down by somebody else's will. That ends its order.
+func (n powerNode) restarts() bool { return n.stopping && !n.going }
 
 func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
 	conn, err := t.Conn(ctx, host)

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -18,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 //go:embed power_off.md
@@ -30,7 +28,7 @@ type powerOffArgs struct {
 	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long the guests of one startup order may take in a planned stop. A longer down delay extends it."`
 	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
 	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests ceph" doc:"Gates that only warn. A deadline implies all."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests ceph gates" doc:"Checks that only warn, as all do under a deadline. With gates, the site's gate blocks are not asked."`
 }
 
 // Validate refuses a deadline that leaves no time for anything.
@@ -99,10 +97,18 @@ func (s *stopping) look(ctx context.Context, t module.Target, within time.Durati
 	s.Waves = slices.DeleteFunc(waves, func(nodes []string) bool { return len(nodes) == 0 })
 }
 
+// ran reports whether a guest is to run again. Of a node that has just died, the cluster remembers that for some minutes.
+func (s *stopping) ran(g guest.Guest) bool {
+	return s.runs(g) && !onlyForBackup(g) || slices.Contains(s.away, g.Node) && g.Status == "running"
+}
+
+// onlyForBackup reports whether a VM is stopped, and has a process because a backup reads its disks.
+func onlyForBackup(g guest.Guest) bool { return g.Lock == "backup" && g.Status == "prelaunch" }
+
 // held reports whether a guest must not start before cluster_start.
 func (s *stopping) held(g guest.Guest) bool {
 	switch {
-	case !s.runs(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
+	case !s.ran(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
 		return true
 	case s.args.Autostart, s.args.Urgent():
 		return false
@@ -131,8 +137,11 @@ func (s *stopping) entries() power.Record {
 			add(power.Ran, sid)
 		}
 	}
-	for _, g := range s.guests(s.runs) {
+	for _, g := range s.guests(s.ran) {
 		add(power.Ran, g.SID())
+	}
+	for _, g := range s.guests(onlyForBackup) { // done outweighs what its node notes
+		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
 	onboots, resources := s.holds()
 	for _, g := range onboots {
@@ -144,61 +153,21 @@ func (s *stopping) entries() power.Record {
 	return r
 }
 
-// undeclared are the members of the cluster that the site lacks.
-func (s *stopping) undeclared() []string { return without(s.site.Names(), s.all) }
-
-func without(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
-}
-
-// closed are the gates that are closed, by name.
-func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all module.Refusals) {
-	add := func(name, saw, want, look string) {
-		names = append(names, name)
-		all.Add(&module.Refusal{Gate: stopGate, Saw: saw, Want: want, Look: look, Override: fmt.Sprintf("ignore = [%q]", name)})
-	}
-	if len(s.away) > 0 {
-		add("nodes", fmt.Sprintf("no answer from %s: %v", strings.Join(s.away, ", "), s.why), "all nodes answer", "pxrun status")
-	}
-	if others := s.undeclared(); len(others) > 0 {
-		add("nodes", "the site does not declare "+strings.Join(others, ", "), "all members are in the site", "pvecm nodes")
-	}
-	if !s.quorate() {
-		add("quorum", errNoQuorum.Error(), "quorum", "pvecm status")
-	}
-	if why := s.site.Missing("configs"); why != "" {
-		add("guests", why, "all guests can be read", "pxrun status")
-	}
-	for _, id := range s.args.Last {
-		if _, exists := s.site.Guest(id); !exists && s.quorate() {
-			add("guests", fmt.Sprintf("last names guest %d, which does not exist", id), "the guests in last exist", "pxrun status")
-		}
-	}
-	for _, g := range s.guests(s.runs) {
-		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
-			add("guests", fmt.Sprintf("%s is busy: %s", g, why), "no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
-		}
-	}
-	if silence != nil {
-		add("ceph", silence.Error(), "a healthy Ceph", "ceph -s")
-	} else if c != nil {
-		complaints := slices.DeleteFunc(append(c.Status.Complaints(), c.Status.Clean()), func(check string) bool {
-			name, _, _ := strings.Cut(check, ":")
-			return check == "" || gates.Harmless(name, false, nil)
-		})
-		if len(complaints) > 0 {
-			add("ceph", "Ceph: "+strings.Join(complaints, "; "), "a healthy Ceph", "ceph health detail")
-		}
-	}
-	return names, all
-}
-
 func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
 	if s.look(ctx, t, 30*time.Second); len(s.up) == 0 {
 		return nil, s.why
 	}
+	asked := s.siteGates(t)
+	refusals := askGates(ctx, asked)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if len(asked) > 0 && module.Performing(t) { // they may have been waited for
+		if s.look(ctx, t, 30*time.Second); len(s.up) == 0 {
+			return nil, s.why
+		}
+	}
 	c, silence := s.askCeph(ctx, t)
-	var refusals module.Refusals
 	names, closed := s.closed(c, silence)
 	for i, r := range closed {
 		if slices.Contains(s.args.Ignore, names[i]) {
@@ -237,18 +206,37 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 	if c != nil && !slices.Contains(c.Map.Flags, "noout") {
 		add("noout", "set Ceph's noout", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, c.From) })
 	}
-	add("off", s.ending(), func(ctx context.Context, t module.Target) error {
-		err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
-			return runOn(ctx, t, node, "order the power-off", s.Order(node, 0))
-		})
-		if err == nil {
-			s.farewell(t)
-		}
-		return err
-	})
+	add("off", s.ending(), s.powerOff)
 	out[len(out)-1].Risk, out[len(out)-1].Impact = module.RiskDisruptive, stopsOf(s.Last)
 	out[len(out)-1].Impact.Outages = []string{allNodes}
 	return out
+}
+
+// powerOff gives the orders of a planned stop. A node that has restarted meanwhile runs HA and guests again.
+func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
+	if err := s.steady(ctx, t); err != nil {
+		return fmt.Errorf("%w\nNo node is powered off. When all are up: pxrun apply cluster_stop", err)
+	}
+	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
+		return runOn(ctx, t, node, "order the power-off", s.Order(node, 0))
+	})
+	if err = errors.Join(err, s.steady(ctx, t)); err != nil {
+		return fmt.Errorf("%w\nThe other nodes go off. Power off by hand what still runs", err)
+	}
+	s.farewell(t)
+	return nil
+}
+
+// steady fails unless all nodes are still in the boot in which the stop found them.
+func (s *stopping) steady(ctx context.Context, t module.Target) error {
+	v := lookAtNodes(ctx, t, s.up, startPatience)
+	err := v.why
+	for _, node := range v.up {
+		if n := v.nodes[node]; n.restarts() || n.boot != s.nodes[node].boot {
+			err = errors.Join(err, errors.New(node+" is restarting, or has restarted"))
+		}
+	}
+	return err
 }
 
 const allNodes = "all nodes, until they are switched on"
@@ -326,6 +314,6 @@ func (s *stopping) ending() string {
 }
 
 func (s *stopping) farewell(t module.Target) {
-	module.Tell(t, s.all[0], fmt.Sprintf("the nodes begin to power off within %s. To start the cluster: pxrun apply cluster_start",
+	module.Tell(t, "", fmt.Sprintf("the nodes begin to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }

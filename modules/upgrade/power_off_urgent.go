@@ -19,21 +19,39 @@ import (
 // urgentPatience is how long a node may take to answer under a deadline.
 const urgentPatience = 5 * time.Second
 
-// planUrgent is one change that covers whatever is found when it is made: no plan may be stale under a deadline.
+// planUrgent covers whatever is found when the changes are made: no plan may be stale under a deadline. The stop itself fails for
+// no single node, so that the summary tells those that go off from those that may not.
 func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
+	h := &hurrying{stopping: s, boots: map[string]string{}}
 	c := powerStep(s.all[0], "deadline", fmt.Sprintf("shut down all guests and power off %s within %s, whatever the gates and other runs say",
-		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline)), s.hurry)
+		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline)), h.hurry)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	if situation := module.SituationOf(t); !module.Performing(t) && !situation.Urgent { // somebody reads this plan
 		s.look(ctx, t, urgentPatience)
 		s.Within = s.args.Deadline
-		var course []string
-		for i, stage := range s.Stages {
-			course = append(course, fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage)))
-		}
-		c.Varies, c.After = true, map[string]any{"guests": course, "then": s.ending()}
+		c.Varies, c.After = true, s.timetable()
 	}
-	return []module.Change{c}, nil
+	changes := []module.Change{c}
+	for _, node := range s.all {
+		confirm := powerStep(node, "confirm/"+node, "confirm that "+node+" is going to power off", func(ctx context.Context, _ module.Target) error {
+			return module.Untouched(h.confirm(ctx, node))
+		})
+		confirm.Group, confirm.Asks, confirm.Impact.Takes = "confirm", true, time.Millisecond
+		changes = append(changes, confirm)
+	}
+	return changes, nil
+}
+
+func (s *stopping) timetable() map[string]any {
+	table := map[string]any{"then": s.ending()}
+	for i, stage := range s.Stages {
+		table[fmt.Sprintf("stage %*d", len(fmt.Sprint(len(s.Stages))), i+1)] = fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage))
+	}
+	if s.HA {
+		table["without quorum"] = fmt.Sprintf("until HA has stopped, a node gives all its guests %s and powers off, or its watchdog would reset it",
+			humanize.Duration(power.WithoutQuorum))
+	}
+	return table
 }
 
 // hurrying is a stop under a deadline. The nodes have their orders, and the controller only spares them needless waits.
@@ -44,6 +62,7 @@ type hurrying struct {
 
 	mu      sync.Mutex
 	ordered []string
+	going   []string          // those that were seen to power off
 	boots   map[string]string // in which nodes were seen with their order
 }
 
@@ -55,22 +74,33 @@ func (h *hurrying) withOrders() []string {
 	return slices.Clone(h.ordered)
 }
 
-func (s *stopping) hurry(ctx context.Context, t module.Target) error {
-	s.look(ctx, t, urgentPatience)
-	h := &hurrying{stopping: s, t: t, began: module.SituationOf(t).Elapsed, boots: map[string]string{}}
-	s.Within = max(s.args.Deadline-h.began, 2*urgentPatience)
-	_, closed := s.closed(nil, nil)
-	for _, r := range closed {
-		t.Warn(s.all[0], "going on, although "+r.Saw)
-	}
+func (h *hurrying) despite(host, what string) { h.t.Warn(host, "going on, although "+what) }
 
+var errSlowGate = errors.New("no answer within " + urgentPatience.String())
+
+// begin reads the cluster, and tells what would have refused a planned stop.
+func (h *hurrying) begin(ctx context.Context, t module.Target) {
+	h.t = t
+	h.look(ctx, t, urgentPatience)
+	brief, cancel := context.WithTimeoutCause(ctx, urgentPatience, errSlowGate)
+	defer cancel()
+	_, closed := h.closed(nil, nil)
+	for _, r := range append(closed, askGates(brief, h.siteGates(t))...) {
+		h.despite(r.Host, r.Saw)
+	}
+	h.began = module.SituationOf(t).Elapsed
+	h.Within = max(h.args.Deadline-h.began, 2*urgentPatience)
+}
+
+func (h *hurrying) hurry(ctx context.Context, t module.Target) error {
+	h.begin(ctx, t)
 	beside, cancel := context.WithCancel(ctx)
 	var retries, chores conc.WaitGroup
 	defer retries.Wait()
 	defer chores.Wait()
 	defer cancel()
-	_ = onEach(ctx, s.up, 3*urgentPatience, h.order) // it is tried again
-	for _, node := range s.all {
+	_ = onEach(ctx, h.up, 3*urgentPatience, h.order) // it is tried again
+	for _, node := range h.all {
 		retries.Go(func() {
 			for t.Sleep(beside, time.Second) == nil {
 				if !slices.Contains(h.withOrders(), node) {
@@ -81,20 +111,41 @@ func (s *stopping) hurry(ctx context.Context, t module.Target) error {
 	}
 	done := make(chan struct{})
 	chores.Go(func() { defer close(done); h.chores(beside) })
-	for i := range s.Stages {
+	for i := range h.Stages {
 		if err := h.follow(ctx, i, done); errors.Is(err, errWithdrawn) {
 			return err
 		} else if err != nil {
 			return fmt.Errorf("%w\nThe nodes go on by themselves. To keep them on: pxrun apply cluster_start", err)
 		}
 	}
-	ordered := h.withOrders()
-	if len(ordered) == 0 {
-		return errors.Join(errors.New("no node has taken its order to power off"), s.why)
+	if len(h.withOrders()) == 0 {
+		return errors.Join(errors.New("no node has taken its order to power off"), h.why)
 	}
-	s.farewell(t)
-	if left := slices.Concat(without(s.all, ordered), s.undeclared()); len(left) > 0 {
-		return fmt.Errorf("no order to power off has reached %s\nThe other nodes go off. Power off by hand what still runs", strings.Join(left, ", "))
+	h.farewell(t)
+	return nil
+}
+
+// confirm is the run's last look at a node.
+func (h *hurrying) confirm(ctx context.Context, node string) error {
+	const byHand = "\nIf it is on, power it off by hand"
+	ordered := h.withOrders()
+	if !slices.Contains(ordered, node) {
+		return errors.New("no order to power off has reached " + node + byHand)
+	}
+	if others := h.undeclared(); len(others) > 0 && node == ordered[0] {
+		return fmt.Errorf("no order to power off has reached %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
+	}
+	v := lookAtNodes(ctx, h.t, []string{node}, urgentPatience)
+	if err := h.recount(ordered, v); err != nil {
+		return err
+	}
+	switch {
+	case len(h.unsure(v)) > 0 && len(v.up) > 0:
+		return errors.New(node + " is restarting, which ends its order" + byHand)
+	case len(h.unsure(v)) > 0:
+		return errors.New(node + " took its order and no longer answers. It powers off by itself, unless it has restarted" + byHand)
+	case !slices.Contains(h.withOrders(), node):
+		return onEach(ctx, v.up, urgentPatience, h.order)
 	}
 	return nil
 }
@@ -108,15 +159,25 @@ func (h *hurrying) recount(ordered []string, v *powerView) error {
 	for _, node := range ordered {
 		switch n, answers := v.nodes[node]; {
 		case !answers:
+		case n.going:
+			h.going = union(h.going, []string{node})
 		case n.ordered:
 			h.boots[node] = n.boot
 		case n.boot == cmp.Or(h.boots[node], h.nodes[node].boot):
 			return errWithdrawn
 		default:
-			h.ordered = without(h.ordered, []string{node})
+			h.despite(node, node+" has restarted during the stop: its guests may have been cut off")
+			h.ordered, h.going = without(h.ordered, []string{node}), without(h.going, []string{node})
 		}
 	}
 	return nil
+}
+
+// unsure are the nodes that may be losing their order.
+func (h *hurrying) unsure(v *powerView) []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return union(without(v.away, h.going), v.where(powerNode.restarts))
 }
 
 // order gives a node the record and its order.
@@ -127,7 +188,7 @@ func (h *hurrying) order(ctx context.Context, node string) error {
 	if err := onEach(ctx, []string{node}, urgentPatience, func(ctx context.Context, node string) error {
 		return runOn(ctx, h.t, node, "write the record", power.Append(h.entries()))
 	}); err != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
-		h.t.Warn(node, "going on, although "+err.Error())
+		h.despite(node, err.Error())
 	}
 	if err := runOn(ctx, h.t, node, "order the power-off", h.Order(node, h.spent())); err != nil {
 		return err
@@ -144,7 +205,7 @@ func (h *hurrying) chores(ctx context.Context) {
 	defer holding.Wait()
 	holding.Go(func() {
 		if err := h.hold(ctx, h.t); err != nil {
-			h.t.Warn(h.all[0], "going on, although "+err.Error())
+			h.despite("", err.Error())
 		}
 	})
 	c, silence := h.askCeph(ctx, h.t)
@@ -153,7 +214,7 @@ func (h *hurrying) chores(ctx context.Context) {
 	}
 	names, closed := h.closed(c, silence)
 	if i := slices.Index(names, "ceph"); i >= 0 {
-		h.t.Warn(h.all[0], "going on, although "+closed[i].Saw)
+		h.despite("", closed[i].Saw)
 	}
 }
 
@@ -178,7 +239,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 		if last && h.spent() < h.End(stage)/2 {
 			busy = union(busy, without(h.all, h.withOrders()))
 		}
-		if busy = union(busy, v.away); len(busy) > 0 {
+		if busy = union(busy, h.unsure(v)); len(busy) > 0 {
 			return errors.New("waiting for " + strings.Join(busy, ", "))
 		}
 		select {
@@ -208,7 +269,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 		if stop := module.GoOn(ctx, h.t, h.all[0]); stop != nil {
 			return stop
 		}
-		h.t.Warn(h.all[0], "going on, although "+err.Error())
+		h.despite("", err.Error())
 		return nil // the nodes know the time
 	}
 	_ = onEach(ctx, h.withOrders(), urgentPatience, func(ctx context.Context, node string) error { // or the node waits for its time

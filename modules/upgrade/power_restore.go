@@ -67,7 +67,19 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 			return nil, module.Refusals{{Gate: startGate, Saw: node + " is online", Want: "a dead node is off", Fix: "take it out of dead"}}
 		}
 	}
+	r.recall(t)
 	return r.steps(), nil
+}
+
+// recall tells what went wrong in the stop, whose output nobody may have seen.
+func (r restoring) recall(t module.Target) {
+	if hard := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
+		t.Warn("", "the stop has cut off "+guestList(hard)+": check the file systems and databases there")
+	}
+	took := r.record.Open(power.Stopped)
+	if missed := without(r.all, took); len(missed) > 0 && len(took) > 0 {
+		t.Warn("", fmt.Sprintf("%s did not answer when the stop began: guests that ran there may not be on record", strings.Join(missed, ", ")))
+	}
 }
 
 // wanted reports whether the record has a guest run. One that HA was stopping anyway stays stopped.
@@ -196,7 +208,11 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 	}
 	for _, g := range r.site.Guests {
 		if r.owed(g) {
-			leave(g.SID(), fmt.Sprintf("%s does not run on %s", g, g.Node), power.Ran, power.HAState)
+			why := fmt.Sprintf("%s does not run on %s", g, g.Node)
+			if g.Lock != "" {
+				why += fmt.Sprintf(". It is locked (%s): check it, then run there: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
+			}
+			leave(g.SID(), why, power.Ran, power.HAState)
 		}
 		if !g.OnBoot && r.record.Has(power.Onboot, g.SID()) {
 			leave(g.SID(), "onboot is still off for "+g.String(), power.Onboot)

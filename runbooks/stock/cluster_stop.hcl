@@ -31,8 +31,8 @@ runbook "cluster_stop" {
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Gates that only warn: nodes, quorum, guests, ceph"
-    choices     = ["nodes", "quorum", "guests", "ceph"]
+    description = "Checks that only warn: nodes, quorum, guests, ceph; gates skips the site's gate blocks"
+    choices     = ["nodes", "quorum", "guests", "ceph", "gates"]
   }
 
   task "power_off" "cluster" {

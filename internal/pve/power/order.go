@@ -19,6 +19,9 @@ const Orders = "/run/pxrun-power"
 // Hurry exists on a node that powers off under a deadline. Other runs give way to it.
 const Hurry = Orders + "/deadline"
 
+// Going exists on a node whose order has begun to power it off.
+const Going = Orders + "/going"
+
 //go:embed order.sh
 var functions string
 
@@ -57,6 +60,9 @@ const (
 	powerOff   = 45 * time.Second
 	lastResort = 5 * time.Second // before the deadline, a node that hangs in its shutdown is forced off
 )
+
+// WithoutQuorum is how long guests have on a node that loses quorum before HA has stopped. Its watchdog allows a minute.
+const WithoutQuorum = 40 * time.Second
 
 // tail is the time that follows the last stage: until a wave begins, and in all.
 func (s Stop) tail(wave int) (until, all time.Duration) {
@@ -99,7 +105,8 @@ func seconds(d time.Duration) int { return int(d / time.Second) }
 func (s Stop) dir() string { return Orders + "/" + strconv.FormatInt(s.ID, 10) }
 
 func (s Stop) script(lines ...string) string {
-	return fmt.Sprintf("stop=%d record=%s dir=%s ordered=\n%s%s%s\n", s.ID, File, s.dir(), guest.RunningFunc, functions, strings.Join(lines, "\n"))
+	return fmt.Sprintf("stop=%d record=%s dir=%s going=%s ordered=\n%s%s%s\n",
+		s.ID, File, s.dir(), Going, guest.RunningFunc, functions, strings.Join(lines, "\n"))
 }
 
 func (s Stop) down(stage int, by time.Duration, hard bool) string {
@@ -107,8 +114,10 @@ func (s Stop) down(stage int, by time.Duration, hard bool) string {
 	if hard {
 		how = "hard"
 	}
-	return fmt.Sprintf("down %d %s %s", seconds(by), how, shellescape.Quote(strings.Join(s.Kept(stage), " ")))
+	return fmt.Sprintf("down %d %s %s", seconds(by), how, s.keep(stage))
 }
+
+func (s Stop) keep(stage int) string { return shellescape.Quote(strings.Join(s.Kept(stage), " ")) }
 
 // StopHA stops a node's HA services, and waits for that.
 func (s Stop) StopHA() transport.Command {
@@ -131,7 +140,8 @@ systemd-run --quiet --collect --unit="$unit" -p DefaultDependencies=no /bin/sh "
 func (s Stop) Order(node string, spent time.Duration) transport.Command {
 	lines := []string{"ordered=1"}
 	if s.Within > 0 {
-		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &")
+		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &",
+			fmt.Sprintf("outrun_watchdog %d &", seconds(WithoutQuorum)))
 		if s.HA {
 			lines = append(lines, "stop_ha &", "nap; nap")
 		}
@@ -148,20 +158,24 @@ func (s Stop) Order(node string, spent time.Duration) transport.Command {
 	}
 	wave := slices.IndexFunc(s.Waves, func(nodes []string) bool { return slices.Contains(nodes, node) })
 	lines = append(lines, from,
-		fmt.Sprintf("await never $((from + %d))", seconds(s.shrunk(runEnds))),
+		fmt.Sprintf("keep_down $((from + %d)) %s", seconds(s.shrunk(runEnds)), s.keep(len(s.Stages)-1)),
 		fmt.Sprintf("down $((from + %d)) hard ''", seconds(s.Delay(0))),
 		fmt.Sprintf("await never $((from + %d))", seconds(s.Delay(wave))),
 		fmt.Sprintf("await_dpkg %d", seconds(s.Within-s.shrunk(powerOff)-spent)), // not without a deadline
-		"systemctl poweroff")
+		"touch "+Going, "systemctl poweroff")
 	if s.Within > 0 {
 		lines = append(lines, fmt.Sprintf("await never %d", seconds(s.Within-lastResort-spent)), "systemctl poweroff --force")
 	}
 	return transport.Command{Script: launch, Argv: []string{s.dir()}, Stdin: []byte(s.script(lines...)), Mutates: true, Timeout: time.Minute}
 }
 
-// Signal tells a node that a stage is down on all nodes.
+// Signal tells a node that a stage is down on all nodes, and so are the earlier ones: its order may have come late.
 func (s Stop) Signal(stage int) transport.Command {
-	return transport.Command{Argv: []string{"touch", fmt.Sprintf("%s/after-%d", s.dir(), stage)}, Mutates: true, Timeout: time.Minute}
+	touch := []string{"touch"}
+	for i := range stage + 1 {
+		touch = append(touch, fmt.Sprintf("%s/after-%d", s.dir(), i))
+	}
+	return transport.Command{Argv: touch, Mutates: true, Timeout: time.Minute}
 }
 
 // Append adds a record to a node's file.

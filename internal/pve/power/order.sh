@@ -83,3 +83,29 @@ down() {
 		nap
 	done
 }
+
+# keep_down TIME KEEP waits, and shuts down what starts meanwhile, such as on a node that has just booted.
+keep_down() {
+	while clock; [ "$now" -lt "$1" ]; do down "$1" soft "$2" 2>/dev/null && nap; done
+}
+
+# outrun_watchdog SECONDS: without quorum HA cannot stop, and its watchdog resets the node. Disarming that would let guests
+# run twice. So all guests shut down at once, and the node is off before the reset.
+outrun_watchdog() {
+	lost= warned=
+	while [ -d /run/watchdog-mux.active ]; do
+		obey
+		clock
+		if grep -qs '"quorate": 0' /etc/pve/.members; then lost=${lost:-$now}; else lost=; fi
+		if [ -n "$lost" ] && [ "$now" -ge $((lost + $1)) ]; then
+			down "$now" hard ''
+			touch "$going"
+			nap; nap
+			exec systemctl poweroff --force
+		elif [ -n "$lost" ] && [ -z "$warned" ] && [ "$now" -ge $((lost + 5)) ]; then
+			warned=1
+			down 0 soft '' 2>/dev/null
+		fi
+		nap
+	done
+}

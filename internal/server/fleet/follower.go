@@ -153,7 +153,8 @@ func (w *follower) detail(run Run) RunDetail {
 		CanCancel: run.State == journal.Running && w.info.Detached && w.info.Remote == nil,
 	}
 	// Resuming asks nobody, so it must not be a way to apply what was never approved. A script is approved task by task.
-	d.CanResume = run.Site != "" && run.Command == "apply" && controller.Incomplete(w.info, d.HasPlan) && !w.f.store.Archived(w.id)
+	d.CanResume = run.Site != "" && run.Command == "apply" && !w.info.Urgent &&
+		controller.Incomplete(w.info, d.HasPlan) && !w.f.store.Archived(w.id)
 	if run.State != journal.Running {
 		d.Live.Active, d.Live.Waits, d.Live.Pause = nil, nil, nil
 	}

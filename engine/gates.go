@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+var _ module.Gated = (*target)(nil)
+
+// Gates implements module.Gated.
+func (t *target) Gates() (all []module.Gate) {
+	for _, task := range t.n.task.Gates {
+		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
+		hosts, _, problems := t.e.hostsOf(t.b, n, Scope{})
+		items, _, more := n.itemsOf(Scope{})
+		if problems = append(problems, more...); problems.HasErrors() {
+			all = append(all, module.Gate{Name: task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return problems }})
+		}
+		for _, host := range hosts {
+			for _, item := range items {
+				asking := t.at(*t.b.host(host))
+				asking.n, asking.acts = n, false
+				all = append(all, module.Gate{Name: task.Label, Host: host, Ask: func(ctx context.Context) error {
+					err := asking.askGate(ctx, item)
+					if err != nil && ctx.Err() == nil && task.OnFailure == Continue {
+						t.Warn(host, err.Error())
+						return nil
+					}
+					return err
+				}})
+			}
+		}
+	}
+	return all
+}
+
+// askGate plans the target's task, which is a gate.
+func (t *target) askGate(ctx context.Context, item *Item) error {
+	ctx, cancel := t.n.timeout(ctx)
+	defer cancel()
+	host := &t.hosts[0]
+	if t.n.task.NeedsFacts {
+		if k, err := t.e.links.get(ctx, t.b.rb.Site, host.Name); err == nil {
+			_ = t.e.gather(ctx, k) // told as a warning; the expression that needs them fails
+		}
+	}
+	c := t.n.callOf(t.e.scope(t.b, t.n, host, item, nil))
+	switch {
+	case c.problems.HasErrors():
+		return c.problems
+	case c.unknown != "":
+		return errors.New(c.unknown)
+	case c.skip != "":
+		return nil
+	}
+	_, err := t.n.plan(ctx, t, c)
+	return cause(ctx, err)
+}
