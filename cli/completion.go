@@ -53,9 +53,9 @@ func newHelpCommand() *cobra.Command {
 		Use: "help [COMMAND]", Short: "Show the help of a command", GroupID: groupLook,
 		Long: long("Shows the help of a command, the same as COMMAND --help.", exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			target, rest, err := cmd.Root().Find(args)
-			if err != nil || len(rest) > 0 {
-				return unknownCommand(cmd.Root(), args)
+			target, err := findCommand(cmd.Root(), args)
+			if err != nil {
+				return err
 			}
 			return target.Help()
 		},

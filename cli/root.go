@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,6 +34,7 @@ type app struct {
 	still   bool             // the report has no live part: the terminal is a prompt's
 	typed   <-chan typedLine // a read of the terminal that is under way; those who ask take turns
 	asking  sync.Mutex       // one secret at a time: sites load concurrently
+	helpErr error            // why no help was shown: cobra takes no error from there
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
 }
@@ -71,7 +73,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 		return err
 	}
 	cmd, err := root.ExecuteContextC(ctx)
-	if err != nil {
+	if err = cmp.Or(err, a.helpErr); err != nil {
 		a.global.json = a.global.json || wantsJSON(args)
 		a.fail(cmd, err)
 	}

@@ -27,6 +27,15 @@ func wantSubcommands(cmd *cobra.Command) {
 	}
 }
 
+// findCommand is the command that some words name below another. Words after one without subcommands are its arguments.
+func findCommand(cmd *cobra.Command, words []string) (*cobra.Command, error) {
+	found, rest, err := cmd.Find(words)
+	if err == nil && found.HasSubCommands() {
+		err = found.ValidateArgs(rest)
+	}
+	return found, err
+}
+
 // didYouMean is a line below the error, or nothing.
 func didYouMean(given string, among []string) string {
 	if name := diag.Suggest(given, among); name != "" {
