@@ -74,7 +74,11 @@ func TestHostKeyIsCheckedAgainstKnownHosts(t *testing.T) {
 				require.Contains(t, e.Hint, "ssh-keygen -f "+path+" -R '"+bracketed+"'")
 			case "unknown":
 				require.Contains(t, e.Hint, "echo '"+strings.TrimSpace(line(s.addr, own))+"' >> "+path)
+			default:
+				return
 			}
+			require.NoError(t, os.WriteFile(path, []byte("# by another process\n"+line(s.addr, own)), 0o600))
+			connectTo(t, d, h) // the same dialer, as a server has it
 		})
 	}
 }

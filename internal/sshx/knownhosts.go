@@ -205,10 +205,26 @@ func algorithmsOf(kind string) []string {
 	return []string{kind}
 }
 
-// knownFiles reads known_hosts files once for all hosts.
+// knownFiles reads known_hosts files once for all hosts, and again when they change: a server outlives a node's key.
 type knownFiles struct {
 	mu    sync.Mutex
-	files map[string][]hostLine
+	files map[string]knownFile
+}
+
+type knownFile struct {
+	stamp fileStamp
+	lines []hostLine
+}
+
+// fileStamp is zero for what is no regular file: a pipe can be read only once.
+type fileStamp struct{ size, modified int64 }
+
+func stampOf(path string) fileStamp {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() { // reading reports the error
+		return fileStamp{}
+	}
+	return fileStamp{info.Size(), info.ModTime().UnixNano()}
 }
 
 // lines returns the lines of several files, one after the other. A file that is not there has none.
@@ -217,17 +233,18 @@ func (f *knownFiles) lines(paths []string) ([]hostLine, error) {
 	defer f.mu.Unlock()
 	var all []hostLine
 	for _, path := range paths {
-		lines, ok := f.files[path]
-		if !ok {
+		file, ok := f.files[path]
+		lines := file.lines
+		if stamp := stampOf(path); !ok || stamp != file.stamp {
 			data, err := input.Load(path, input.Foreign)
 			if err != nil && !os.IsNotExist(err) {
 				return nil, err
 			}
 			lines = parseKnownHosts(path, data)
 			if f.files == nil {
-				f.files = map[string][]hostLine{}
+				f.files = map[string]knownFile{}
 			}
-			f.files[path] = lines
+			f.files[path] = knownFile{stamp, lines}
 		}
 		if len(all) == 0 {
 			all = slices.Clip(lines) // shared: every host asks for it
