@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -12,6 +13,7 @@ import (
 var (
 	_ module.Companions = (*target)(nil)
 	_ module.Teller     = (*target)(nil)
+	_ module.Echoer     = (*target)(nil)
 	_ module.Guarded    = (*target)(nil)
 	_ module.Phased     = (*target)(nil)
 	_ module.Situated   = (*target)(nil)
@@ -31,6 +33,19 @@ func (t *target) Performing() bool { return t.run != nil }
 func (t *target) Tell(host, text string) {
 	if !t.n.task.Sensitive {
 		t.e.tell(context.Background(), t.n.task.Path, host, event.Note{Text: text, Result: true})
+	}
+}
+
+// Echo implements module.Echoer.
+func (t *target) Echo(host string, stdout, stderr []byte) {
+	if t.n.task.Sensitive || !t.n.task.ShowsReads {
+		return
+	}
+	for _, o := range []event.Output{{Stream: "stdout", Line: string(stdout)}, {Stream: "stderr", Line: string(stderr)}} {
+		if o.Line != "" {
+			o.Line = strings.TrimSuffix(o.Line, "\n")
+			t.e.tell(context.Background(), t.n.task.Path, host, o)
+		}
 	}
 }
 

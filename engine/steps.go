@@ -114,6 +114,8 @@ type Task struct {
 	Gates []*Task
 	// NeedsFacts says that an expression uses self.facts.
 	NeedsFacts bool
+	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.
+	ShowsReads bool
 
 	// Hosts gives the hosts of the task; without it they are all nodes of the runbook's cluster. In a rolling block it gives nil for those
 	// of the block. An empty list is for none.

@@ -36,6 +36,7 @@ type taskShape struct {
 	block *engine.Rolling
 	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
 	once, items bool
+	task        *engine.Task
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {

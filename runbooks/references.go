@@ -210,6 +210,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if sc.tasks == nil {
 		return diag.Error("No tasks here", "task.<name> is the result of an earlier task. It exists only inside a runbook.", t.SourceRange())
 	}
+	sc.tasks.withhold(t)
 	name, ok := step(t, 1)
 	if !ok {
 		return nil
@@ -281,6 +282,7 @@ type taskNames struct {
 	// beside are those that run at the same time.
 	beside  *otherBranches
 	current string
+	built   map[string]*taskShape
 }
 
 // taskInfo is what is known of a task before it runs.
@@ -288,6 +290,19 @@ type taskInfo struct {
 	outputs cty.Type
 	items   bool // it has a for_each
 	any     bool // the task is wrong itself, so what it has is not known
+}
+
+// withhold keeps what a task reads from being shown if a reference may take it. A reference without a name may mean any task.
+func (n *taskNames) withhold(t hcl.Traversal) {
+	if attr, _ := step(t, 2); attr == "changed" || attr == "status" || attr == "exit" {
+		return
+	}
+	wanted, named := step(t, 1)
+	for name, shape := range n.built {
+		if !named || name == wanted {
+			shape.task.ShowsReads = false
+		}
+	}
 }
 
 func (n *taskNames) later(name string) bool { return slices.Contains(n.all, name) }

@@ -51,12 +51,12 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	bu.l.report(bodyPlace{what: "The task block", body: b.Body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + b.Labels[1], Module: m,
-		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook,
+		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true,
 	}
 	bu.constants(t, content)
 	t.Advise = bu.adviceFor(b, m, p)
 	sc := bu.scope(p, b.Labels[1])
-	shape := &taskShape{name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
+	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
@@ -96,7 +96,8 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 }
 
 func (bu *builder) scope(p position, current string) scope {
-	return scope{cluster: bu.cluster, args: bu.args, tasks: &taskNames{all: bu.all, visible: p.visible, beside: p.beside, current: current}}
+	tasks := &taskNames{all: bu.all, visible: p.visible, beside: p.beside, current: current, built: bu.env.tasks}
+	return scope{cluster: bu.cluster, args: bu.args, tasks: tasks}
 }
 
 var tagForm = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)

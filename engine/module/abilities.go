@@ -39,6 +39,12 @@ func Tell(t Target, host, text string) {
 	t.Log(host, text)
 }
 
+// Echoer is a Target that records the output of commands that change nothing. That of others is always recorded.
+type Echoer interface {
+	// Echo records what a command printed that was run for its output.
+	Echo(host string, stdout, stderr []byte)
+}
+
 // Phased is a Target that knows whether the plan is still being made or already carried out: a run has its id in both.
 type Phased interface{ Performing() bool }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -14,6 +15,9 @@ import (
 
 // hostLogLimit is the size from which the log of a host keeps only the end of each command's output. At twice that size it ends.
 const hostLogLimit = 64 << 20
+
+// InPlan follows the name of a task in a log, above what its commands printed while it was planned.
+const InPlan = " (in the plan)"
 
 // logBuffer is small, since hundreds of hosts each have one.
 const logBuffer = 2 << 10
@@ -24,7 +28,9 @@ type hostLogs struct {
 	dir    string
 	limit  int
 	byHost map[string]*hostLog
-	text   []byte // the lines of one event; reused
+	// planning has the tasks that are being planned.
+	planning map[string]bool
+	text     []byte // the lines of one event; reused
 	// stamp starts the lines of the millisecond stampAt.
 	stamp   []byte
 	stampAt int64
@@ -37,6 +43,7 @@ type hostLog struct {
 	w       *bufio.Writer
 	flushed time.Time // when it was last on its way to disk, by the time of events
 	size    int
+	step    string // that was named last: output belongs to it
 	tail    outputTail
 	err     error
 }
@@ -45,10 +52,13 @@ type hostLog struct {
 const flushEvery = time.Second
 
 func newHostLogs(dir string) *hostLogs {
-	return &hostLogs{dir: dir, limit: hostLogLimit, byHost: map[string]*hostLog{}}
+	return &hostLogs{dir: dir, limit: hostLogLimit, byHost: map[string]*hostLog{}, planning: map[string]bool{}}
 }
 
 func (l *hostLogs) write(e event.Event) {
+	if b, ok := e.Body.(event.StepStarted); ok {
+		l.planning[e.Step] = b.Planning
+	}
 	if e.Host == "" || l.stopped != nil {
 		return
 	}
@@ -91,12 +101,23 @@ func (l *hostLogs) writeLines(h *hostLog, e event.Event, text string) {
 	}
 	l.text = l.text[:0]
 	if block, output := e.Body.(event.Output); output {
+		step := e.Step
+		if l.planning[step] {
+			step += InPlan
+		}
+		if step != "" && step != h.step {
+			h.step = step
+			l.add(l.stamp, step+": output")
+		}
 		prefix := append(l.stamp, text...) //nolint:gocritic // the stamp keeps its length
 		for line := range block.Lines() {
 			l.add(prefix, line)
 		}
 	} else {
 		l.add(l.stamp, text)
+		if e.Step != "" && strings.HasPrefix(text, e.Step) {
+			h.step = e.Step
+		}
 	}
 	if h.size += len(l.text); h.size > 2*l.limit {
 		l.text = append(l.text[:0], "… the rest is left out: the log has reached its limit\n"...)

@@ -98,10 +98,16 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		return commandResult{}, nil
 	}
 	c := a.command()
-	c.Timeout = limit(ctx, attachedLimit)
+	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)
 	r, err := look(ctx, t, c)
 	if err != nil {
 		return commandResult{}, err
+	}
+	if echoer, ok := t.(module.Echoer); ok {
+		if r.Dropped > 0 {
+			r.Stderr = fmt.Appendf(slices.Clip(r.Stderr), "… %d bytes were left out of the middle\n", r.Dropped)
+		}
+		echoer.Echo(t.Host().Name, r.Stdout, r.Stderr)
 	}
 	if !slices.Contains(a.OKExit, r.Exit) {
 		return commandResult{}, failed(r, a.name())
