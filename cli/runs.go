@@ -79,7 +79,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 	for i, r := range runs {
 		changes, took := "", ""
 		if r.Ended != nil {
-			changes, took = fmt.Sprint(r.Ended.Changes), report.Duration(r.Ended.Duration)
+			changes, took = fmt.Sprint(r.Ended.Changes), report.Duration(r.Elapsed())
 		}
 		status := r.Status()
 		if q, waits := store.Waiting(r.ID); waits {

@@ -25,17 +25,17 @@ type view struct {
 }
 
 func (v *view) Report(run *journal.Run) (sink event.Sink) {
-	var logs func(string) string
+	o := report.Options{Look: v.look(), Level: v.level(), Now: v.Now, Flags: v.stateFlag()}
 	switch {
 	case run != nil:
-		logs = func(string) string { return run.Dir() }
+		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
 			v.surviveLostOutput(run)
 		}
 	case v.still:
 		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
 	}
-	sink, v.terminal = v.sink(logs)
+	sink, v.terminal = v.sink(o)
 	// A pager or a stalled pipe must not hold up a run. The live view and JSON have queues of their own.
 	if run != nil && v.SurviveBrokenPipe != nil && v.terminal == nil && !v.global.json && !v.still && v.practice == nil {
 		v.queue = event.Buffered(sink, readerBacklog)
@@ -103,11 +103,7 @@ func (a *app) note(text string) {
 }
 
 // sink is the report that the flags and the terminal call for.
-func (a *app) sink(logs func(run string) string) (event.Sink, *report.Terminal) {
-	return a.sinkWith(report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Logs: logs, Flags: a.stateFlag()})
-}
-
-func (a *app) sinkWith(o report.Options) (event.Sink, *report.Terminal) {
+func (a *app) sink(o report.Options) (event.Sink, *report.Terminal) {
 	switch {
 	case a.global.json:
 		return event.Buffered(report.NewJSON(a.Out), readerBacklog), nil

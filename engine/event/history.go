@@ -86,6 +86,7 @@ type History struct {
 	Status   Status
 	Summary  Summary
 	Duration time.Duration
+	Elapsed  time.Duration   // see RunDone.Elapsed
 	Censuses []module.Census // which guests ran where, oldest first
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
@@ -229,7 +230,17 @@ func (f *Folding) Add(e Event) {
 	case RunDone:
 		h.BeforeRestart, f.imperative = nil, nil
 		h.Ended, h.Status, h.Summary, h.Duration = true, b.Status, b.Summary, b.Duration
+		h.Elapsed = b.Elapsed(h.Started, e.Time)
 	}
+}
+
+// Elapsed is the duration of a run that people are shown: from the start of its first attempt to its end, with planning and
+// waiting. It is at least Duration, which a faster clock may have measured.
+func (d RunDone) Elapsed(started, ended time.Time) time.Duration {
+	if started.IsZero() {
+		return d.Duration
+	}
+	return max(ended.Round(0).Sub(started), d.Duration) // by the wall clock, as a journal has it
 }
 
 func (f *Folding) takes(e Event, c module.Change) {

@@ -100,6 +100,7 @@ type Ended struct {
 	Began    bool              `json:"began,omitempty"`
 	Hosts    int               `json:"hosts"`
 	Duration time.Duration     `json:"duration_ns"`
+	Elapsed  time.Duration     `json:"elapsed_ns,omitempty"`
 	Pending  []event.Pending   `json:"pending,omitempty"`
 	Undone   []event.Undone    `json:"undone,omitempty"`
 	Hooks    []event.HookState `json:"hooks,omitempty"`
@@ -138,7 +139,8 @@ func (i Info) Elapsed() time.Duration {
 	if i.Ended == nil {
 		return 0
 	}
-	return max(i.Ended.At.Sub(i.Created), i.Ended.Duration)
+	// Older versions did not store it.
+	return cmp.Or(i.Ended.Elapsed, event.RunDone{Duration: i.Ended.Duration}.Elapsed(i.Created, i.Ended.At))
 }
 
 // NotFoundError is a run that does not exist, or an abbreviation that several have.

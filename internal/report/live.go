@@ -47,7 +47,7 @@ type Wait struct {
 	For         string    `json:"for"`
 	Saw         string    `json:"saw"`
 	ClosedGates []string  `json:"closed_gates,omitempty"`
-	Deadline    time.Time `json:"deadline"`
+	Deadline    time.Time `json:"deadline"` // zero without a limit
 }
 
 // NewLive makes the state of a run without events.

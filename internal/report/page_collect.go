@@ -79,6 +79,7 @@ func (m *pageMaker) add(e event.Event) {
 		now.Interrupts = max(now.Interrupts, b.Count)
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
+		m.p.elapsed = m.story.History().Elapsed
 		m.settle(e.Time, false)
 	case event.HostConnected:
 		m.host(e.Host)
@@ -104,7 +105,7 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 	if n := len(m.p.Attempts); n > 0 && m.p.Attempts[n-1].Status == "" {
 		m.settle(m.last, true)
 	}
-	m.p.Status, m.p.hurried = "", m.p.hurried || b.Urgent
+	m.p.Status, m.p.elapsed, m.p.hurried = "", 0, m.p.hurried || b.Urgent
 	m.p.Attempts = append(m.p.Attempts, PageAttempt{Command: b.Command, Began: e.Time})
 	m.p.Runbook = cmp.Or(b.Runbook, m.p.Runbook)
 	m.p.Cluster = cmp.Or(b.Cluster, m.p.Cluster)
@@ -174,6 +175,7 @@ func (m *pageMaker) step(e event.Event) {
 			m.p.changed[e.Host] = true
 		} else {
 			m.broken[[2]string{e.Step, e.Host}] = e
+			m.p.touched = m.p.touched || !b.Untouched
 		}
 	case event.HostDone:
 		m.hostDone(e, b)

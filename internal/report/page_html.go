@@ -120,7 +120,11 @@ func (p *Page) subtitle() string {
 		if from.Format(time.DateOnly) == to.Format(time.DateOnly) {
 			layout = "15:04:05 MST"
 		}
-		parts = append(parts, from.Format("Mon 2 Jan 2006 15:04:05")+" to "+to.Format(layout))
+		if p.Running {
+			parts = append(parts, "since "+from.Format("Mon 2 Jan 2006 15:04:05 MST"))
+		} else {
+			parts = append(parts, from.Format("Mon 2 Jan 2006 15:04:05")+" to "+to.Format(layout))
+		}
 	}
 	if p.By != "" {
 		parts = append(parts, "by "+p.By)

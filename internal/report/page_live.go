@@ -6,9 +6,8 @@ import (
 )
 
 // LiveView is View for a page that follows the run. While that runs, its temporary changes are normal: they do not push the timeline
-// down, and nobody is advised to revert them. A reason for which many tasks were not done is given once. took is the
-// run's duration as lists show it.
-func (p *Page) LiveView(took time.Duration) PageView {
+// down, and nobody is advised to revert them. A reason for which many tasks were not done is given once.
+func (p *Page) LiveView() PageView {
 	brief := *p
 	brief.NotDone = slices.Clone(p.NotDone)
 	for i := 1; i < len(p.NotDone); i++ {
@@ -22,9 +21,6 @@ func (p *Page) LiveView(took time.Duration) PageView {
 	v := brief.View()
 	if len(p.Attempts) == 1 {
 		v.Sections = withoutAttempt(v.Sections)
-	}
-	if took > 0 {
-		v.Facts[0][1] = Duration(took)
 	}
 	if !p.Running {
 		return v

@@ -65,6 +65,9 @@ func NewPlanPage(p *engine.Plan) PlanPage {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))
 	}
 	for i, b := range p.Blocks {
+		if len(b.Order)+len(b.Idle) == 0 && b.Showing == nil {
+			continue
+		}
 		showing := cmp.Or(b.Showing, &module.Showing{Lead: []string{"Order: " + cmp.Or(strings.Join(b.Order, ", "), "no host")}})
 		page.Rollouts = append(page.Rollouts, pageSection{
 			ID: fmt.Sprintf("rollout-%d", i+1), Title: cmp.Or(showing.Title, b.Name), Lead: showing.Lead, Tables: pageTables(*showing, false),

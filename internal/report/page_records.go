@@ -307,6 +307,8 @@ func (p *Page) verdict() string {
 	done := "nothing was changed"
 	if p.Changes > 0 {
 		done = Count(p.Changes, "change") + " on " + Count(len(p.changed), "host")
+	} else if p.touched || len(p.Unknown) > 0 {
+		done = "no change was completed"
 	}
 	var text string
 	switch {

@@ -54,7 +54,7 @@ func pageColumns(names ...string) []pageColumn {
 
 // pageFacts are the numbers at the top.
 func (p *Page) pageFacts() [][2]string {
-	facts := [][2]string{{"took", pageTook(p.Ended.Sub(p.Began))}}
+	facts := [][2]string{{"took", pageTook(cmp.Or(p.elapsed, p.Ended.Sub(p.Began)))}}
 	add := func(name, text string) { facts = append(facts, [2]string{name, text}) }
 	if done, of, idle := p.through(); of+idle > 0 {
 		text := fmt.Sprintf("%d of %d", done, of)

@@ -123,7 +123,7 @@ func TestARunThatBeganNothingSaysNoMore(t *testing.T) {
 		{Step: "site/restart", Status: event.NotRun, Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun, NotDone: []string{"restart pve1"}}}},
 	}}})
 	play(t, report.NewPlain(&out, options(report.Normal)), s.events)
-	require.Equal(t, "\nRefused: nothing was changed.  0ms, run 01JDEMO\n", out.String())
+	require.Equal(t, "\nRefused: nothing was changed.  100ms, run 01JDEMO\n", out.String())
 }
 
 func TestQuietTellsOfTroubleOnly(t *testing.T) {

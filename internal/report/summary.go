@@ -66,6 +66,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if t.start.Command == "plan" {
 		return nil
 	}
+	b.Duration = b.Elapsed(cmp.Or(t.Started, t.first), e.Time)
 	tallies := tally(b.Summary, t.hosts)
 	if t.start.Command == "" && b.Status == event.Changed { // release: a run without tasks
 		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " reverted." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
@@ -74,7 +75,6 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		b.Duration = e.Time.Sub(t.began) // the time went into looking
 		return t.hang(t.verdict(b, tallies))
 	}
 	lines := t.hang("", t.verdict(b, tallies))

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -32,6 +33,8 @@ type Options struct {
 	Flags string
 	// Replay is set for a recorded run: no plan or error is shown beside its events, so the summary gives the reason.
 	Replay bool
+	// Started is when a resumed run first began, if the events of its earlier attempts are not shown.
+	Started time.Time
 }
 
 // tracker is what is known of a run from its events so far. It is a fold: no clock, no writer.
@@ -39,6 +42,7 @@ type tracker struct {
 	run       string
 	start     event.RunStarted
 	began     time.Time
+	first     time.Time // when the first of the attempts seen began
 	steps     map[string]*stepState
 	active    []*stepState
 	finished  int  // steps
@@ -101,8 +105,9 @@ func (t *tracker) see(e event.Event) *stepState {
 	t.trackProgress(e)
 	switch b := e.Body.(type) {
 	case event.RunStarted:
+		first := cmp.Or(t.first, e.Time)
 		*t = *newTracker()
-		t.run, t.start, t.began = e.Run, b, e.Time
+		t.run, t.start, t.began, t.first = e.Run, b, e.Time, first
 		for _, host := range b.Hosts {
 			t.meet(host)
 		}

@@ -46,7 +46,13 @@ func (t *tracker) trackWaits(e event.Event) {
 // reading is what the wait saw last, on one line.
 func (w *waitState) reading() string { return strings.Join(strings.Fields(Clean(w.Saw)), " ") }
 
-func (w *waitState) deadline() time.Time { return w.began.Add(w.Limit) }
+// deadline is zero for a wait without a limit.
+func (w *waitState) deadline() time.Time {
+	if w.Limit == 0 {
+		return time.Time{}
+	}
+	return w.began.Add(w.Limit)
+}
 
 // atMost says how much of the wait is left, if it has a limit.
 func (w *waitState) atMost(left string) string {

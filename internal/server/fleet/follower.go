@@ -33,9 +33,10 @@ type followers struct {
 
 // follower holds the journal of one run, once for all who look at it. Command output is not in a journal.
 type follower struct {
-	f       *Fleet
-	id      string
-	changes broadcast
+	f        *Fleet
+	id       string
+	changes  broadcast
+	commands commandOutputs
 
 	// These are guarded by the mutex of followers.
 	used        time.Time

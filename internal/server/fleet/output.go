@@ -7,12 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-const (
-	// maxPrinted is how many bytes of a run's prints are shown, from their end.
-	maxPrinted = 256 << 10
-	// The output of commands is the last commandLines in the last commandWindow bytes of a host's log.
-	commandLines, commandWindow = 40, 16 << 10
-)
+// maxPrinted is how many bytes of a run's prints are shown, from their end.
+const maxPrinted = 256 << 10
 
 // Output is what the scripts and commands of a run have written.
 type Output struct {
@@ -25,13 +21,6 @@ type Output struct {
 // Printed is consecutive lines of one task on one host, or of a Lua runbook.
 type Printed struct{ Task, Host, Text string }
 
-// HostOutput is the end of what commands wrote on a host. Cut says that its log may have more.
-type HostOutput struct {
-	Host    string
-	Printed []Printed
-	Cut     bool
-}
-
 // Output reads the output of a run. That of commands is only on the controller that ran it.
 func (f *Fleet) Output(id string) (Output, error) {
 	w, err := f.follower(id)
@@ -41,16 +30,11 @@ func (f *Fleet) Output(id string) (Output, error) {
 	run := w.snapshot()
 	out := printed(run.Events, run.Run.Runbook)
 	logs, err := f.Logs(id)
-	for _, log := range logs {
-		window, err := f.openLog(id, log, -1, commandWindow, true)
-		if err != nil {
-			return Output{}, err
-		}
-		if host := commandOutput(window, run.Run.Runbook); len(host.Printed) > 0 {
-			out.Commands = append(out.Commands, host)
-		}
+	if err != nil {
+		return Output{}, err
 	}
-	return out, err
+	out.Commands, err = w.commands.read(logs, run.Run.Runbook, func(host string) string { return f.store.LogFile(id, host) })
+	return out, f.public(err)
 }
 
 // printed leaves out the notes that pxrun makes for its own log. A script's prints are such notes where it is a task.
@@ -77,22 +61,6 @@ func printed(events []event.Event, runbook string) (out Output) {
 	}
 	out.Printed = joined(lines[out.Omitted:])
 	return out
-}
-
-// commandOutput picks the lines of commands from a log. Each belongs to the task that was named last.
-func commandOutput(log LogWindow, runbook string) HostOutput {
-	var lines []Printed
-	task := ""
-	for line := range strings.Lines(log.Text) {
-		_, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ") // its time
-		if strings.HasPrefix(text, "| ") || strings.HasPrefix(text, "! ") {
-			lines = append(lines, Printed{Task: task, Text: text[2:]})
-		} else if rest, ok := strings.CutPrefix(text, runbook+"/"); ok {
-			task, _, _ = strings.Cut(rest, ": ")
-		}
-	}
-	skipped := max(len(lines)-commandLines, 0)
-	return HostOutput{Host: log.Host, Printed: joined(lines[skipped:]), Cut: skipped > 0 || log.From > 0}
 }
 
 func joined(lines []Printed) (blocks []Printed) {

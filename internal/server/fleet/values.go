@@ -139,6 +139,8 @@ type Question struct {
 	Since time.Time `json:"since"`
 	// Releases are all hosts that a yes lets start.
 	Releases []string `json:"releases,omitempty"`
+	// Asks, if set, is what a yes confirms, such as a host key. It must be shown to whoever answers.
+	Asks string `json:"asks,omitempty"`
 }
 
 // Hosts names everything that a yes releases.

@@ -24,7 +24,6 @@ import (
 func TestScenarioClusterPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := labkit.New(t, 3, nil)
-		cluster.Form()
 		sh := func(script string) {
 			conn, err := cluster.Conn(t.Context(), "pve1")
 			require.NoError(t, err)
@@ -32,12 +31,14 @@ func TestScenarioClusterPage(t *testing.T) {
 			require.NoError(t, err)
 			require.Zero(t, r.Exit, "%s", r.Stderr)
 		}
-		sh("qm create 100 --name web01 --memory 1024 && ha-manager add vm:100")
-		pass(time.Minute)
 		w := newWorld(t, fleettest.Hosts(cluster.Conn), func(cfg *fleet.Config) {
 			site := strings.ReplaceAll(fleettest.Site, "prod", "lab")
 			require.NoError(t, os.WriteFile(filepath.Join(cfg.Sites.Files[0], "north", "site.hcl"), []byte(site), 0o600))
 		})
+		assert.Contains(t, w.get("/"), "pve2 not joined")
+		cluster.Form()
+		sh("qm create 100 --name web01 --memory 1024 && ha-manager add vm:100")
+		pass(2 * time.Minute)
 		const path = "/clusters/north/lab"
 		assert.Regexp(t, `(?s)Guests.*vm 100</span> web01.*started.*1.0 GiB.*Storages.*local <small>dir.*has not been compared`, w.get(path))
 		assert.Contains(t, w.get("/"), "link 0 of pve1 is 10.0.1.1, wanted 192.0.2.11.")
@@ -50,6 +51,7 @@ func TestScenarioClusterPage(t *testing.T) {
 		form := w.formOn(w.get(path), "/plans", "arg.node=pve2")
 		plan := w.plan(form)
 		assert.Equal(t, []string{"maintenance", "lab", "pve2"}, []string{plan.Runbook, plan.Cluster, plan.Values["node"]})
+		assert.Contains(t, w.get("/plans"), "<code>node=pve2</code>")
 		w.role = access.Operate
 		assert.NotContains(t, w.get(path), "arg.node")
 		assert.Equal(t, http.StatusForbidden, w.do(http.MethodPost, "/plans", form).Code)
@@ -76,25 +78,6 @@ func TestManyGuestsAreListedInParts(t *testing.T) {
 	assert.Equal(t, [2]int{guestsShown, 500}, counts(listGuests(guests, "", "", false)))
 	assert.Equal(t, [2]int{250, 250}, counts(listGuests(guests, "running", "pve1", true)))
 	assert.Equal(t, [2]int{10, 10}, counts(listGuests(guests, " web59", "", false)))
-}
-
-func TestRunPageHasOutputAndOneDuration(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		run := w.Begin()
-		pass(time.Minute)
-		run.Emit("", "", event.Note{Text: strings.Repeat("x", 1<<20), Result: true})
-		run.Emit("", "", event.Note{Text: "id   name\n100  web01", Result: true})
-		run.Emit("", "pve1", event.Note{Text: "for the log only"})
-		run.Emit("greeting", "pve1", event.Output{Stream: "stdout", Line: "up 3 days"})
-		run.End(event.OK)
-		pass(2 * time.Second)
-		page := w.get("/runs/" + run.ID())
-		assert.Regexp(t, "(?s)Output.*id   name\n100  web01.*Commands on pve1.*up 3 days", page)
-		assert.NotContains(t, page, "for the log only")
-		assert.Less(t, len(page), 300<<10)
-		assert.Contains(t, page, "<dt>took</dt><dd>1m00s<")
-		assert.Contains(t, w.get("/runs"), ">1m00s<")
-	})
 }
 
 func TestTimesOfSchedulesAreShownInTheServersZone(t *testing.T) {

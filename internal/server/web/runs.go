@@ -91,7 +91,7 @@ func (p *Pages) run(r *http.Request) (view, error) {
 		return view{}, err
 	}
 	logs, err := p.fleet.Logs(run.ID)
-	d := runData{RunDetail: run, Report: page.LiveView(run.Elapsed), Logs: logs, Output: output}
+	d := runData{RunDetail: run, Report: page.LiveView(), Logs: logs, Output: output}
 	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil && !c.Checked.IsZero() {
 		d.Reading = &c
 	}

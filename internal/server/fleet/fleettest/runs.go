@@ -70,9 +70,19 @@ func (r *Run) Emit(step, host string, body event.Body) {
 
 // Ask makes the run wait for an approval before a host. The channel gets the answer.
 func (r *Run) Ask(host string) <-chan journal.Answer {
+	return r.ask(event.Paused{Block: "nodes", Reason: "an approval is needed before " + host}, journal.Question{Block: "nodes", Host: host})
+}
+
+// Confirm makes the run wait for the answer to a question about a host.
+func (r *Run) Confirm(host, text string) <-chan journal.Answer {
+	return r.ask(event.Paused{Reason: text, Confirm: true}, journal.Question{Host: host, Asks: text})
+}
+
+func (r *Run) ask(pause event.Paused, q journal.Question) <-chan journal.Answer {
 	r.asked++
-	r.Emit("", "", event.Paused{Block: "nodes", Reason: "an approval is needed before " + host, Answer: "pxrun approve " + r.ID(), Until: time.Now().Add(time.Hour)})
-	q := journal.Question{Number: r.asked, PID: os.Getpid(), Block: "nodes", Host: host, Since: time.Now()}
+	pause.Answer, pause.Until = "pxrun approve "+r.ID(), time.Now().Add(time.Hour)
+	r.Emit("", "", pause)
+	q.Number, q.PID, q.Since = r.asked, os.Getpid(), time.Now()
 	answer, written := make(chan journal.Answer, 1), make(chan struct{})
 	waiting := sync.OnceFunc(func() { close(written) })
 	var asking sync.WaitGroup
