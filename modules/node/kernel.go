@@ -35,6 +35,7 @@ type kernelArgs struct {
 	Pin       *string  `hcl:"pin,optional" doc:"The installed kernel that every boot uses. An empty string removes the pin." example:"\"6.14.11-4-pve\""`
 
 	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Options by module and name. An empty string removes one." example:"{ kvm = { ignore_msrs = 1 } }"`
+	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"GRUB's timeout in seconds, timeout_style and terminal. An empty string removes one." example:"{ timeout = 10 }"`
 }
 
 // Validate checks what needs no node.
@@ -110,6 +111,9 @@ func (a *kernelArgs) want() (kernel.Want, error) {
 			k := kernel.Setting{Kind: kernel.Option, Name: kernel.Canonical(name + "." + option)}
 			d.set("module_options", k, string(a.Options[name][option]))
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.Menu)) {
+		d.set("grub_menu", kernel.Setting{Kind: kernel.Menu, Name: name}, string(a.Menu[name]))
 	}
 	d.size("zfs_arc_max", kernel.ARCMax, a.ARCMax)
 	d.size("zfs_arc_min", kernel.ARCMin, a.ARCMin)

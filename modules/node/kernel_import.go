@@ -30,6 +30,7 @@ func (kernelModule) Existing(ctx context.Context, node string, conn transport.Co
 
 func kernelArguments(own kernel.Values) (args []object.Arg) {
 	values, lists, options := map[string]cty.Value{}, map[string][]cty.Value{}, map[string]map[string]cty.Value{}
+	menu := map[string]cty.Value{}
 	for _, k := range own.Sorted() {
 		name, parameter, _ := strings.Cut(k.Name, ".")
 		switch bytes, err := strconv.ParseInt(own[k], 10, 64); {
@@ -37,6 +38,8 @@ func kernelArguments(own kernel.Values) (args []object.Arg) {
 			for argument := range strings.FieldsSeq(own[k]) {
 				lists["arguments"] = append(lists["arguments"], cty.StringVal(argument))
 			}
+		case k.Kind == kernel.Menu:
+			menu[k.Name] = cty.StringVal(own[k])
 		case k.Kind == kernel.Pin:
 			values["pin"] = cty.StringVal(own[k])
 		case k.Kind != kernel.Option:
@@ -55,6 +58,9 @@ func kernelArguments(own kernel.Values) (args []object.Arg) {
 	modules := map[string]cty.Value{}
 	for name, set := range options {
 		modules[name] = cty.ObjectVal(set)
+	}
+	if len(menu) > 0 {
+		values["grub_menu"] = cty.ObjectVal(menu)
 	}
 	if len(modules) > 0 {
 		values["module_options"] = cty.ObjectVal(modules)

@@ -27,6 +27,8 @@ func (k Setting) Check(value string) error {
 				return fmt.Errorf("%q is not one boot argument: write KEY or KEY=VALUE, without spaces, quotes, $ or ;", cmp.Or(value, k.Name))
 			}
 		}
+	case k.Kind == Menu:
+		return checkMenu(k, value)
 	case k.Kind == Option && !plainOption.MatchString(k.Name):
 		return fmt.Errorf("%q is not the name of a module and one of its parameters", k.Name)
 	case (k.Kind == Load || k.Kind == Blacklist) && !plainName.MatchString(k.Name):
@@ -66,6 +68,8 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 	case k.Kind == Argument:
 		return s.refuseArgument(k, after[k])
 	case after[k] == "":
+	case k.Kind == Menu:
+		return s.refuseMenu(k)
 	case k.Kind != Load && s.builtIn(name):
 		return &Refusal{name + " is built into the kernel, so modprobe.d has no effect on it", "use a boot argument: " + name + ".PARAMETER=VALUE"}
 	case k.Kind == Blacklist && s.drives(name) != "":

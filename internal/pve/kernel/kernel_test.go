@@ -63,6 +63,10 @@ func TestPlanEditsWhatIsNamed(t *testing.T) {
 			files{grubFile: grubDefault + `="quiet console=ttyS0 console=tty0"`, dropIn: `GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX root=ZFS=r"`},
 			set("console=ttyS0", "console=tty0"), "update-grub", true,
 		},
+		"the menu makes no reboot due": {
+			byGrub + "grub quiet", files{menuFile: "GRUB_TIMEOUT=\"1\"\nGRUB_TIMEOUT_STYLE=\"menu\""},
+			files{menuFile: "GRUB_TIMEOUT_STYLE=\"menu\"\nGRUB_TIMEOUT=\"9\""}, one(Menu, "timeout", "9"), "update-grub", false,
+		},
 		"no assignment yet": {
 			byGrub + "grub", files{grubFile: "A=1"}, files{grubFile: "A=1\n" + grubDefault + `="quiet"`}, set("quiet"), "update-grub", false,
 		},

@@ -89,7 +89,7 @@ func (s State) Plan(w Want) (Plan, *Refusal) {
 // addSteps notes a setting, and what must follow its change.
 func (s State) addSteps(n *note, k Setting, edited bool) {
 	switch {
-	case k.Kind == Argument || k.Kind == Pin:
+	case k.Kind == Argument || k.Kind == Pin || k.Kind == Menu:
 		n.steps = append(n.steps, stepLoader)
 	case k.Kind != Load && (edited || s.note.boots[k] != s.fact("boot")): // the initramfs has a copy of modprobe.d
 		n.steps = append(n.steps, stepInitramfs)
@@ -98,7 +98,7 @@ func (s State) addSteps(n *note, k Setting, edited bool) {
 	switch {
 	case k.Kind == Option && !s.loaded(k.Module()):
 		n.boots[k] = "-"
-	case k.Kind != Pin:
+	case k.Kind != Pin && k.Kind != Menu:
 		n.boots[k] = s.fact("boot")
 	}
 }
@@ -137,6 +137,8 @@ func (s State) fill(p *Plan, n note, have Values) *Refusal {
 				return &Refusal{err.Error(), "edit the arguments with this key by hand"}
 			}
 			arguments[k] = value
+		case k.Kind == Menu:
+			files = editMenu(files, k, value)
 		case k.Kind == Pin && value == "":
 			p.commands = append(p.commands, "proxmox-boot-tool kernel unpin")
 		case k.Kind == Pin:

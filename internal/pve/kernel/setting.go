@@ -15,6 +15,7 @@ const (
 	Load      = "load"      // On if the module is loaded at boot
 	Blacklist = "blacklist" // On if the module is blacklisted
 	Option    = "option"    // named "module.parameter"
+	Menu      = "menu"      // named like a variable of GRUB, in lower case and without GRUB_
 	Pin       = "pin"       // has no name
 )
 
@@ -34,7 +35,7 @@ func (k Setting) String() string { return strings.TrimSpace(k.Kind + " " + k.Nam
 
 // Module is the name of the module that a setting is about; "" if there is none.
 func (k Setting) Module() string {
-	if k.Kind == Argument {
+	if k.Kind == Argument || k.Kind == Menu {
 		return ""
 	}
 	name, _, _ := strings.Cut(k.Name, ".")
@@ -97,6 +98,7 @@ func (s State) configured() Values {
 	for _, f := range s.files {
 		maps.Copy(v, moduleValues(f))
 	}
+	maps.Copy(v, menuValues(s.text(menuFile)))
 	v[Setting{Kind: Pin}] = s.fact("pin")
 	return v
 }
@@ -111,7 +113,7 @@ func (s State) running(k Setting, value string) (now string, differs bool) {
 		return "not loaded", value != "" && !loaded
 	case k.Kind == Blacklist:
 		return "loaded", value != "" && loaded
-	case k.Kind == Pin || !loaded: // a pin is compared with the other reasons for a reboot
+	case k.Kind == Pin || k.Kind == Menu || !loaded: // a pin is compared with the other reasons for a reboot
 		return "", false
 	}
 	now, shown := s.parameters[k.Name]
