@@ -92,8 +92,12 @@ func (a *apt) planRemove(c *change, names []string) int {
 	m := a.p.Machine
 	for _, name := range names {
 		pkg, ok := m.Installed(name)
+		left, residual := m.residual(name)
+		if !ok && residual && a.purge {
+			pkg, ok = left, true
+		}
 		if !ok {
-			if _, offered := a.index.candidate(name); !offered && !a.residual(name) {
+			if _, offered := a.index.candidate(name); !offered && !residual {
 				return a.fail("Unable to locate package " + name)
 			}
 			a.p.Printf("Package '%s' is not installed, so not removed\n", name)
@@ -109,10 +113,10 @@ func (a *apt) planRemove(c *change, names []string) int {
 	return 0
 }
 
-func (a *apt) residual(name string) bool {
-	m := a.p.Machine
+// residual is a package that is removed, but not purged.
+func (m *Machine) residual(name string) (Package, bool) {
 	m.packages.mu.Lock()
 	defer m.packages.mu.Unlock()
-	_, ok := m.packages.residual[name]
-	return ok
+	p, ok := m.packages.residual[name]
+	return p, ok
 }

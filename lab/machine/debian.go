@@ -17,6 +17,8 @@ var runDirs = []string{"/run/lock", "/run/sshd", "/run/systemd/system"}
 // baseDirs are the folders of a Debian system, besides those that files bring along.
 var baseDirs = []string{
 	"/boot", "/etc/apt/preferences.d", "/etc/apt/sources.list.d", "/etc/cron.d", "/etc/network", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", "/etc/sysctl.d", "/etc/systemd/system", "/etc/default", "/etc/kernel",
+	"/etc/apt/apt.conf.d", "/etc/apt/keyrings", "/etc/cron.daily", "/etc/cron.weekly", "/etc/logrotate.d", "/etc/profile.d",
+	"/etc/security/limits.d", "/etc/tmpfiles.d",
 	"/home", "/media", "/mnt", "/opt", "/srv", "/sys/class/net", "/usr/lib/systemd/system", "/usr/local/bin", "/usr/local/sbin", "/usr/sbin", "/usr/share",
 	"/var/cache/apt/archives", "/var/lib/apt/lists", "/var/lib/dpkg", "/var/log", "/var/mail", "/var/spool/cron",
 }

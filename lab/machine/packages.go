@@ -223,7 +223,9 @@ func (m *Machine) Install(ctx context.Context, p Package) error {
 // Remove takes a package off the machine. With purge nothing is left of it.
 func (m *Machine) Remove(ctx context.Context, name string, purge bool) error {
 	p, ok := m.Installed(name)
-	if !ok {
+	if left, residual := m.residual(name); !ok && residual && purge {
+		p = Package{Files: left.Files}
+	} else if !ok {
 		return nil
 	}
 	if p.OnRemove != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -123,7 +124,9 @@ func runChpasswd(_ context.Context, p *Proc) int {
 		if f == nil {
 			return p.Fail(1, "(line 1, user %s) password not changed", user)
 		}
-		f[1] = hashPassword(password)
+		if f[1] = password; !slices.Contains(p.Args(), "-e") {
+			f[1] = hashPassword(password)
+		}
 		if err := p.Machine.setRecord("/etc/shadow", user, strings.Join(f, ":")); err != nil {
 			return p.Fail(1, "%v", err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
@@ -29,6 +30,8 @@ type accountArgs struct {
 	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
+
+	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
 }
 
 var accountName = regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,31}$`)
@@ -42,6 +45,10 @@ func (a accountArgs) Validate() error {
 	}
 	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "it must be an absolute path")
 	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `it belongs to ensure = "absent"`)
+	if hash := a.PasswordHash; hash.Given() && hash.Reveal() != "*" {
+		errs.add(!hash.Sensitive() || !passwordHash.MatchString(hash.Reveal()), "password_hash",
+			`it must be a secret that holds a hash, such as that of openssl passwd -6, or "*"`)
+	}
 	seen := map[string]bool{}
 	for n, line := range slices.Concat(a.SSHKeys, a.RevokedKeys) {
 		at := fmt.Sprintf("ssh_keys[%d]", n)
@@ -60,8 +67,10 @@ func newAccount() module.Module {
 	return module.Define(module.Spec{
 		Name: "account", Summary: "Keep a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
 	}, module.Funcs[accountArgs, struct{}]{
-		Probes: func(t module.Target, a accountArgs) []module.Probe { return probesOf(t, a.reads()...) },
-		Plan:   planAccount,
+		Probes: func(t module.Target, a accountArgs) []module.Probe {
+			return probesOf(t, append(a.reads(), a.passwordReads()...)...)
+		},
+		Plan: planAccount,
 	})
 }
 
@@ -86,8 +95,12 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
+	password, err := a.planPassword(ctx, t, s)
+	if err != nil {
+		return nil, err
+	}
 	keys, err := a.planKeys(t, s)
-	return slices.Concat(groups, forecast(a.planUser(host, s), coming), keys, sudo), err
+	return slices.Concat(groups, forecast(a.planUser(host, s), coming), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.

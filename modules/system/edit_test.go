@@ -118,6 +118,14 @@ func TestTheLoginAccountKeepsWhatItNeeds(t *testing.T) {
 	require.Nil(t, accountArgs{Groups: []string{"adm", "sudo"}}.refuse(s))
 }
 
+func TestThePasswordOfTheLoginIsKept(t *testing.T) {
+	byKey := accountState{exists: true, login: true, loginKey: "SHA256:a"}
+	require.False(t, byKey.needsPassword(false))
+	require.True(t, byKey.needsPassword(true))
+	require.True(t, accountState{exists: true, login: true}.needsPassword(false))
+	require.False(t, accountState{exists: true}.needsPassword(true))
+}
+
 func TestAccountsTakeNothingOfOthers(t *testing.T) {
 	const ann = "passwd ann:x:1000:1000::/home/ann:/bin/sh\n"
 	gone := accountArgs{Ensure: "absent", RemoveHome: true}

@@ -19,6 +19,7 @@ var packageDoc string
 type packageArgs struct {
 	Names       []string `hcl:"names" doc:"The Debian packages, without version or architecture." min:"1" example:"[\"chrony\"]"`
 	State       string   `hcl:"state,optional" doc:"Present installs what is missing, latest also brings the newest version that the lists know, absent removes." default:"present" oneof:"present latest absent"`
+	Purge       bool     `hcl:"purge,optional" doc:"With absent, delete the configuration too, also of packages that were removed before." default:"false"`
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists first, when something may have to be installed and they are older than an hour or than the repositories in /etc/apt." default:"true"`
 }
 
@@ -35,6 +36,9 @@ func (a packageArgs) Validate() error {
 		if slices.Contains(a.Names[:i], name) {
 			errs = append(errs, schema.At(at, fmt.Errorf("%q is listed twice", name)))
 		}
+	}
+	if a.Purge && a.State != apt.Absent {
+		errs = append(errs, schema.At("purge", errors.New(`it belongs to state = "absent"`)))
 	}
 	return errors.Join(errs...)
 }
@@ -53,7 +57,7 @@ func newPackage() module.Module {
 }
 
 func (a packageArgs) request() apt.Request {
-	return apt.Request{Names: a.Names, State: a.State, UpdateCache: a.UpdateCache}
+	return apt.Request{Names: a.Names, State: a.State, UpdateCache: a.UpdateCache, Purge: a.Purge}
 }
 
 type packageResult struct {

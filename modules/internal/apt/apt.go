@@ -74,7 +74,7 @@ func Error(r transport.Result, c transport.Command) error {
 
 func verbOf(argv []string) string {
 	for _, word := range argv {
-		if slices.Contains([]string{"update", "install", "remove", "dist-upgrade"}, word) {
+		if slices.Contains([]string{"update", "install", "remove", "purge", "dist-upgrade"}, word) {
 			return word
 		}
 	}

@@ -2,6 +2,7 @@ package apt
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -20,6 +21,8 @@ type Request struct {
 	State string   // Present, Latest or Absent
 	// UpdateCache refreshes the lists first when something may have to be installed and they are old.
 	UpdateCache bool
+	// Purge, with Absent, deletes the configuration too, also of packages that were removed before.
+	Purge bool
 }
 
 // Plan compares and returns the one change that is needed, or none. The refusals are those of a node that apt would take
@@ -58,6 +61,9 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	default:
 		return nil, err
 	}
+	if r.Purge {
+		c.Risk = module.RiskDestructive
+	}
 	return []module.Change{c}, nil
 }
 
@@ -72,7 +78,7 @@ func plannedOn(t module.Target, host string) bool {
 
 // work is what apt has to do.
 type work struct {
-	verb    string // install or remove
+	verb    string // install, remove or purge
 	names   []string
 	refresh bool
 	wanted  map[string]any
@@ -82,14 +88,16 @@ type work struct {
 // work then.
 func decide(have State, r Request) work {
 	w := work{verb: "install", wanted: map[string]any{}}
-	if r.State == Absent {
+	if r.Purge {
+		w.verb = "purge"
+	} else if r.State == Absent {
 		w.verb = "remove"
 	}
 	stale := r.UpdateCache && have.Stale()
 	for _, name := range r.Names {
 		version, installed := have.Installed[name]
 		switch {
-		case r.State == Absent && installed:
+		case r.State == Absent && installed, r.Purge && slices.Contains(have.Residual, name):
 			w.wanted[name] = nil
 		case r.State == Absent:
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 type State struct {
 	Installed   map[string]string // name to version
 	Candidate   map[string]string
+	Residual    []string // removed, with their configuration left
 	Interrupted bool
 	// ListAge is how old the package lists are. Lists from before the last change of the repositories count as very old.
 	ListAge time.Duration
@@ -30,6 +32,8 @@ func (s State) versionsOf(names []string) map[string]any {
 		m[name] = nil
 		if v, ok := s.Installed[name]; ok {
 			m[name] = v
+		} else if slices.Contains(s.Residual, name) {
+			m[name] = "configuration files"
 		}
 	}
 	return m
@@ -84,6 +88,8 @@ func ParseState(out string) (State, error) {
 			s.ListAge, aged = time.Duration(min(max(seconds, 0), 1<<31))*time.Second, true
 		case f[0] == "dpkg" && len(f) == 4 && f[1] == "installed":
 			s.Installed[f[2]] = f[3]
+		case f[0] == "dpkg" && len(f) == 4 && f[1] == "config-files":
+			s.Residual = append(s.Residual, f[2])
 		case !strings.HasPrefix(line, " ") && strings.HasSuffix(f[0], ":"):
 			about = strings.TrimSuffix(f[0], ":")
 		case f[0] == "Candidate:" && len(f) == 2 && f[1] != "(none)":

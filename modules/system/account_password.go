@@ -1,0 +1,61 @@
+package system
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+var passwordHash = regexp.MustCompile(`^\$[0-9a-z]+\$[./0-9A-Za-z$=]{20,}$`)
+
+// readPassword prints only a digest of the hash of the user $1. Without the salt, no password can be tried against it.
+const readPassword = `# read a password's digest
+entry=$(getent shadow "$1") || [ $? -eq 2 ] || { echo "getent shadow failed" >&2; exit 1; }
+printf '%s\n' "$entry" | cut -d : -f 2 | sha256sum
+`
+
+func (a accountArgs) passwordReads() []transport.Command {
+	if a.PasswordHash.Empty() || a.Ensure == "absent" {
+		return nil
+	}
+	return []transport.Command{{Script: readPassword, Argv: []string{a.Name}, Timeout: probeLimit}}
+}
+
+// needsPassword reports whether pxrun's own login, or its sudo, may rest on the account's password.
+func (s accountState) needsPassword(forSudo bool) bool {
+	return s.exists && s.login && (s.loginKey == "" || forSudo)
+}
+
+func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
+	reads, host := a.passwordReads(), t.Host()
+	if len(reads) == 0 {
+		return nil, nil
+	}
+	r, err := run(ctx, t, reads[0])
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(a.PasswordHash.Reveal()+"\n")))
+	if err != nil || strings.HasPrefix(r.Out(), digest) {
+		return nil, err
+	}
+	summary := "set the password of " + a.Name
+	if s.needsPassword(!host.SSH.Become.Password.Empty()) {
+		return nil, &module.Refusal{
+			Host: host.Name, Gate: summary, Saw: "pxrun logs in with this account, and may need its present password",
+			Fix: "log in with a key and without a password for sudo, or as another user",
+		}
+	}
+	line := a.Name + ":" + a.PasswordHash.Reveal() + "\n"
+	return []module.Change{{
+		ID: host.Name + "/password", Host: host.Name, Summary: summary, Action: module.Update, Intent: edit{},
+		After: secret.Masked, Facts: []any{a.Name, map[string]string{"digest": digest}},
+		Apply: func(ctx context.Context, t module.Target) error {
+			_, err := run(ctx, t, transport.Command{Argv: []string{"chpasswd", "-e"}, Stdin: []byte(line), Mutates: true})
+			return err
+		},
+	}}, nil
+}
