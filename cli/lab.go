@@ -147,7 +147,7 @@ func runLabUp(ctx context.Context, a *app, o labUpOptions) error {
 
 // makeLab starts the kind of lab that the flags ask for.
 func makeLab(ctx context.Context, doc *runbooks.Document, o labUpOptions) (*lab.Lab, error) {
-	options := labsite.Options{Release: o.release, Speed: o.speed, Seed: o.seed, Updates: o.updates}
+	options := labsite.Options{Release: o.release, Speed: o.speed, Seed: o.seed, Updates: o.updates, Tasks: doc}
 	switch {
 	case o.formed:
 		return labsite.Sample(ctx, doc, options)
@@ -267,6 +267,7 @@ func (a *app) showLab(access lab.Access) error {
 	if a.global.quiet {
 		return nil
 	}
+	a.noteStandIns(access.StandIns)
 	var rows [][]string
 	for _, h := range access.Spec.Hosts {
 		rows = append(rows, []string{h.Name, h.Address, access.Listen[h.Name], labKind(h)})

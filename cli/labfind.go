@@ -62,5 +62,9 @@ func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string
 		return nil, nil, err
 	}
 	a.noteTemporaryLab(doc)
-	return labsite.Temporary(ctx, doc, labsite.Options{Release: release, Speed: speed, Seed: 1})
+	access, stop, err := labsite.Temporary(ctx, doc, labsite.Options{Release: release, Speed: speed, Seed: 1})
+	if err == nil {
+		a.noteStandIns(access.StandIns)
+	}
+	return access, stop, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -22,6 +23,13 @@ func (a *app) noteTemporaryLab(doc *runbooks.Document) {
 		hint += " (add --formed for a cluster with guests)"
 	}
 	a.note(hint)
+}
+
+// noteStandIns says, when a lab starts, what it does not prove.
+func (a *app) noteStandIns(standIns []string) {
+	if len(standIns) > 0 && !a.global.quiet {
+		a.note(labsite.StandInNote(standIns))
+	}
 }
 
 // noteUnusedLab warns a person who may have forgotten --lab.

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/report"
@@ -153,7 +155,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if doc, err = a.load(ctx, o.run.site, true); err != nil {
 		return err
 	}
-	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor}
+	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor, Tasks: doc}
 	if o.run.Runbook == "replace_node" { // it applies the site's network tasks
 		options.Cabling = doc
 		if o.speed == 0 {
@@ -168,6 +170,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if err := a.announce(s, from, notes, len(faults)); err != nil {
 		return err
 	}
+	a.noteStandIns(made.StandIns())
 	access, err := made.Access(filepath.Join(dir, "lab"))
 	if err != nil {
 		return err
@@ -192,7 +195,28 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 		asked[id] = o.faults[i]
 	}
 	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
-	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report))
+	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
+}
+
+// otherWays follows a refusal that may be due to what a snapshot lacks.
+func (a *app) otherWays(doc *runbooks.Document, o rehearseOptions, failed error) error {
+	name := o.run.Runbook
+	builtIn := !slices.ContainsFunc(doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == name && !r.BuiltIn })
+	modules := labsite.Uncopied(doc, name)
+	if builtIn || len(modules) == 0 || a.global.json || controller.ExitCode(failed) != engine.ExitRefused {
+		return nil
+	}
+	words := []string{name}
+	for _, file := range o.run.site.files(a) {
+		words = append(words, "-i", file)
+	}
+	_, err := fmt.Fprintf(a.Out, `
+The refusal may be false: a snapshot lacks what these tasks compare with: %s.
+Do not change your files for it. Instead:
+  see what would change on your cluster:  pxrun plan %[2]s
+  try the runbook on fresh nodes:         pxrun apply %[2]s --lab
+`, strings.Join(modules, ", "), shellescape.QuoteCommand(words))
+	return err
 }
 
 // rehearsed reads the cluster, and the site if there is one.

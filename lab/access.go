@@ -28,6 +28,8 @@ type Access struct {
 	Listen map[string]string `json:"listen"`
 	PID    int               `json:"pid"`
 	Spec   Spec              `json:"spec"`
+	// StandIns are those of Lab.StandIns.
+	StandIns []string `json:"stand_ins,omitempty"`
 }
 
 // ErrNoLab says that a folder holds no running lab.
@@ -144,6 +146,7 @@ func (l *Lab) Access(dir string) (Access, error) {
 	a := Access{
 		Dir: dir, IdentityFile: filepath.Join(dir, "id_ed25519"), KnownHosts: filepath.Join(dir, "known_hosts"),
 		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.spec, Listen: map[string]string{},
+		StandIns: l.StandIns(),
 	}
 	for _, h := range l.all() {
 		for _, name := range slices.Concat([]string{h.spec.Name}, h.spec.addresses()) {

@@ -44,6 +44,7 @@ type host struct {
 	server  *sshd.Server
 	// codename is Debian's, "" being the newest.
 	codename string
+	standIns []string // see Lab.StandIns
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -292,6 +293,9 @@ func (h *host) software(release cluster.Release) error {
 		if err := h.machine.Install(l.ctx, machine.Package{Name: name, Version: "1.0-1"}); err != nil {
 			return err
 		}
+	}
+	if err := h.standIn(); err != nil {
+		return err
 	}
 	return h.addGuests()
 }

@@ -115,6 +115,8 @@ type HostSpec struct {
 	// ("data", "data/thin"). Every node has the group pve with its thin pool data.
 	Pools  []string `json:"pools,omitempty"`
 	Groups []string `json:"groups,omitempty"`
+	// Wanted is what the lab stands in for, if the host lacks it.
+	Wanted Wanted `json:"wanted,omitzero"`
 }
 
 // Interface is a network interface of a host, with addresses like "192.0.2.11/24".

@@ -80,6 +80,8 @@ type loader struct {
 	clusterSSH  map[string]inventory.SSH
 	stock       map[string]*hcl.Block // built-in runbooks that were asked for
 
+	argumentsOf map[*engine.Task]*arguments
+
 	bareSite  *inventory.Site // see namesOnly
 	selves    *sync.Map       // see environment.objects
 	taskCount int             // see maxExpandedTasks
@@ -100,6 +102,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		ctx: ctx, opts: o, src: src, hidden: hidden,
 		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
+		argumentsOf: map[*engine.Task]*arguments{},
 		secretBy:    map[string]*secretDecl{},
 		secretText:  map[string]secret.String{},
 		evaluation:  evaluator{done: map[ref]cty.Value{}},

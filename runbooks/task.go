@@ -68,7 +68,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	sc.self = true
 	when := bu.when(t, content, sc, p)
 	args := bu.arguments(t, b, rest, sc, p)
-	t.Args = args.evaluate
+	t.Args, bu.l.argumentsOf[t] = args.evaluate, args
 	t.NeedsFacts = when.facts || args.uses.facts
 	bu.around(t, content.Blocks, sc, p)
 	bu.gated(t)

@@ -23,6 +23,7 @@ type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 type Access struct {
 	IdentityFile, KnownHostsFile string
 	Site                         *inventory.Site // as it is reached in the lab
+	StandIns                     []string        // see lab.Lab.StandIns
 	dial                         Dialer
 	names                        map[string]string // address in the inventory → name in the lab
 }
@@ -53,6 +54,7 @@ func (a wantedAddr) String() string  { return string(a) }
 // stays as it is.
 func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 	l := &Access{IdentityFile: keys.IdentityFile, KnownHostsFile: keys.KnownHosts, dial: dial, names: map[string]string{}}
+	l.StandIns = keys.StandIns
 	inLab := *site
 	inLab.Hosts = slices.Clone(site.Hosts)
 	for i := range inLab.Hosts {

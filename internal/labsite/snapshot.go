@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // ReadSnapshot reads a file of pxrun snapshot.
@@ -35,6 +37,21 @@ func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
 		}
 	}
 	return nil
+}
+
+// uncopied are the modules that compare with what a snapshot does not have.
+var uncopied = []string{
+	"network", "firewall", "sdn_apply", "api_object", "realm", "user", "user_group", "role", "acl", "api_token", "acme",
+	"certificate", "notification_target", "notification_matcher",
+}
+
+// Uncopied lists the modules of a runbook whose tasks find a copy as it was installed.
+func Uncopied(doc *runbooks.Document, runbook string) []string {
+	rb, problems := doc.Runbook(runbook)
+	if problems.HasErrors() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(uncopied), func(module string) bool { return len(tasksOf(module, rb.Steps)) == 0 })
 }
 
 // WriteInventory writes the inventory of a cluster that no site describes into dir, and returns its files.

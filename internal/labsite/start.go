@@ -30,6 +30,8 @@ type Options struct {
 	SkipFindings bool
 	// Cabling, if set, gives the nodes of a copy the bonds and VLANs that this site declares: a snapshot has only addresses.
 	Cabling *runbooks.Document
+	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect of Debian.
+	Tasks *runbooks.Document
 }
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
@@ -75,6 +77,9 @@ func Copy(
 		return nil, nil, err
 	}
 	c.update(o.Updates)
+	if o.Tasks != nil {
+		addWanted(&c.spec, o.Tasks)
+	}
 	if o.SkipFindings {
 		c.surveyed = nil
 	}
@@ -114,6 +119,7 @@ func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
 	addDisks(&spec, doc)
+	addWanted(&spec, doc)
 	wirings := addNICs(&spec, doc, fresh)
 	for i := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates

@@ -15,21 +15,28 @@ type onNode[A any] struct {
 	task string
 	args A
 	all  any // the module's own arguments
+	// whole is false if some arguments are known only in a run.
+	whole bool
 }
 
 // onNodes evaluates the tasks of a module for each of their nodes, as far as that is possible without a run. A has
 // some of the fields of the module's arguments.
-func onNodes[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
+func onNodes[A any](doc *runbooks.Document, module string) []onNode[A] {
+	return slices.DeleteFunc(onHosts[A](doc, module), func(o onNode[A]) bool { return !o.whole || doc.Site.Hosts[o.host].Node == nil })
+}
+
+// onHosts is onNodes for all hosts, and also for tasks of which only some arguments are known.
+func onHosts[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
 	for _, name := range doc.RunbookNames() {
 		rb, problems := doc.Runbook(name)
 		if problems.HasErrors() {
 			continue
 		}
 		for _, task := range tasksOf(module, rb.Steps) {
-			for _, host := range nodesOf(task, rb) {
+			for _, host := range hostsOf(task, rb) {
 				for _, scope := range scopesOf(task) {
 					scope.Host = &rb.Site.Hosts[host]
-					if one := (onNode[A]{host: host, task: cmp.Or(task.Label, task.Name)}); one.evaluate(task, scope) {
+					if one := (onNode[A]{host: host, task: cmp.Or(task.Label, task.Name)}); one.evaluate(doc, task, scope) {
 						all = append(all, one)
 					}
 				}
@@ -39,7 +46,7 @@ func onNodes[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
 	return all
 }
 
-func nodesOf(task *engine.Task, rb *engine.Runbook) (places []int) {
+func hostsOf(task *engine.Task, rb *engine.Runbook) (places []int) {
 	var hosts []string
 	if task.Hosts != nil {
 		hosts, _, _ = task.Hosts(engine.Scope{}) // what is not known counts as the whole cluster
@@ -48,19 +55,22 @@ func nodesOf(task *engine.Task, rb *engine.Runbook) (places []int) {
 		hosts = rb.Cluster.Nodes
 	}
 	for i, h := range rb.Site.Hosts {
-		if h.Node != nil && (hosts == nil || slices.Contains(hosts, h.Name)) {
+		if hosts == nil || slices.Contains(hosts, h.Name) {
 			places = append(places, i)
 		}
 	}
 	return places
 }
 
-func (o *onNode[A]) evaluate(task *engine.Task, scope engine.Scope) (known bool) {
+func (o *onNode[A]) evaluate(doc *runbooks.Document, task *engine.Task, scope engine.Scope) (known bool) {
 	args, unknown, problems := task.Args(scope)
-	if problems.HasErrors() || unknown != nil {
+	if unknown != nil {
+		args = doc.KnownArguments(task, scope)
+	}
+	if problems.HasErrors() || args == nil {
 		return false
 	}
-	o.all = args
+	o.all, o.whole = args, unknown == nil
 	text, err := json.Marshal(args)
 	return err == nil && json.Unmarshal(text, &o.args) == nil
 }

@@ -54,7 +54,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	}
 	l.doc = doc
 	b.runner.Secrets.Add(doc.Secrets...)
-	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed), Updates: o.Updates}
+	options := labsite.Options{Speed: idleSpeed, Seed: uint64(o.Seed), Updates: o.Updates, Tasks: doc}
 	if copied != nil {
 		l.made, _, err = labsite.Copy(ctx, copied, doc.Site, options)
 		return err
