@@ -72,7 +72,7 @@ func cephInit() module.Module {
 	}, module.Funcs[initArgs, cephOut]{
 		Probes: func(t module.Target, _ initArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args initArgs) ([]module.Change, error) {
-			w, err := lookAtDisks(ctx, t)
+			w, err := look(ctx, t)
 			if err != nil {
 				return nil, err
 			}

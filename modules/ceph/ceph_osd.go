@@ -99,7 +99,7 @@ func cephOSD() module.Module {
 	}, module.Funcs[osdArgs, cephOut]{
 		Probes: func(t module.Target, _ osdArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args osdArgs) ([]module.Change, error) {
-			w, err := lookAtDisks(ctx, t)
+			w, err := look(ctx, t)
 			if err != nil {
 				return nil, err
 			}
@@ -259,7 +259,8 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 		fix = "find out which disk this is; a disk that replaces another one needs a new OSD"
 	case ceph.Cut:
 		want = "a complete OSD, or an empty disk"
-		fix = fmt.Sprintf("systemctl start ceph-osd@%d; if it does not come up: ceph osd purge %d --yes-i-really-mean-it, and %s", m.OSD, m.OSD, permission(m, d.Wipe))
+		fix = fmt.Sprintf("wait while pveceph osd create runs. Otherwise: systemctl start ceph-osd@%d; if it does not come up: "+
+			"ceph osd purge %[1]d --yes-i-really-mean-it, and %s", m.OSD, permission(m, d.Wipe))
 	case ceph.Serves:
 		want, fix = "a disk that no OSD of this cluster needs", "remove these OSDs first (ceph_osd with ensure = \"absent\"), or name another disk"
 	case ceph.Unmatched, ceph.Free, ceph.HasOSD:

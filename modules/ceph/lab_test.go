@@ -284,15 +284,16 @@ func TestLabCreationsThatFail(t *testing.T) {
 	})
 }
 
-func TestLabWaitsForAnOSDThatIsBeingCreated(t *testing.T) {
+func TestLabAnOSDThatStartsForTheFirstTimeIsNotHalfMade(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tgt := labSmall(t, nil)
 		const device = "/dev/disk/by-id/ata-ACME_pve2-B"
 		osdsOf(tgt.Target, "pve2", inventory.OSD{Device: device})
-		tgt.Fault(lab.Fault{Kind: "slow", Target: "pve2", Phase: "ceph:osd-mkfs", Value: "1m"})
-		tgt.Must("pve2", "systemd-run pveceph osd create $(readlink -f "+device+"); sleep 10")
-		require.Empty(t, tgt.Converge(cephInit(), labBase))
+		tgt.Must("pve2", "pveceph osd create $(readlink -f "+device+")")
+		changes := tgt.Converge(cephInit(), labBase)
+		require.Len(t, changes, 1)
+		require.Contains(t, changes[0].Summary, "start ceph-osd@")
 	})
 }
 

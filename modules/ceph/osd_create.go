@@ -18,49 +18,6 @@ import (
 // osdTimeout bounds the creation of one OSD: wiping and formatting takes up to a minute, on a slow disk some more.
 const osdTimeout = 15 * time.Minute
 
-// creationWait is how long a plan waits for an OSD that it finds being created.
-const creationWait = 3 * time.Minute
-
-// lookAtDisks is look, after the creations that are under way, such as those of an interrupted run. Until they end,
-// their disks look as if they had failed.
-func lookAtDisks(ctx context.Context, t module.Target) (*world, error) {
-	w, err := look(ctx, t)
-	if err != nil || w.creating() == nil {
-		return w, err
-	}
-	_ = t.WaitFor(ctx, module.Condition{ // afterwards the plan refuses what is unfinished
-		Name: "no OSD is being created", Timeout: creationWait,
-		Check: func(ctx context.Context) error {
-			now, err := look(ctx, t)
-			if err != nil {
-				return err
-			}
-			w = now
-			return w.creating()
-		},
-	})
-	return w, ctx.Err()
-}
-
-// creating names an OSD that is being created, or that starts for the first time.
-func (w *world) creating() error {
-	for _, host := range w.nodes {
-		n := w.local[host]
-		if n.Creating {
-			return fmt.Errorf("pveceph osd create runs on %s", host)
-		}
-		if w.Map == nil {
-			continue
-		}
-		for _, o := range w.Map.OSDs {
-			if o.Host == "" && !o.Up && o.NeverIn() && n.Daemons["osd."+strconv.Itoa(o.ID)].Unit.Running() {
-				return fmt.Errorf("osd.%d starts on %s", o.ID, host)
-			}
-		}
-	}
-	return nil
-}
-
 // create plans one OSD, after everything that pveceph would stumble over.
 func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, n *networks, data map[string]string) (module.Change, bool) {
 	before := len(w.refusals)

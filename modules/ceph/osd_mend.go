@@ -20,7 +20,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 		w.warn(d.host, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
 		w.warn(d.host, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
-	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive"):
+	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive" || o.Host == "" && o.NeverIn()):
 		changes = append(changes, w.startOSD(d.host, id))
 	case !o.Up:
 		w.warn(d.host, "osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)

@@ -155,7 +155,7 @@ func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 		// It was taken out of the CRUSH map, or hangs elsewhere in it: it may hold the only copy of something.
 		found.Found = Unmatched
 		found.Saw = fmt.Sprintf("osd.%d is on it, down, and part of no host, and it has held data before", id)
-	case o.Host == "" && !o.Up:
+	case o.Host == "" && !o.Up && !n.Daemons[fmt.Sprint("osd.", id)].Unit.Running(): // else it starts for the first time
 		found.Found = Cut
 		found.Saw = fmt.Sprintf("osd.%d is on it, down, and part of no host: its creation was cut off, or is under way", id)
 	default:

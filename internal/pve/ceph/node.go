@@ -28,7 +28,6 @@ type Node struct {
 	Binary       bool              // /usr/bin/ceph-mon: ceph-common is on every node and proves nothing
 	Flag         bool              // InstallFlag is there
 	Installing   bool              // pveceph install runs
-	Creating     bool              // pveceph osd create runs
 	Audit        string            // what dpkg --audit complains of; read only while the flag is there
 	Subscription bool
 	Repository   string
@@ -67,7 +66,6 @@ var nodeProbe = transport.Command{Timeout: nodeTimeout, Script: frame.Script(
 	frame.Read{Name: "packages", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' ceph ceph-common ceph-mon ceph-mgr ceph-osd ceph-mds ceph-volume`},
 	frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + ` /etc/subscription; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
 	frame.Read{Name: "installing", Seconds: readSeconds, Command: `pgrep -f '[p]veceph install'`},
-	frame.Read{Name: "creating", Seconds: readSeconds, Command: `pgrep -f '[p]veceph osd create'`},
 	frame.Read{Name: "audit", Seconds: readSeconds, Command: `sh -c 'if [ -e ` + InstallFlag + ` ]; then dpkg --audit; fi'`},
 	frame.Read{Name: "repository", Seconds: readSeconds, Command: `sh -c 'for f in /etc/apt/sources.list.d/ceph.sources /etc/apt/sources.list.d/ceph.list; do if [ -e "$f" ]; then grep -H "" "$f"; fi; done'`},
 	frame.Read{Name: "daemons", Seconds: readSeconds, Command: `sh -c 'set --; for k in mon mgr mds osd; do for d in /var/lib/ceph/$k/ceph-*; do if [ -d "$d" ]; then n=${d##*/ceph-}; echo "$k $n"; set -- "$@" "ceph-$k@$n"; fi; done; done; if [ $# -gt 0 ]; then echo; systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState "$@"; fi'`},
@@ -129,7 +127,6 @@ func ParseNode(host string, out []byte) *Node {
 	n.Packages = pve.ParsePackages(text("packages", 1)) // 1: one of them is not known
 	n.here(text("here"))
 	n.Installing = strings.TrimSpace(string(text("installing", 1))) != ""
-	n.Creating = answers["creating"].RC == 0 && len(answers["creating"].Text) > 0
 	n.Audit = strings.TrimSpace(string(text("audit")))
 	n.Sources = pve.ParseSourceFiles(text("repository", 1))
 	n.Repository = RepositoryOf(n.Sources)
