@@ -178,18 +178,21 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 // cluster refuses logins for a while, and punishes those who come too often.
 var patience = []time.Duration{3 * time.Second, 10 * time.Second, 15 * time.Second, 20 * time.Second}
 
-// patiently connects to a host. One that an earlier process of this run left in the middle of a change gets some time.
+// patiently connects to a host. One that an earlier process of this run left in the middle of a change gets some time, unless
+// that change gives its machine up.
 func (e *Engine) patiently(ctx context.Context, b *book, host string) (*link, error) {
 	k, err := e.links.get(ctx, b.rb.Site, host)
 	if err == nil || e.cfg.Past == nil || k == nil {
 		return k, err
 	}
-	amidst := slices.IndexFunc(e.cfg.Past.Unknown, func(u event.Unfinished) bool { return u.Change.Host == host })
+	amidst := slices.IndexFunc(e.cfg.Past.Unknown, func(u event.Unfinished) bool {
+		return u.Change.Host == host && !slices.Contains(u.Change.Undoes, module.EverythingOn(host))
+	})
 	if amidst < 0 {
 		return k, err
 	}
 	for _, pause := range patience {
-		e.tell(ctx, "", host, event.Note{Text: fmt.Sprintf(
+		e.tell(ctx, "", host, event.Warning{Text: fmt.Sprintf(
 			"it cannot be reached, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, pause)})
 		if e.cfg.Clock.Sleep(ctx, pause) != nil {
 			return k, err

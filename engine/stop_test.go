@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -244,6 +245,22 @@ func TestResumeReadsUnknownOutcomesAgain(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []event.Warning{{Text: "outcome was unknown when the run ended, so it is read again from the host: set x to 1"}}, bodies[event.Warning](g.rec))
 	require.Empty(t, w.notes())
+}
+
+func TestResumeSaysThatItWaitsForAHostUnlessItsMachineIsGivenUp(t *testing.T) {
+	for undoes, want := range map[string]time.Duration{"a/noout": 48 * time.Second, module.EverythingOn("a"): 0} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld("a")
+			w.machines["a"].down = true
+			cut := module.Change{Host: "a", Summary: "join", Undoes: []string{undoes}}
+			g := w.engine(t, func(c *engine.Config) { c.Past = &event.History{Unknown: []event.Unfinished{{Change: cut}}} })
+			start := time.Now()
+			_, _ = g.Plan(t.Context(), w.runbook(task("one", kv{Key: "x", Value: "1"})))
+			require.Equal(t, want, time.Since(start))
+			said := event.Warning{Text: `it cannot be reached, and "join" may still be running there: retrying in 20s`}
+			require.Equal(t, want > 0, slices.Contains(bodies[event.Warning](g.rec), said))
+		})
+	}
 }
 
 func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
