@@ -98,6 +98,13 @@ func clone(ctx context.Context, c *call) int {
 	if err := c.reserve(ctx, id, "create"); err != nil {
 		return c.fail(release(err))
 	}
+	if c.node.Phase(ctx, "guest:worker", 0) != nil { // both locks stay, and the config is written but for its volumes
+		return c.fail(errors.Join(errNoWorker, c.change(ctx, ct, id, func(conf *Config) error {
+			*conf = *job.config()
+			conf.Values["lock"] = "create"
+			return nil
+		})))
+	}
 	return c.task(ctx, "vzclone", func(ctx context.Context, say func(string)) error { return release(job.run(ctx, "create", say)) })
 }
 
@@ -130,6 +137,8 @@ func (c *cloning) check() error {
 		c.source = conf.Snapshots[snapshot]
 	}
 	switch node, exists := c.anywhere(c.newID); {
+	case c.k == ct && locked(ct, conf) != nil:
+		return locked(ct, conf)
 	case exists && c.k == vm && node == c.name:
 		return fmt.Errorf("unable to create VM %d: config file already exists", c.newID)
 	case exists:

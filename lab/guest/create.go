@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// errNoWorker is what pvedaemon says of a task that it loses, when another one ends at this moment.
+var errNoWorker = errors.New("got no worker upid - start worker failed")
+
 // extractTime is how long a container's template takes to unpack.
 const extractTime = 2 * time.Second
 
@@ -31,8 +34,8 @@ func create(ctx context.Context, c *call) int {
 	if err := c.reserve(ctx, c.id, "create"); err != nil {
 		return c.fail(fmt.Errorf("%s - %w", failure, err))
 	}
-	if c.node.Phase(ctx, "guest:worker", 0) != nil { // pvedaemon, when another worker ends at this moment
-		return c.fail(errors.New("got no worker upid - start worker failed"))
+	if c.node.Phase(ctx, "guest:worker", 0) != nil {
+		return c.fail(errNoWorker)
 	}
 	return c.task(ctx, c.k.task+"create", func(ctx context.Context, say func(string)) error {
 		e := c.editing(c.k, c.id, newConfig(), say)

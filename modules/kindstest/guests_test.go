@@ -73,6 +73,15 @@ func TestACreationWhoseTaskIsLostIsRepeated(t *testing.T) {
 		require.Zero(t, code, out)
 		require.Contains(t, out, "removed the half-made")
 		s.shell("grep -q base-1000-disk-0 /etc/pve/qemu-server/1000.conf")
+
+		// The clone of a container has locked its source too.
+		source := guest.Spec{ID: 300, Type: "lxc", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}
+		require.NoError(t, s.lab.AddGuest(t.Context(), "pve1", source))
+		s.declare("task \"container\" \"copy\" {\nid = 301\nnode = \"pve1\"\nclone = 300\nfull = true\n}")
+		_, err = s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "guest:worker"})
+		require.NoError(t, err)
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "removed the half-made ct 301")
+		s.shell("cd /etc/pve/lxc; grep -q ^rootfs 301.conf && ! grep ^lock 300.conf 301.conf")
 	})
 }
 

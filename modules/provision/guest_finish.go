@@ -74,6 +74,9 @@ func (l *lifecycle) foreign(g guest.Guest) *module.Refusal {
 // sourceWait bounds the wait for other clones of a container.
 const sourceWait = 30 * time.Minute
 
+// sourceLocked is the answer to the clone of a container that is being cloned.
+const sourceLocked = "is locked (disk)"
+
 // create makes the guest, unless the call of an earlier run turns out to do so.
 func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c api.Call, leftover bool) error {
 	if leftover {
@@ -82,7 +85,7 @@ func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c 
 		}
 	}
 	err := l.callCreation(ctx, t, node, c)
-	if api.Says(err, "is locked (disk)") {
+	if api.Says(err, sourceLocked) {
 		if err = l.awaitSource(ctx, t); err == nil {
 			err = callPatiently(ctx, t, node, c)
 		}
@@ -93,21 +96,29 @@ func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c 
 	return err
 }
 
-// callCreation makes the call that creates the guest. Proxmox VE locks the ID before it starts the task, and keeps that
-// empty config if it loses the task. Only this call can have made it, so it is removed without the mark.
+// callCreation makes the call that creates the guest. Proxmox VE locks the ID, and the source of a container's clone, before it
+// starts the task. If it loses the task, the locks stay and refuse the repeated call.
 func (l *lifecycle) callCreation(ctx context.Context, t module.Target, node string, c api.Call) error {
 	const attempts = 4
 	for attempt := 1; ; attempt++ {
 		err := callPatiently(ctx, t, node, c)
-		if attempt == attempts || !errors.Is(err, members.ErrLostTask) || !api.Says(err, fmt.Sprint(l.ID, " already exists")) {
+		if attempt == attempts || !errors.Is(err, members.ErrLostTask) || !api.Says(err, fmt.Sprint(l.ID, " already exists"), sourceLocked) {
 			return err
 		}
+		// Only this call can have made an empty config, so that needs no mark.
 		now, unread := observe(ctx, t, l.ID)
-		if unread != nil || strings.TrimSpace(now.text) != "lock: create" || now.Node != node {
+		_, marked := cutMark(now.config(), l.ID)
+		if unread != nil || now.Node != node || now.Lock != "create" || !marked && strings.TrimSpace(now.text) != "lock: create" {
 			return err
 		}
 		if active, unread := l.beingMade(ctx, t, node); active || unread != nil {
 			return err
+		}
+		if api.Says(err, sourceLocked) {
+			unlock := transport.Command{Argv: []string{"pct", "unlock", strconv.Itoa(l.Clone)}, Mutates: true}
+			if _, err := members.Run(ctx, t, node, "unlock the source of a lost clone", unlock); err != nil {
+				return err
+			}
 		}
 		if err := discard(ctx, t, now.Guest); err != nil {
 			return err
