@@ -97,7 +97,7 @@ func (a Access) write() error {
 // remove takes the files of an Access away.
 func (a Access) remove() error {
 	var failed error
-	for _, name := range []string{filepath.Join(a.Dir, accessFile), a.Control, a.IdentityFile, a.KnownHosts, a.SSHConfig} {
+	for _, name := range []string{filepath.Join(a.Dir, accessFile), a.Control, a.IdentityFile, a.KnownHosts, a.consoleKeys(), a.SSHConfig} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
 		}
@@ -115,9 +115,23 @@ func (l *Lab) sshConfig(a Access) string {
 		_, port, _ := net.SplitHostPort(h.listen())
 		names := append([]string{h.spec.Name}, h.spec.addresses()...)
 		fmt.Fprintf(&b, "Host %s\n  HostName 127.0.0.1\n  Port %s\n  HostKeyAlias %s\n  User root\n  IdentityFile %s\n  IdentitiesOnly yes\n  UserKnownHostsFile %s\n  GlobalKnownHostsFile /dev/null\n\n",
-			strings.Join(names, " "), port, h.spec.Name, a.IdentityFile, a.KnownHosts)
+			strings.Join(names, " "), port, h.spec.Name, a.IdentityFile, a.consoleKeys())
 	}
 	return b.String()
+}
+
+// consoleKeys is the file of known hosts in SSHConfig. Unlike KnownHosts it follows a reinstallation: that login stands for the
+// machine's console, where a person reads the new key.
+func (a Access) consoleKeys() string { return filepath.Join(a.Dir, "console_known_hosts") }
+
+func (l *Lab) renewConsoleKeys() error {
+	l.mu.Lock()
+	a := l.access
+	l.mu.Unlock()
+	if a.Dir == "" {
+		return nil
+	}
+	return os.WriteFile(a.consoleKeys(), []byte(l.knownHosts()), 0o600)
 }
 
 // knownHosts names every machine's host keys under its name, its addresses and its loopback port.
@@ -154,7 +168,7 @@ func (l *Lab) Access(dir string) (Access, error) {
 		}
 	}
 	for _, f := range []struct{ name, content string }{
-		{a.IdentityFile, l.clientKey}, {a.KnownHosts, l.knownHosts()}, {a.SSHConfig, l.sshConfig(a)},
+		{a.IdentityFile, l.clientKey}, {a.KnownHosts, l.knownHosts()}, {a.consoleKeys(), l.knownHosts()}, {a.SSHConfig, l.sshConfig(a)},
 	} {
 		if err := os.WriteFile(f.name, []byte(f.content), 0o600); err != nil {
 			return Access{}, err

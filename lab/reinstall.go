@@ -46,7 +46,7 @@ func (l *Lab) Reinstall(name string) error {
 	}
 	h.setListener(listener)
 	l.wg.Go(func() { h.serve(listener) })
-	return nil
+	return l.renewConsoleKeys()
 }
 
 func onNICs(nics []hardware.NIC, address string) bool {

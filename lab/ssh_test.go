@@ -72,6 +72,21 @@ func TestEveryHostAnswersOverSSHUnderItsAddressesAndName(t *testing.T) {
 	require.ErrorContains(t, err, "no such host")
 }
 
+func TestOnlyTheLabsOwnSSHConfigKnowsAReinstalledNode(t *testing.T) {
+	l := start(t, threeNodes())
+	a, err := l.Access(t.TempDir())
+	require.NoError(t, err)
+	require.NoError(t, l.Reinstall("pve2"))
+	_, err = client(t, a, func(n, addr string) (net.Conn, error) { return l.Dial(t.Context(), n, addr) }, "pve2:22")
+	require.ErrorContains(t, err, "key mismatch")
+
+	config, err := os.ReadFile(a.SSHConfig)
+	require.NoError(t, err)
+	_, rest, _ := strings.Cut(string(config), "UserKnownHostsFile ")
+	a.KnownHosts, _, _ = strings.Cut(rest, "\n")
+	login(t, l, a, "pve2:22")
+}
+
 func TestClusterIsFormedOverSSHWithPreparedKeys(t *testing.T) {
 	l := start(t, threeNodes())
 	a, err := l.Access(t.TempDir())
