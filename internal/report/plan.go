@@ -124,6 +124,9 @@ func (v *planView) task(t engine.TaskPlan) {
 	case t.Skipped != "":
 		heading(v.paint(dim, v.pick("·", "-")), v.paint(dim, "skipped: "+t.Skipped))
 		return
+	case t.Deferred == engine.SecondPlan:
+		v.secondPlan(t)
+		return
 	case t.Deferred != "":
 		heading(v.paint(caution, "?"), v.paint(caution, deferredText(t.Deferred)))
 		return
@@ -299,6 +302,15 @@ func deferredText(reason string) string {
 		return reason
 	}
 	return "planned later: " + reason
+}
+
+// secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
+func (v *planView) secondPlan(t engine.TaskPlan) {
+	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Deferred != engine.SecondPlan })
+	if later[0].Step == t.Step {
+		v.hanging(v.paint(caution, "?")+" ", caution, fmt.Sprintf("%s, from %s on: a plan and an approval of their own follow when the tasks above are done",
+			Count(len(later), "task"), stepName(t.Step, v.plan.Runbook)))
+	}
 }
 
 func (v *planView) deferred(t engine.TaskPlan) {
