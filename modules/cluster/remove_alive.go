@@ -101,6 +101,9 @@ func (f *removeFence) power(ctx context.Context, t module.Target, from string) (
 	return state, nil
 }
 
+// justOff is the advice for signs of life that outlast a power cut.
+const justOff = "if it has just lost power, plan again in a minute"
+
 // alive refuses a node that shows any sign of life, or that could not be asked for one.
 func (v *removal) alive() *module.Refusal {
 	r := &module.Refusal{
@@ -119,21 +122,24 @@ func (v *removal) alive() *module.Refusal {
 	var all []reach.Result
 	for _, m := range v.members {
 		for _, found := range v.life.probed[m.Host] {
-			if all = append(all, found); found.Answer != "" {
-				r.Saw = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host)
-				r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
-				r.Override = fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", found.To)
-				if found.Remembered() {
-					r.Fix += "; if it has just gone off, plan again in a minute: the kernel remembers its last answer that long"
-				}
+			if all = append(all, found); found.Answer == "" {
+				continue
+			}
+			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"
+			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
+			r.Override = fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", found.To)
+			if !found.Remembered() {
 				return r
 			}
+			r.Saw += ", or did so within the last 45 s: the kernel remembers an answer that long"
+			r.Fix = justOff + "; otherwise power it off"
 		}
 	}
 	switch {
 	case v.life.loggedIn:
 		r.Saw, r.Look = "it is running: pxrun logs in to it, although the other nodes do not reach it", "on "+v.args.Node+": qm list; pct list"
-		r.Override = "an inventory without it, if this is a new machine of the same name"
+		r.Fix, r.Override = "power it off", "an inventory without it, if this is a new machine of the same name"
+	case r.Saw != "":
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
 		r.Saw, r.Look = fmt.Sprintf("none of its addresses could be asked; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
 		r.Fix, r.Override = "bring the nodes' networks up", "a fence block, to ask its management controller"

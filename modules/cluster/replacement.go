@@ -165,7 +165,7 @@ func (r *replacing) checkRunning() error {
 	switch rest := r.ballot(r.conf.Names()).Without(r.node); {
 	case r.self.Err != nil:
 		return r.refuse(fmt.Sprintf("the other nodes see it online, and pxrun cannot read it: %v", r.self.Err),
-			"a node that pxrun can drain, or one that is off", "pvecm nodes", "repair its SSH access, or power it off")
+			"a node that pxrun can drain, or one that is off", "pvecm nodes", justOff+"; otherwise repair its SSH access, or power it off")
 	case r.self.Hostname != r.node:
 		return r.refuse(fmt.Sprintf("its address in the site leads to the machine %q", r.self.Hostname), "the machine "+r.node,
 			"hostname", "correct the address in the site")
