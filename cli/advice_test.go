@@ -47,11 +47,11 @@ var neverShown = map[string]string{
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks",
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
-	// It migrates only stopped guests, and replaces the advice on storages.
+	// It migrates only stopped guests, replaces the advice on storages, and shows no override of a migration.
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
-	"replace_node/replacement": `with_local_disks policy=true abandon abandon=["X"] again fingerprint reused_addresses`,
-	// Left out on purpose: no guest can stay on the node, and it does not come back to restore quorum.
+	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses`,
+	// permanent replaces the advice on guests. It has no window, and its first step refuses a loss of quorum.
 	"replace_node/drain": "guests window allow_quorum_loss",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
@@ -247,6 +247,9 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 		runbook, typed := cmp.Or(found[1], runbook), strings.ReplaceAll(found[2], "[X]", `["X"]`)
 		if strings.HasPrefix(typed, "--arg min_free_") { // a number that only a run knows
 			typed = strings.Replace(typed, "="+unknownPart, "=100", 1)
+		}
+		if strings.HasPrefix(typed, "--arg abandon=") {
+			typed = strings.Replace(typed, `"X"`, "100", 1)
 		}
 		if c.loaded[runbook+typed] {
 			continue

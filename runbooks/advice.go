@@ -87,7 +87,9 @@ func (a advice) rewrite(override string) string {
 		case !isAttribute || match == name && !strings.Contains(name, "_"):
 			return match
 		case argument == "":
-			missing = append(missing, name)
+			if !slices.Contains(missing, name) {
+				missing = append(missing, name)
+			}
 			return match
 		case a.flags:
 			return lead + "--arg " + argument + "=" + flagValue(a.withPresent(argument, value))

@@ -13,6 +13,7 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 		`a longer ceph_within; or ignore = ["pgs"]`: `a longer healthy_within; or ignore_checks = ["pgs"]`,
 		`ignore = ["ceph_within"]`:                  `ignore_checks = ["ceph_within"]`,
 		"wait, or ignore it; or max_failed = 2":     "wait, or ignore it; or max_failed = 2",
+		"wait = 1, or wait = 2":                     "wait = 1, or wait = 2 (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 	} {
 		require.Equal(t, want, a.rewrite(override))

@@ -36,6 +36,9 @@ func cephNode() module.Module {
 
 func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []module.Change, err error) {
 	node := string(args.Node)
+	if c := t.Cluster(); c != nil && len(c.Nodes) == 1 { // the replacement refuses a single node
+		return nil, nil
+	}
 	w, err := look(ctx, without{t, node})
 	if err != nil {
 		return nil, err

@@ -74,7 +74,8 @@ func (r *replacing) admit(ctx context.Context, t module.Target) (notYet, err err
 	case r.record.isOld(key.Fingerprint):
 		return errors.New("the machine has the old host key, so it is the old system: power it off and reinstall it"), nil
 	case want != "":
-		return fmt.Errorf("the machine has the host key %s, not %s", key.Fingerprint, want), nil
+		return fmt.Errorf("the machine has the host key %s, not %s: compare it on the console, and resume with the right fingerprint",
+			key.Fingerprint, want), nil
 	}
 	if err := r.trust(ctx, t, key); err != nil {
 		return nil, err

@@ -1,31 +1,22 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
-	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-const (
-	// offWithin bounds a shutdown, and HA's recovery after it.
-	offWithin = 15 * time.Minute
-	// copyWithin bounds the migration of a stopped guest.
-	copyWithin = 12 * time.Hour
-)
+// offWithin bounds a shutdown, and HA's recovery after it.
+const offWithin = 15 * time.Minute
 
 // planStop leaves the node off and without guests. What runs on a living node is for drain.
 func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Change, error) {
@@ -36,6 +27,8 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 	running := r.online(r.node)
 	if running {
 		moves.AskNodes(ctx, t, site, r.conf.Names())
+	} else {
+		r.warnOfLeftDisks(t, site)
 	}
 	var before, after []module.Change // the power goes between them
 	var refusals module.Refusals
@@ -51,7 +44,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 			c, refused := r.migrateStopped(site, g)
 			before, refusals = append(before, c), append(refusals, refused...)
 		case g.ByHA():
-			byHA = append(byHA, g.String())
+			byHA, refusals = append(byHA, g.String()), append(refusals, r.unrecoverable(site, g)...)
 		default:
 			c, refused := r.moveConfig(site, g)
 			after, refusals = append(after, c), append(refusals, refused...)
@@ -97,130 +90,6 @@ func (r *replacing) begin(ctx context.Context, t module.Target) module.Change {
 		}
 	}
 	return r.noting("begin", "record the host keys of the old "+r.node, func(rec *replaceRecord) { rec.OldKeys = old })
-}
-
-// targets are the other nodes that are online, the least loaded first.
-func (r *replacing) targets(site *guest.Site) []string {
-	names := slices.DeleteFunc(r.others(), func(name string) bool { return !r.online(name) })
-	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(site.Committed(a), site.Committed(b)) })
-	return names
-}
-
-func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
-	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), fix)
-	if !g.ByHA() {
-		refusals[0].Override = fmt.Sprintf("abandon = [%d], to give the guest up and keep only its config", g.ID)
-	}
-	return refusals
-}
-
-func (*replacing) configOf(g guest.Guest, node string) string {
-	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
-	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID)
-}
-
-func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
-	var why guest.Reason
-	for _, to := range r.targets(site) {
-		move := guest.CanMove(site, g, to, guest.Options{LocalDisks: r.given.LocalDisks})
-		if reasons := slices.DeleteFunc(move.Reasons, func(x guest.Reason) bool { return x.Code == guest.IsTemplate }); len(reasons) > 0 {
-			switch why = reasons[0]; why.Code {
-			case guest.LocalDisk:
-				why.Fix = "to copy its disks, run replace_node with --arg policy=migrate_with_disks"
-			case guest.StorageMissing, guest.StorageContent:
-				why.Fix = "migrate it yourself, to a storage that the other node has"
-			default:
-			}
-			continue
-		}
-		argv := []string{g.Kind.Tool(), "migrate", strconv.Itoa(g.ID), to}
-		return module.Change{
-			ID: r.node + "/migrate/" + g.SID(), Host: r.node, Action: module.Update, Facts: []any{g.String()},
-			Summary: fmt.Sprintf("migrate %s, which is stopped, to %s", g, to), Before: r.node, After: to,
-			Apply: func(ctx context.Context, t module.Target) error {
-				job := detached("migrate-stopped-"+strconv.Itoa(g.ID), argv...)
-				job.Timeout, job.ByName = copyWithin, true
-				result, err := t.Detach(ctx, r.node, job)
-				if err = cmp.Or(err, result.Err(transport.Command{Argv: argv})); err != nil {
-					return err
-				}
-				return r.awaitGone(ctx, t, g.String()+" has left "+r.node, copyWithin, func(now guest.Guest) bool { return now.ID == g.ID })
-			},
-		}, nil
-	}
-	return module.Change{}, r.stuck(g, why.Saw, why.Fix)
-}
-
-func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string, within time.Duration, which func(guest.Guest) bool) error {
-	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: within, Every: 5 * time.Second, Check: func(ctx context.Context) error {
-		site, err := r.guestsOf(ctx, t)
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(site.Guests, func(g guest.Guest) bool { return g.Node == r.node && which(g) }); i >= 0 {
-			return fmt.Errorf("%s is still there", site.Guests[i])
-		}
-		return nil
-	}})
-}
-
-func (r *replacing) awaitHA(guests []string) module.Change {
-	list := strings.Join(guests, ", ")
-	return module.Change{
-		ID: r.node + "/recovery", Host: r.from, Action: module.Run, Summary: "wait until HA has recovered " + list, Facts: []any{list},
-		Apply: func(ctx context.Context, t module.Target) error {
-			err := r.awaitGone(ctx, t, "HA has recovered the guests of "+r.node, offWithin, guest.Guest.ByHA)
-			if err != nil && ctx.Err() == nil {
-				err = fmt.Errorf("%w (look: ha-manager status; if HA cannot recover it: ha-manager set SID --state ignored)", err)
-			}
-			return module.Untouched(err)
-		},
-	}
-}
-
-// moveConfig gives a guest of a dead node to one that has all its disks.
-func (r *replacing) moveConfig(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
-	targets, index := r.targets(site), site.Index()
-	for _, v := range g.Volumes {
-		if v.CDROM || v.CloudInit || v.Declared {
-			continue
-		}
-		i := slices.IndexFunc(site.Storages, func(s config.Section) bool { return s.ID == v.Storage })
-		targets = slices.DeleteFunc(targets, func(to string) bool {
-			return i < 0 || storage.NodeLocal(site.Storages[i]) || !index.Usable(v.Storage, to)
-		})
-		if len(targets) == 0 {
-			return module.Change{}, r.stuck(g, fmt.Sprintf("no other node has its %s, %s", v.Key, v.File),
-				"if another node has a replica, move the config there: mv "+r.configOf(g, r.node)+" "+r.configOf(g, "NODE"))
-		}
-	}
-	c := r.configChange(g, `mv "$1" "$2"`, r.configOf(g, targets[0]))
-	c.Action, c.Before, c.After = module.Update, r.node, targets[0]
-	c.Summary = fmt.Sprintf("move the config of %s to %s; its disks are shared, and it is not started", g, targets[0])
-	return c, nil
-}
-
-func (r *replacing) keepConfig(g guest.Guest) module.Change {
-	kept := fmt.Sprintf("/etc/pve/nodes/%s/abandoned-%s-%d.conf", r.node, g.Kind, g.ID)
-	c := r.configChange(g, `if [ -e "$2" ] && ! cmp -s "$1" "$2"; then echo "$2 is of an earlier guest: move it away" >&2; exit 1; fi
-cat "$1" >"$2" && rm "$1"`, kept)
-	c.Action, c.Risk = module.Delete, module.RiskDestructive
-	c.Summary = fmt.Sprintf("give up %s with its local disks; its config is kept as %s", g, kept)
-	return c
-}
-
-// configChange runs a script on the config of a guest, $1, unless its node is back.
-func (r *replacing) configChange(g guest.Guest, script, to string) module.Change {
-	return module.Change{
-		ID: r.node + "/config/" + g.SID(), Host: r.from, Facts: []any{g.String()},
-		Apply: func(ctx context.Context, t module.Target) error {
-			if viewRemoval(r.args, r.cluster, remaining(ctx, t, r.node)).online(r.node) {
-				return module.Untouched(errors.New(r.node + " is online again: plan again"))
-			}
-			_, err := act(ctx, t, r.from, transport.Command{Script: script, Argv: []string{r.configOf(g, r.node), to}, Mutates: true})
-			return err
-		},
-	}
 }
 
 // powerOff is the change after which the old machine is silent, and whether it is due.

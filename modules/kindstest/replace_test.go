@@ -295,7 +295,6 @@ func TestANodeStaysOnWhenAnotherFailsWhileItIsEmptied(t *testing.T) {
 		defer s.close()
 		s.declare(joinTasks)
 		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512}))
-		require.NoError(t, s.lab.AddGuest(t.Context(), "pve3", guest.Spec{ID: 301, MemoryMiB: 4096, Running: true})) // so 300 goes to pve1
 		_, err := s.lab.AddFault(lab.Fault{Kind: "slow", Target: "pve2", Match: "^qm migrate", Value: "5m"})
 		require.NoError(t, err)
 		code, out := s.watched(builtIn, func(text string, _ func()) {
@@ -335,6 +334,8 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		powerOn := s.strike("power-off", "pve2")
 		args := []string{"apply", "replace_node", "--arg", "node=pve2", "--auto-approve", "-i", s.dir}
 		require.Contains(t, s.expect(6, args...), "abandon='[300]'")
+		s.shell(`printf '\nlocal: 300-0\n\ttarget pve3\n\tschedule yearly\n' >>/etc/pve/replication.cfg`)
+		require.Contains(t, s.expect(6, args...), "300.conf /etc/pve/nodes/pve3/qemu-server/300.conf")
 		args = append(args, "--arg", "abandon=[300]", "--arg", "install_within=5m")
 
 		s.expect(5, args...)
@@ -345,6 +346,8 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 
 		require.NoError(t, s.lab.Reinstall("pve2"))
 		rejected, _ := s.hostKey("pve2")
+		mistyped := append(slices.Clone(args), "--arg", "fingerprint=SHA256:"+strings.Repeat("A", 43))
+		require.Contains(t, s.expect(1, mistyped...), "resume with the right fingerprint")
 		code, out := s.watched(builtIn, func(text string, _ func()) {
 			if strings.Contains(text, "To confirm") {
 				s.answer("--reject")

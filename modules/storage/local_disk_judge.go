@@ -67,7 +67,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 		for _, d := range n.devices {
 			if d.FS == "zfs_member" && d.Label == name && !strings.HasPrefix(d.Path, "/dev/zd") { // a guest's own pool is on a zvol
 				v.refuse(fmt.Sprintf("%s belongs to a pool %s that is not imported", d.Path, name), "no other pool of this name",
-					"zpool import", fmt.Sprintf("zpool import %s; if its data is not needed: zpool labelclear -f %s", name, d.Path))
+					"zpool import", fmt.Sprintf("zpool import %s, with -f if the node was reinstalled; if its data is not needed: zpool labelclear -f %s", name, d.Path))
 			}
 		}
 		return

@@ -30,6 +30,7 @@ type drainArgs struct {
 	Guests        map[string]string `hcl:"guests,optional" doc:"Policy by guest ID; takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
 	IgnoreOptions []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
 	BringHome     string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release migrates back: none, all that were moved, or those on fuller nodes. HA guests return automatically."`
+	Permanent     bool              `hcl:"permanent,optional" doc:"The node does not come back, so refusals do not advise a policy that keeps a guest on it."`
 
 	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory that stays free on every node: bytes with a unit, or a percentage of the node's." example:"\"10%\""`
 	Overcommit bool               `hcl:"overcommit,optional" doc:"Let nodes take guests with more configured memory than they have."`
@@ -98,7 +99,7 @@ func reserveOf(text string) (rolling.Reserve, error) {
 
 func (a drainArgs) policies() rolling.Policies {
 	p := rolling.Policies{Default: rolling.Policy(a.Policy), Containers: rolling.Policy(a.Containers), Tags: map[string]rolling.Policy{}, Guests: map[int]rolling.Policy{}}
-	p.IgnoreOptions = a.IgnoreOptions
+	p.IgnoreOptions, p.Permanent = a.IgnoreOptions, a.Permanent
 	for tag, policy := range a.Tags {
 		p.Tags[tag] = rolling.Policy(policy)
 	}

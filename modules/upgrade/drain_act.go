@@ -108,6 +108,9 @@ func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, too
 // stall deals with a machine whose move was ended since it would not have ended by itself.
 func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.StallError) error {
 	if m.args.OnStall != "shutdown" {
+		if m.args.Permanent {
+			return fmt.Errorf("%w\n  next: shut it down yourself, or give it a longer move_timeout", stalled)
+		}
 		return fmt.Errorf("%w\n  next: give it a longer move_timeout, or guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
 	}
 	t.Warn(m.node, fmt.Sprintf("%s dirties memory faster than the network transfers it: shutting it down instead (on_stall)", m.guest))

@@ -84,6 +84,7 @@ runbook "replace_node" {
     over = task.state.running ? [arg.node] : []
 
     task "drain" "evacuate" {
+      permanent      = true
       policy         = arg.policy
       containers     = arg.containers
       ignore_options = arg.ignore_options

@@ -269,7 +269,10 @@ func (d *decision) devices() {
 	// Encrypted memory binds a VM to its node only while it runs (qemu-server 9.2.6, check_non_migratable_resources).
 	if slices.ContainsFunc(d.g.Devices, func(key string) bool { return d.running || key != "amd-sev" && key != "intel-tdx" }) {
 		saw := "it uses devices of its node: " + strings.Join(d.g.Devices, ", ")
-		fix := "stop it, or remove the devices from its config"
+		fix := "remove the devices from its config"
+		if d.running {
+			fix = "stop it, or " + fix
+		}
 		d.no(LocalDevice, saw, "no local devices", d.show(), fix)
 	}
 	for _, device := range d.g.Mapped {

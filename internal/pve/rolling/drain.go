@@ -23,6 +23,7 @@ type leaving struct {
 	moves     bool    // it is to move
 	ha        bool
 	named     map[int]Policy // of all guests that have one by their ID
+	permanent bool           // Policies.Permanent
 }
 
 // earlier is what a move changes of a guest.
@@ -70,7 +71,7 @@ func (m *sim) sort(i int) leaving {
 	l := leaving{i: i, to: -1, policy: r.policy, otherwise: Refuse, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), Policy: r.policy,
 		MemoryBytes: r.Memory, Again: r.moved,
-	}}
+	}, permanent: m.s.Policies.Permanent}
 	p := &l.plan
 	switch {
 	case !r.sure || !m.read(r.at) && !r.Template:
@@ -136,6 +137,9 @@ func (m *sim) read(at int) bool {
 
 func (l *leaving) block(b Block) {
 	b.Node, b.Guest = l.plan.From, l.plan.Guest
+	if l.permanent {
+		b.Override = permanentAdvice.Replace(b.Override)
+	}
 	b.Override = strings.ReplaceAll(b.Override, theID, fmt.Sprintf("%q", fmt.Sprint(l.plan.ID)))
 	b.Fix, b.Override = withPolicies(b.Fix, l.named), withPolicies(b.Override, l.named)
 	l.plan.Fate, l.plan.To = Blocked, ""
@@ -293,11 +297,15 @@ func (m *sim) byManager(all []leaving) {
 const (
 	theID  = `"ID"`
 	shutIt = `guests = { ` + theID + ` = "shutdown" }`
+	copyIt = `guests = { ` + theID + ` = "migrate_with_disks" }`
 )
+
+// permanentAdvice is for a node that does not come back, where nothing would start a guest again.
+var permanentAdvice = strings.NewReplacer(shutIt, "shut it down yourself and plan again", copyIt, `policy = "migrate_with_disks"`)
 
 // policyAdvice replaces the advice for a single migration where a guest policy offers more.
 var policyAdvice = map[guest.Code]struct{ fix, override string }{
-	guest.LocalDisk:      {"", `guests = { ` + theID + ` = "migrate_with_disks" }, which copies them over the network, or ` + shutIt},
+	guest.LocalDisk:      {"", copyIt + ", which copies them over the network, or " + shutIt},
 	guest.NeedsRestart:   {"", `containers = "restart_container", or ` + shutIt},
 	guest.LocalDevice:    {"remove the devices from its config", shutIt},
 	guest.HasSnapshot:    {"remove the snapshot", shutIt},

@@ -157,6 +157,8 @@ type Policies struct {
 	Guests              map[int]Policy
 	// IgnoreOptions is guest.Options.Ignore.
 	IgnoreOptions []string
+	// Permanent says that the node does not come back. It changes only the advice.
+	Permanent bool
 }
 
 // Return says which guests come home when their node is back. Guests under HA come back by themselves, whatever it says.

@@ -1,0 +1,244 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// copyWithin bounds the migration of a stopped guest.
+const copyWithin = 12 * time.Hour
+
+// targets are the other nodes that are online, in the order in which they are offered a stopped guest: those with its replica
+// first, then in turns by its ID. Their load does not count, since the drain changes it after the plan has named the target.
+func (r *replacing) targets(g guest.Guest) []string {
+	names := slices.DeleteFunc(r.others(), func(name string) bool { return !r.online(name) })
+	first := g.ID % max(len(names), 1)
+	var replicas, rest []string
+	for _, name := range slices.Concat(names[first:], names[:first]) {
+		if slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == name }) {
+			replicas = append(replicas, name)
+		} else {
+			rest = append(rest, name)
+		}
+	}
+	return append(replicas, rest...)
+}
+
+// barring names the HA group or rule that keeps a guest from a node; "" if none does.
+func (r *replacing) barring(site *guest.Site, g guest.Guest, to string) string {
+	if !g.ByHA() {
+		return ""
+	}
+	for _, group := range site.HA.Groups {
+		member := func(x ha.Resource) bool { return x.SID == g.SID() && x.Group == group.Name }
+		if group.Restricted && !slices.Contains(group.Nodes.Names(), to) && slices.ContainsFunc(site.HA.Resources, member) {
+			return "group " + group.Name
+		}
+	}
+	for _, rule := range site.HA.Rules {
+		conflicts := func(other guest.Guest) bool {
+			return other.Node != r.node && slices.Contains(rule.Resources, other.SID()) && (other.Node == to) == (rule.Affinity == ha.Negative)
+		}
+		switch {
+		case rule.Disabled || !slices.Contains(rule.Resources, g.SID()):
+		case rule.Type == ha.NodeAffinity && rule.Strict && !slices.Contains(rule.Preferred(site.Names()).Names(), to),
+			rule.Type == ha.ResourceAffinity && slices.ContainsFunc(site.Guests, conflicts):
+			return "rule " + rule.ID
+		}
+	}
+	return ""
+}
+
+// onlyCopy finds a disk of a guest that is neither shared nor replicated.
+func onlyCopy(site *guest.Site, g guest.Guest) (guest.Volume, bool) {
+	for _, v := range g.Volumes {
+		local := slices.ContainsFunc(site.Storages, func(s config.Section) bool { return s.ID == v.Storage && storage.NodeLocal(s) })
+		if local && !v.CDROM && !v.CloudInit && !v.Declared && (!v.Replicate || len(g.Jobs) == 0) {
+			return v, true
+		}
+	}
+	return guest.Volume{}, false
+}
+
+// warnOfLeftDisks names guests that HA may have taken from the dead node without their disks.
+func (r *replacing) warnOfLeftDisks(t module.Target, site *guest.Site) {
+	for _, g := range site.Guests {
+		if v, only := onlyCopy(site, g); only && g.Node != r.node && g.ByHA() && g.Managed.Service.State == "error" {
+			t.Warn(r.node, fmt.Sprintf("HA cannot start %s on %s. If it came from this node, the only copy of %s is still here, "+
+				"and the installation may erase it", g, g.Node, v.File))
+		}
+	}
+}
+
+// unrecoverable refuses an HA guest of a dead node that no other node may take, or that HA would take without its disks.
+func (r *replacing) unrecoverable(site *guest.Site, g guest.Guest) module.Refusals {
+	if v, only := onlyCopy(site, g); only {
+		return r.stuck(g, fmt.Sprintf("no other node has its %s, %s", v.Key, v.File), r.rescue(g))
+	}
+	var by string
+	for _, to := range r.targets(g) {
+		if by = r.barring(site, g, to); by == "" {
+			return nil
+		}
+	}
+	return r.barred(g, by)
+}
+
+func (r *replacing) barred(g guest.Guest, by string) module.Refusals {
+	return r.refuse(fmt.Sprintf("%s: HA %s leaves it no other node", g, by), "a guest that another node can take",
+		"cat /etc/pve/ha/*.cfg", "let "+by+" allow another node")
+}
+
+// noChoice is advice for those who name the target of a migration.
+var noChoice = regexp.MustCompile(`,? or (name )?another target`)
+
+func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
+	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), noChoice.ReplaceAllString(fix, ""))
+	refusals[0].Override = fmt.Sprintf("abandon = [%d], to give the guest up and keep only its config", g.ID)
+	if g.ByHA() {
+		refusals[0].Override += "; first: ha-manager remove " + g.SID()
+	}
+	return refusals
+}
+
+func (*replacing) configOf(g guest.Guest, node string) string {
+	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
+	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID)
+}
+
+func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
+	var why guest.Reason
+	var by string
+	for _, to := range r.targets(g) {
+		if rule := r.barring(site, g, to); rule != "" {
+			by = rule
+			continue
+		}
+		move := guest.CanMove(site, g, to, guest.Options{LocalDisks: r.given.LocalDisks})
+		if reasons := slices.DeleteFunc(move.Reasons, func(x guest.Reason) bool { return x.Code == guest.IsTemplate }); len(reasons) > 0 {
+			switch why = reasons[0]; why.Code {
+			case guest.LocalDisk:
+				why.Fix = "to copy its disks, run replace_node with --arg policy=migrate_with_disks"
+			case guest.StorageMissing, guest.StorageContent:
+				why.Fix = "migrate it yourself, to a storage that the other node has"
+			default:
+			}
+			continue
+		}
+		if i := slices.IndexFunc(site.Guests, func(other guest.Guest) bool { return other.ID == g.ID }); g.ByHA() {
+			site.Guests[i].Node = to // for the rules of those that follow
+		}
+		argv := []string{g.Kind.Tool(), "migrate", strconv.Itoa(g.ID), to}
+		return module.Change{
+			ID: r.node + "/migrate/" + g.SID(), Host: r.node, Action: module.Update, Facts: []any{g.String()},
+			Summary: fmt.Sprintf("migrate %s, which is stopped, to %s", g, to), Before: r.node, After: to,
+			Apply: func(ctx context.Context, t module.Target) error {
+				job := detached("migrate-stopped-"+strconv.Itoa(g.ID), argv...)
+				job.Timeout, job.ByName = copyWithin, true
+				result, err := t.Detach(ctx, r.node, job)
+				if err = cmp.Or(err, result.Err(transport.Command{Argv: argv})); err != nil {
+					return err
+				}
+				return r.awaitGone(ctx, t, g.String()+" has left "+r.node, copyWithin, func(now guest.Guest) bool { return now.ID == g.ID })
+			},
+		}, nil
+	}
+	if why.Saw == "" && by != "" {
+		return module.Change{}, r.barred(g, by)
+	}
+	return module.Change{}, r.stuck(g, why.Saw, why.Fix)
+}
+
+func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string, within time.Duration, which func(guest.Guest) bool) error {
+	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: within, Every: 5 * time.Second, Check: func(ctx context.Context) error {
+		site, err := r.guestsOf(ctx, t)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(site.Guests, func(g guest.Guest) bool { return g.Node == r.node && which(g) }); i >= 0 {
+			return fmt.Errorf("%s is still there", site.Guests[i])
+		}
+		return nil
+	}})
+}
+
+func (r *replacing) awaitHA(guests []string) module.Change {
+	list := strings.Join(guests, ", ")
+	return module.Change{
+		ID: r.node + "/recovery", Host: r.from, Action: module.Run, Summary: "wait until HA has recovered " + list, Facts: []any{list},
+		Apply: func(ctx context.Context, t module.Target) error {
+			err := r.awaitGone(ctx, t, "HA has recovered the guests of "+r.node, offWithin, guest.Guest.ByHA)
+			if err != nil && ctx.Err() == nil {
+				err = fmt.Errorf("%w (look: ha-manager status; if HA cannot recover it: ha-manager set SID --state ignored)", err)
+			}
+			return module.Untouched(err)
+		},
+	}
+}
+
+// moveConfig gives a guest of a dead node to one that has all its disks.
+func (r *replacing) moveConfig(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
+	targets, index := r.targets(g), site.Index()
+	for _, v := range g.Volumes {
+		if v.CDROM || v.CloudInit || v.Declared {
+			continue
+		}
+		i := slices.IndexFunc(site.Storages, func(s config.Section) bool { return s.ID == v.Storage })
+		targets = slices.DeleteFunc(targets, func(to string) bool {
+			return i < 0 || storage.NodeLocal(site.Storages[i]) || !index.Usable(v.Storage, to)
+		})
+		if len(targets) == 0 {
+			return module.Change{}, r.stuck(g, fmt.Sprintf("no other node has its %s, %s", v.Key, v.File), r.rescue(g))
+		}
+	}
+	c := r.configChange(g, `mv "$1" "$2"`, r.configOf(g, targets[0]))
+	c.Action, c.Before, c.After = module.Update, r.node, targets[0]
+	c.Summary = fmt.Sprintf("move the config of %s to %s; its disks are shared, and it is not started", g, targets[0])
+	return c, nil
+}
+
+// rescue says how to keep a guest of a dead node that has local disks.
+func (r *replacing) rescue(g guest.Guest) string {
+	if i := slices.IndexFunc(g.Jobs, func(j guest.Job) bool { return j.Target != r.node && r.online(j.Target) }); i >= 0 {
+		return fmt.Sprintf("to go on with its replica on %s, which lacks the writes since the last replication: mv %s %s",
+			g.Jobs[i].Target, r.configOf(g, r.node), r.configOf(g, g.Jobs[i].Target))
+	}
+	return "bring the node back; or give the guest up, and restore it from a backup afterwards"
+}
+
+func (r *replacing) keepConfig(g guest.Guest) module.Change {
+	kept := fmt.Sprintf("/etc/pve/nodes/%s/abandoned-%s-%d.conf", r.node, g.Kind, g.ID)
+	c := r.configChange(g, `if [ -e "$2" ] && ! cmp -s "$1" "$2"; then echo "$2 is of an earlier guest: move it away" >&2; exit 1; fi
+cat "$1" >"$2" && rm "$1"`, kept)
+	c.Action, c.Risk = module.Delete, module.RiskDestructive
+	c.Summary = fmt.Sprintf("give up %s with its local disks; its config is kept as %s", g, kept)
+	return c
+}
+
+// configChange runs a script on the config of a guest, $1, unless its node is back.
+func (r *replacing) configChange(g guest.Guest, script, to string) module.Change {
+	return module.Change{
+		ID: r.node + "/config/" + g.SID(), Host: r.from, Facts: []any{g.String()},
+		Apply: func(ctx context.Context, t module.Target) error {
+			if viewRemoval(r.args, r.cluster, remaining(ctx, t, r.node)).online(r.node) {
+				return module.Untouched(errors.New(r.node + " is online again: plan again"))
+			}
+			_, err := act(ctx, t, r.from, transport.Command{Script: script, Argv: []string{r.configOf(g, r.node), to}, Mutates: true})
+			return err
+		},
+	}
+}
