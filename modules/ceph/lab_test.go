@@ -284,19 +284,6 @@ func TestLabCreationsThatFail(t *testing.T) {
 	})
 }
 
-func TestLabAnOSDThatStartsForTheFirstTimeIsNotHalfMade(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		tgt := labSmall(t, nil)
-		const device = "/dev/disk/by-id/ata-ACME_pve2-B"
-		osdsOf(tgt.Target, "pve2", inventory.OSD{Device: device})
-		tgt.Must("pve2", "pveceph osd create $(readlink -f "+device+")")
-		changes := tgt.Converge(cephInit(), labBase)
-		require.Len(t, changes, 1)
-		require.Contains(t, changes[0].Summary, "start ceph-osd@")
-	})
-}
-
 func TestLabInstallationThatIsCutOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

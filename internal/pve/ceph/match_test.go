@@ -133,6 +133,13 @@ func TestMatchDisk(t *testing.T) {
 			require.Contains(t, m.Saw, tt.saw)
 		})
 	}
+	t.Run("one that starts for the first time", func(t *testing.T) {
+		n := osdOn("9").node()
+		var daemon ceph.Daemon
+		daemon.Unit.Active = "active"
+		n.Daemons = map[string]ceph.Daemon{"osd.9": daemon}
+		require.Equal(t, ceph.HasOSD, ceph.MatchDisk(n, mapOf(), fsid, "/dev/disk/by-id/ata-ACME_SSD_A1").Found)
+	})
 }
 
 func TestMatchDiskTellsWhichOSDWasOnALostDisk(t *testing.T) {
