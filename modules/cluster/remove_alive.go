@@ -122,7 +122,7 @@ func (v *removal) alive() *module.Refusal {
 	var all []reach.Result
 	for _, m := range v.members {
 		for _, found := range v.life.probed[m.Host] {
-			if all = append(all, found); found.Answer == "" {
+			if all = append(all, found); found.Answer == "" || found.Remembered() && r.Saw != "" {
 				continue
 			}
 			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"
