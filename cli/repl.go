@@ -7,10 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/lineedit"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lua"
@@ -84,7 +84,7 @@ type repl struct {
 	signals *controller.Interrupts
 }
 
-var question = regexp.MustCompile(`^\s*\?\s*([\w.:]*)\s*$`)
+var question = lazy.Compile(`^\s*\?\s*([\w.:]*)\s*$`)
 
 func (r *repl) loop() error {
 	r.greet()

@@ -2,10 +2,10 @@ package engine
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // advisedError is an error whose refusals went through Task.Advise. It has a text of its own, since wrapped errors are already formatted.
@@ -20,7 +20,7 @@ func (e *advisedError) Error() string { return e.text }
 func (e *advisedError) Unwrap() error { return e.cause }
 
 // nextStep is the line of an error that says how to go on.
-var nextStep = regexp.MustCompile(`(?m)^ +next: .*`)
+var nextStep = lazy.Compile(`(?m)^ +next: .*`)
 
 // advise rewrites the next step of an error, and the fixes and overrides of its refusals, once.
 func (n *node) advise(err error) error {

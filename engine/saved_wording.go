@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -95,7 +96,7 @@ func oldWording(text, old string) string {
 	return old
 }
 
-var numberedWord = regexp.MustCompile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
+var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
 
 // numbered are the words with a digit, such as IDs, versions and sizes, in their order.
 func numbered(text string) []string { return numberedWord.FindAllString(text, -1) }

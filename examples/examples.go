@@ -7,8 +7,9 @@ package examples
 import (
 	"embed"
 	"io/fs"
-	"regexp"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 //go:embed */[^.]*
@@ -46,8 +47,8 @@ func Find(name string) (Example, bool) {
 }
 
 var (
-	command     = regexp.MustCompile(`^#   ((?:\w+=\S+ )*pxrun .*)`)
-	sentenceEnd = regexp.MustCompile(`[.:;]( |$)`)
+	command     = lazy.Compile(`^#   ((?:\w+=\S+ )*pxrun .*)`)
+	sentenceEnd = lazy.Compile(`[.:;]( |$)`)
 )
 
 func describe(site string) (summary string, commands []string) {
@@ -62,5 +63,5 @@ func describe(site string) (summary string, commands []string) {
 			prose = append(prose, strings.Fields(line[1:])...)
 		}
 	}
-	return sentenceEnd.Split(strings.Join(prose, " "), 2)[0], commands
+	return sentenceEnd.Compiled().Split(strings.Join(prose, " "), 2)[0], commands
 }

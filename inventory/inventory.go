@@ -4,12 +4,12 @@ package inventory
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -88,7 +88,7 @@ type OSD struct {
 	Wipe string
 }
 
-var wipeWord = regexp.MustCompile(`^[a-z0-9]+-[0-9a-f]{8}$`)
+var wipeWord = lazy.Compile(`^[a-z0-9]+-[0-9a-f]{8}$`)
 
 // WipeWord reports whether a text has the form of a permission to wipe a disk.
 func WipeWord(text string) bool { return wipeWord.MatchString(text) }

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -39,7 +39,7 @@ func (e *Error) Error() string {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-var place = regexp.MustCompile(`^([^\n:]+):(\d+): `)
+var place = lazy.Compile(`^([^\n:]+):(\d+): `)
 
 // plainer are better words for some of the interpreter's.
 var plainer = map[string]string{

@@ -2,15 +2,15 @@ package lua
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // foreignLayout matches the time layouts of strftime and of HCL's formatdate, which Go would copy into the result unchanged.
-var foreignLayout = regexp.MustCompile(`%-?[A-Za-z]|YY|yyyy|(HH|hh):?(mm|MM)`)
+var foreignLayout = lazy.Compile(`%-?[A-Za-z]|YY|yyyy|(HH|hh):?(mm|MM)`)
 
 var toGoLayout = strings.NewReplacer(
 	"%Y", "2006", "%y", "06", "%m", "01", "%d", "02", "%e", "_2", "%j", "002", "%H", "15", "%I", "03", "%M", "04", "%S", "05", "%p", "PM",

@@ -2,10 +2,10 @@ package lua
 
 import (
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -40,7 +40,7 @@ func checkString(l *lua.LState, arg int) string {
 	return l.CheckString(arg)
 }
 
-var decimal = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+var decimal = lazy.Compile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
 
 // maxDecimal bounds the text that is matched against decimal, in bytes.
 const maxDecimal = 100

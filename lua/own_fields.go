@@ -1,6 +1,6 @@
 package lua
 
-import "regexp"
+import "github.com/pxrun/pxrun/internal/lazy"
 
 // nameUse is how a script's text uses a name after a dot or a colon.
 type nameUse uint8
@@ -10,7 +10,7 @@ const (
 	calledMethod
 )
 
-var fieldOrMethod = regexp.MustCompile(`\.(\w+)\s*=[^=]|:\s*(\w+)`)
+var fieldOrMethod = lazy.Compile(`\.(\w+)\s*=[^=]|:\s*(\w+)`)
 
 // nameUses lets a script keep its own fields on guests. A method whose name it assigns and never calls reads as nil, as
 // `g.snapshots = g.snapshots or {}` expects.

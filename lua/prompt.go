@@ -3,10 +3,10 @@ package lua
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
@@ -75,7 +75,7 @@ func globalise(chunk []ast.Stmt) {
 }
 
 var (
-	unfinished = regexp.MustCompile(`([A-Za-z_]\w*[.:])*([A-Za-z_]\w*)?$`)
+	unfinished = lazy.Compile(`([A-Za-z_]\w*[.:])*([A-Za-z_]\w*)?$`)
 	keywords   = strings.Fields("and break do else elseif end false for function if in local nil not or repeat return then true until while")
 )
 
@@ -115,7 +115,7 @@ func names(t *lua.LTable) []string {
 	return all
 }
 
-var identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var identifier = lazy.Compile(`^[A-Za-z_]\w*$`)
 
 // members are those of what a path of names leads to. It calls nothing of the script's.
 func (p *Prompt) members(path []string, separator byte) []string {

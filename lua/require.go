@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -27,7 +27,7 @@ func Folder(dir string) Modules { return folder(dir) }
 
 type folder string
 
-var moduleName = regexp.MustCompile(`^[A-Za-z0-9_-]+([./][A-Za-z0-9_-]+)*$`)
+var moduleName = lazy.Compile(`^[A-Za-z0-9_-]+([./][A-Za-z0-9_-]+)*$`)
 
 func (f folder) Source(name string) (string, []byte, error) {
 	if len(name) > 200 || !moduleName.MatchString(name) {

@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -67,12 +67,12 @@ const (
 )
 
 // adviceWord also matches strings and flags, so that no word in them is taken for an attribute.
-var adviceWord = regexp.MustCompile(adviceString + `|--arg \w+|((?:longer|lower|higher) )?([\w./-]*\w)(?: = (` + adviceValue + `))?`)
+var adviceWord = lazy.Compile(adviceString + `|--arg \w+|((?:longer|lower|higher) )?([\w./-]*\w)(?: = (` + adviceValue + `))?`)
 
 // No punctuation may stick to a flag that is pasted: several flags follow each other, and a remark becomes a comment.
 var (
-	flagSeparator = regexp.MustCompile(`[,;] ((?:or )?--arg )`)
-	flagRemark    = regexp.MustCompile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
+	flagSeparator = lazy.Compile(`[,;] ((?:or )?--arg )`)
+	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
 )
 
 // rewrite replaces attributes by arguments, and says which have none. A plain word such as "wait" is an attribute only in
@@ -141,7 +141,7 @@ func literalOf(source string) (cty.Value, bool) {
 	return v, !diags.HasErrors() && !v.IsNull()
 }
 
-var shellSafe = regexp.MustCompile(`^[\w./:%+-]+$`)
+var shellSafe = lazy.Compile(`^[\w./:%+-]+$`)
 
 // flagValue is an HCL value as --arg takes it, quoted for a shell.
 func flagValue(value string) string {

@@ -2,11 +2,11 @@ package runbooks
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // equivalents maps names from Terraform and Ansible, separated by spaces, to what pxrun has instead.
@@ -98,7 +98,7 @@ func (p bodyPlace) equivalent(name string) string {
 	return keywordEquivalents.hint(name)
 }
 
-var shellVariable = regexp.MustCompile(`^[A-Z][A-Z0-9_]+$`)
+var shellVariable = lazy.Compile(`^[A-Z][A-Z0-9_]+$`)
 
 func referenceEquivalent(name string) string {
 	if shellVariable.MatchString(name) {

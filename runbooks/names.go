@@ -2,18 +2,18 @@ package runbooks
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 var (
 	// What Proxmox VE accepts as the name of a node or a cluster (reference §1.1).
-	nodeName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
+	nodeName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 	// Other hosts may also bear the name that DNS knows them by.
-	hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
+	hostName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
 )
 
 // reserved are the words that have a meaning of their own where the name of a cluster or node may stand: cluster.nodes

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Limits of what is read. A file that people write is far below them; what is above is a mistake (a database dump, a
@@ -72,7 +72,7 @@ func IsSource(e fs.DirEntry) bool {
 }
 
 // nearSource matches the names that were probably meant to be read: NODES.HCL, or site.hcl.txt as Notepad saves it.
-var nearSource = regexp.MustCompile(`(?i)^([^.].*)\.hcl(?:\.txt|[ .]*)$`)
+var nearSource = lazy.Compile(`(?i)^([^.].*)\.hcl(?:\.txt|[ .]*)$`)
 
 // expand lists the files that a path of the command line stands for.
 func (s *sources) expand(path string) []string {

@@ -3,14 +3,14 @@ package runbooks
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // digitName matches a reference with a name that begins with a digit. Digits alone further down are an index: var.ports.0.
-var digitName = regexp.MustCompile(`\b((?:var|local|arg|secret|self|each|task|host|group|cluster)(?:\.[A-Za-z_][\w-]*|\[[^\]]*\])*)\.(\d+[A-Za-z_-][\w-]*)` +
+var digitName = lazy.Compile(`\b((?:var|local|arg|secret|self|each|task|host|group|cluster)(?:\.[A-Za-z_][\w-]*|\[[^\]]*\])*)\.(\d+[A-Za-z_-][\w-]*)` +
 	`|\b(task|host|group|cluster(?:\.[A-Za-z_][\w-]*)?)\.(\d+(?:\.\d+)*)`)
 
 // digitNameHint says how to write such a reference, if an error is at one; otherwise it returns "". HCL reads host.01-pve as
@@ -21,9 +21,9 @@ func digitNameHint(src []byte, at hcl.Range) string {
 	}
 	begin := bytes.LastIndexByte(src[:at.Start.Byte], '\n') + 1
 	line, _, _ := bytes.Cut(src[begin:], []byte("\n"))
-	for _, m := range digitName.FindAllSubmatchIndex(line, -1) {
+	for _, m := range digitName.Compiled().FindAllSubmatchIndex(line, -1) {
 		if at.Start.Byte < begin+m[1] && at.End.Byte > begin+m[0] {
-			return fmt.Sprintf("A name that begins with a digit cannot follow a dot. Write %s.", digitName.Expand(nil, []byte(`$1$3["$2$4"]`), line, m))
+			return fmt.Sprintf("A name that begins with a digit cannot follow a dot. Write %s.", digitName.Compiled().Expand(nil, []byte(`$1$3["$2$4"]`), line, m))
 		}
 	}
 	return ""

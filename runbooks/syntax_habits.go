@@ -3,23 +3,23 @@ package runbooks
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
 
 var (
-	heredocSpace      = regexp.MustCompile(`(<<-?\w+)[ \t]+$`)
-	heredocShell      = regexp.MustCompile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)
-	yamlPair          = regexp.MustCompile(`^\s*(\w+):(\s|$)`)
-	bareInterpolation = regexp.MustCompile(`^[^"]*\$\{?((?:var|local|arg|secret|self|each|task|host|group|cluster)\.[\w.]+)`)
-	bareJinja         = regexp.MustCompile(`^[^"]*\{\{\s*(\w+)`)
-	jinjaVariable     = regexp.MustCompile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
-	invisible         = regexp.MustCompile(`^(?:[^"]|"[^"]*")*?([\x{a0}\x{200b}\x{202f}\x{feff}])`)
+	heredocSpace      = lazy.Compile(`(<<-?\w+)[ \t]+$`)
+	heredocShell      = lazy.Compile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)
+	yamlPair          = lazy.Compile(`^\s*(\w+):(\s|$)`)
+	bareInterpolation = lazy.Compile(`^[^"]*\$\{?((?:var|local|arg|secret|self|each|task|host|group|cluster)\.[\w.]+)`)
+	bareJinja         = lazy.Compile(`^[^"]*\{\{\s*(\w+)`)
+	jinjaVariable     = lazy.Compile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
+	invisible         = lazy.Compile(`^(?:[^"]|"[^"]*")*?([\x{a0}\x{200b}\x{202f}\x{feff}])`)
 )
 
 // explainHabit recognizes a first syntax error that comes from the habits of another language, or from a character that cannot be

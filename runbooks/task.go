@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -100,7 +100,7 @@ func (bu *builder) scope(p position, current string) scope {
 	return scope{cluster: bu.cluster, args: bu.args, tasks: tasks}
 }
 
-var tagForm = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+var tagForm = lazy.Compile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 // constants reads what is the same for all hosts.
 func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {

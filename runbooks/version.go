@@ -3,15 +3,16 @@ package runbooks
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // version is a release number: major, minor, patch. What follows a hyphen or plus is not compared.
 type version [3]int
 
-var versionForm = regexp.MustCompile(`^v?(\d{1,9})(?:\.(\d{1,9}))?(?:\.(\d{1,9}))?(?:[-+].*)?$`)
+var versionForm = lazy.Compile(`^v?(\d{1,9})(?:\.(\d{1,9}))?(?:\.(\d{1,9}))?(?:[-+].*)?$`)
 
 func parseVersion(text string) (v version, parts int, ok bool) {
 	m := versionForm.FindStringSubmatch(strings.TrimSpace(text))
@@ -33,7 +34,7 @@ func (v version) compare(w version) int {
 
 func (v version) String() string { return fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]) }
 
-var constraintForm = regexp.MustCompile(`^(>=|<=|!=|~>|>|<|=)?\s*(.+)$`)
+var constraintForm = lazy.Compile(`^(>=|<=|!=|~>|>|<|=)?\s*(.+)$`)
 
 // meets tells whether a version meets constraints such as ">= 0.2, < 1.0" or "~> 0.3".
 func (v version) meets(constraints string) (bool, error) {

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-var sectionLine = regexp.MustCompile(`^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:#.*)?$`)
+var sectionLine = lazy.Compile(`^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:#.*)?$`)
 
 func (inv *Inventory) readINI(path, text string) error {
 	g, kind := inv.group(ungroupedGroup), ""
@@ -73,7 +73,7 @@ func assign(vars variables, text string) error {
 	return nil
 }
 
-var wordPart = regexp.MustCompile(`^(?:([^\s'"\\#]+)|\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)")`)
+var wordPart = lazy.Compile(`^(?:([^\s'"\\#]+)|\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)")`)
 
 // splitWords follows Python's shlex, not a shell: nothing is expanded, and # starts a comment inside a word too.
 func splitWords(line string) (words []string, err error) {
@@ -96,7 +96,7 @@ func splitWords(line string) (words []string, err error) {
 }
 
 var (
-	pythonToken = regexp.MustCompile(`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|#.*|,\s*[\])}]|[()]|\b[A-Za-z]+`)
+	pythonToken = lazy.Compile(`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|#.*|,\s*[\])}]|[()]|\b[A-Za-z]+`)
 	pythonWords = map[string]string{"True": "true", "False": "false", "None": "null", "(": "[", ")": "]", "]": "]", "}": "}"}
 )
 

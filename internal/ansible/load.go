@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 const vaultHeader = "$ANSIBLE_VAULT;"
@@ -22,7 +22,7 @@ var (
 	yamlExtensions    = []string{".yml", ".yaml", ".json"}
 	ignoredExtensions = []string{".bak", ".cfg", ".hcl", ".md", ".orig", ".pyc", ".retry", ".rst", ".swp", ".txt"}
 	// yamlStart tells the formats apart by the first line that is no comment.
-	yamlStart = regexp.MustCompile(`\A(?:\s|#.*\n)*(?:---|\{|[^\s=#;]+:\s)`)
+	yamlStart = lazy.Compile(`\A(?:\s|#.*\n)*(?:---|\{|[^\s=#;]+:\s)`)
 )
 
 // Load reads an inventory file, or a folder of them, with the group_vars and host_vars beside it, and ansible.cfg.

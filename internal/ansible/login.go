@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -155,13 +155,13 @@ func parsePort(text string) (int, error) {
 }
 
 var (
-	proxyJump = regexp.MustCompile(`(?:^|\s)(?:-J\s*|-o\s*["']?(?i:ProxyJump)[= ])["']?([^\s"']+)["']?`)
+	proxyJump = lazy.Compile(`(?:^|\s)(?:-J\s*|-o\s*["']?(?i:ProxyJump)[= ])["']?([^\s"']+)["']?`)
 	// proxyByCommand matches the older way to write a jump host.
-	proxyByCommand = regexp.MustCompile(`-o\s*["']?(?i:ProxyCommand)[= ]["']?ssh` +
+	proxyByCommand = lazy.Compile(`-o\s*["']?(?i:ProxyCommand)[= ]["']?ssh` +
 		`(?: -q| -W %h:%p| -p ?(\d+))* (\w[\w.@-]*)(?: -q| -W %h:%p| -p ?(\d+))*["']`)
-	portOption     = regexp.MustCompile(`(?:^|\s)(?:-p\s*|-o\s*(?i:Port)=)(\d+)(?:\s|$)`)
-	needlessOption = regexp.MustCompile(`(?:^|\s)(?:-C\b|-o\s*(?i:Control(?:Master|Persist|Path))=\S+)`)
-	routeOption    = regexp.MustCompile(`(?i:Proxy)|-J`)
+	portOption     = lazy.Compile(`(?:^|\s)(?:-p\s*|-o\s*(?i:Port)=)(\d+)(?:\s|$)`)
+	needlessOption = lazy.Compile(`(?:^|\s)(?:-C\b|-o\s*(?i:Control(?:Master|Persist|Path))=\S+)`)
+	routeOption    = lazy.Compile(`(?i:Proxy)|-J`)
 )
 
 // sshOptions takes the jump host and the port from the arguments of ssh, and notes the others.

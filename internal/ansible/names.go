@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
 var (
-	notInHostName  = regexp.MustCompile(`[^\w.-]+`)
-	notInGroupName = regexp.MustCompile(`[^\w-]+`)
+	notInHostName  = lazy.Compile(`[^\w.-]+`)
+	notInGroupName = lazy.Compile(`[^\w-]+`)
 )
 
 // unique reserves a name. Unlike in Ansible, hosts, groups and clusters cannot share one.

@@ -4,17 +4,18 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // maxHosts stops a mistyped range from filling the memory.
 const maxHosts = 100_000
 
 var (
-	withPort  = regexp.MustCompile(`^((?:[^:\[]|\[[^\]]*\])+):(\d+)$`)
-	hostRange = regexp.MustCompile(`^([^\[]*)\[(\w*):(\w+)(?::(\d+))?\](.*)$`)
+	withPort  = lazy.Compile(`^((?:[^:\[]|\[[^\]]*\])+):(\d+)$`)
+	hostRange = lazy.Compile(`^([^\[]*)\[(\w*):(\w+)(?::(\d+))?\](.*)$`)
 )
 
 // expand splits off a port and expands ranges, to at most limit names.

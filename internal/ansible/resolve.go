@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -27,12 +27,12 @@ const (
 
 var (
 	// jinja matches a raw block, an expression, or the start of any other markup.
-	jinja = regexp.MustCompile(`(?s)\{%\s*raw\s*%\}(.*?)\{%\s*endraw\s*%\}|\{\{\s*((?:` + jinjaString + `|[^'"])*?)\s*\}\}|\{[{%#]`)
+	jinja = lazy.Compile(`(?s)\{%\s*raw\s*%\}(.*?)\{%\s*endraw\s*%\}|\{\{\s*((?:` + jinjaString + `|[^'"])*?)\s*\}\}|\{[{%#]`)
 	// The expressions that are understood.
-	constant  = regexp.MustCompile(`^(?:` + jinjaString + `|\d+)$`)
-	variable  = regexp.MustCompile(`^(` + jinjaPath + `)(?:\s*\|\s*d(?:efault)?\(\s*(` + jinjaString + `|\d+|` + jinjaPath + `)\s*\))?$`)
-	homeFirst = regexp.MustCompile(`^\{\{\s*lookup\(\s*['"](?:ansible\.builtin\.)?env['"]\s*,\s*['"]HOME['"]\s*\)\s*\}\}/`)
-	pathStep  = regexp.MustCompile(`[\w-]+`)
+	constant  = lazy.Compile(`^(?:` + jinjaString + `|\d+)$`)
+	variable  = lazy.Compile(`^(` + jinjaPath + `)(?:\s*\|\s*d(?:efault)?\(\s*(` + jinjaString + `|\d+|` + jinjaPath + `)\s*\))?$`)
+	homeFirst = lazy.Compile(`^\{\{\s*lookup\(\s*['"](?:ansible\.builtin\.)?env['"]\s*,\s*['"]HOME['"]\s*\)\s*\}\}/`)
+	pathStep  = lazy.Compile(`[\w-]+`)
 )
 
 const (
@@ -122,7 +122,7 @@ func escape(text string) string { return strings.ReplaceAll(text, "{", "{{ '{' }
 func (r *resolver) text(text string) (any, error) {
 	var out strings.Builder
 	done := 0
-	for _, m := range jinja.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range jinja.Compiled().FindAllStringSubmatchIndex(text, -1) {
 		out.WriteString(text[done:m[0]])
 		done = m[1]
 		if m[2] >= 0 {
@@ -173,7 +173,7 @@ func (r *resolver) expression(text string) (any, error) {
 }
 
 // setAtRunTime matches facts, and the variables that Ansible makes up.
-var setAtRunTime = regexp.MustCompile(`^(ansible_|inventory_|play|role_)|^(item|groups|group_names|hostvars|vars|omit)$`)
+var setAtRunTime = lazy.Compile(`^(ansible_|inventory_|play|role_)|^(item|groups|group_names|hostvars|vars|omit)$`)
 
 // lookUp follows a path such as net.pve['mgmt']. name is its last step, or an earlier one that names a secret.
 func (s scope) lookUp(path string) (name string, value any, known bool) {
@@ -211,7 +211,7 @@ func (s scope) collectSecrets(name string, value any) {
 }
 
 // isPassword tells a secret itself from a name or an id that belongs to one.
-var isPassword = regexp.MustCompile(`(?i)(pass|passw(or)?d|passphrase|secret|token|.key)$`)
+var isPassword = lazy.Compile(`(?i)(pass|passw(or)?d|passphrase|secret|token|.key)$`)
 
 // follow returns the text at the end of a chain of plain references.
 func (s scope) follow(text string) string {

@@ -5,14 +5,14 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"go.yaml.in/yaml/v3"
 )
 
-var indentingTab = regexp.MustCompile(`(?m)^ *\t`)
+var indentingTab = lazy.Compile(`(?m)^ *\t`)
 
 // parseYAML keeps the nodes, because the order of hosts matters. The document is finite once its aliases are expanded.
 func parseYAML(text []byte) (*yaml.Node, error) {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
@@ -96,7 +97,7 @@ func number(text string) float64 {
 }
 
 // formatVerb captures the width, precision, argument number and letter of a verb.
-var formatVerb = regexp.MustCompile(`%[-+# 0]*(\d*)(?:\.(\d*))?(?:\[(\d+)\])?([a-zA-Z%])`)
+var formatVerb = lazy.Compile(`%[-+# 0]*(\d*)(?:\.(\d*))?(?:\[(\d+)\])?([a-zA-Z%])`)
 
 func formatSize(a arguments, lists bool, limit int64) float64 {
 	format, rows := a.text(0), 1.0

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // How journal.Meta's Withheld and Unconfirmed begin.
@@ -75,7 +75,7 @@ func exported(m journal.Meta, redact func(string) string) journal.Meta {
 }
 
 // risky matches values that could name a script or a file outside the site, or mean something to a shell.
-var risky = regexp.MustCompile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
+var risky = lazy.Compile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
 
 // localized makes an invocation from a node usable with the site in files. The node is not trusted to name anything on this machine: what
 // could do so is left out and listed in Unconfirmed, unless local, this machine's earlier record of the run, has it too.

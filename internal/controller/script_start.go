@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -125,7 +125,7 @@ func (s *scriptRun) resume(ctx context.Context, run *journal.Run, past *event.Hi
 	return s.interpret(ctx)
 }
 
-var namedWord = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_-]*=`)
+var namedWord = lazy.Compile(`^[A-Za-z_][A-Za-z0-9_-]*=`)
 
 // told is the script's table args.
 func told(words []string) lua.Table {

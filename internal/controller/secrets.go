@@ -1,10 +1,10 @@
 package controller
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -22,10 +22,10 @@ func publicNames(doc *runbooks.Document) []string {
 }
 
 // sensitiveWord matches the words of a script that are secret by their name. Scripts do not declare their arguments.
-var sensitiveWord = regexp.MustCompile(`(?is)^(?:[a-z_][\w-]*)?(?:password|passwd|passphrase|secret|token|api[_-]?key)=(.+)`)
+var sensitiveWord = lazy.Compile(`(?is)^(?:[a-z_][\w-]*)?(?:password|passwd|passphrase|secret|token|api[_-]?key)=(.+)`)
 
 // switchValue matches values as in rotate_password=yes.
-var switchValue = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|0|1)$`)
+var switchValue = lazy.Compile(`^(?i:true|false|yes|no|on|off|0|1)$`)
 
 // secretOfWord is the value of a sensitive word; empty for any other.
 func secretOfWord(word string) secret.String {

@@ -14,7 +14,6 @@ import (
 	"io"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +21,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -101,7 +101,7 @@ type job struct {
 }
 
 // variable is a name that a shell takes for that of a variable.
-var variable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+var variable = lazy.Compile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 func (r *Runner) describe(host, run string, j module.Job) (*job, error) {
 	for name := range j.Command.Env {

@@ -3,13 +3,13 @@ package detach
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -132,4 +132,4 @@ func (r *Runner) Clear(ctx context.Context, c transport.Conn, units ...string) (
 }
 
 // unitName is what Unit makes: nothing else is ever removed.
-var unitName = regexp.MustCompile(`^pxrun-[0-9a-f]{12}$`)
+var unitName = lazy.Compile(`^pxrun-[0-9a-f]{12}$`)

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // CSV reads a table whose first row names the columns. It takes what spreadsheets save: commas, semicolons or tabs, a first
@@ -42,7 +43,7 @@ func CSV(raw []byte) (columns []string, rows [][]string, err error) {
 	}
 }
 
-var quotedCell = regexp.MustCompile(`"[^"]*"`)
+var quotedCell = lazy.Compile(`"[^"]*"`)
 
 // csvReader takes the separator from the first line that is not blank.
 func csvReader(text string) *csv.Reader {

@@ -8,9 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 const byteOrderMark = "\xef\xbb\xbf"
@@ -86,7 +87,7 @@ func Content(raw []byte) ([]byte, error) {
 	return nil, &EncodingError{Line: number}
 }
 
-var directiveAfterCR = regexp.MustCompile(`(?s)\r(?:[^\n].*)?[$%]\{`)
+var directiveAfterCR = lazy.Compile(`(?s)\r(?:[^\n].*)?[$%]\{`)
 
 // Template is Content for an HCL template. HCL takes everything after a lone carriage return literally, so that is refused where
 // it would leave something unexpanded.

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // List splits at commas and line ends. Spaces around items and empty items are dropped.
@@ -24,8 +24,8 @@ func List(text string) []string {
 }
 
 var (
-	durationPart = regexp.MustCompile(`([0-9.]+)\s*([a-zA-Zµμ]+)`)
-	partSpace    = regexp.MustCompile(`([a-zA-Z])\s+([0-9])`)
+	durationPart = lazy.Compile(`([0-9.]+)\s*([a-zA-Zµμ]+)`)
+	partSpace    = lazy.Compile(`([a-zA-Z])\s+([0-9])`)
 	// durationUnits has Go's unit for each spelling, as systemd and Proxmox VE know them.
 	durationUnits = map[string]string{
 		"sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m",
@@ -55,7 +55,7 @@ func Duration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-var sizeForm = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)\s*([KMGT])?(?:I?B)?$`)
+var sizeForm = lazy.Compile(`^([0-9]+(?:\.[0-9]+)?)\s*([KMGT])?(?:I?B)?$`)
 
 // Size reads "100G", "1.5 TiB" or a number of bytes. Units are powers of 1024, as in Proxmox VE.
 func Size(text string) (int64, error) {

@@ -3,10 +3,11 @@ package input
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Hours is a time window that repeats.
@@ -18,7 +19,7 @@ type Hours struct {
 
 var (
 	weekdays  = []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"}
-	separator = regexp.MustCompile(` ?([,-]|\.\.) ?`)
+	separator = lazy.Compile(` ?([,-]|\.\.) ?`)
 	dashes    = strings.NewReplacer("–", "-", "—", "-", "−", "-")
 )
 

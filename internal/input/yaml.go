@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -116,8 +116,8 @@ func (r *yamlReader) mapping(n *yaml.Node, depth int) (any, error) {
 var (
 	yamlTrue    = []string{"yes", "Yes", "YES", "on", "On", "ON"}
 	yamlFalse   = []string{"no", "No", "NO", "off", "Off", "OFF"}
-	leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
-	decimal     = regexp.MustCompile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
+	leadingZero = lazy.Compile(`^[-+]?0[0-9_]+$`)
+	decimal     = lazy.Compile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
 )
 
 func scalar(n *yaml.Node) (any, error) {

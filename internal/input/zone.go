@@ -2,12 +2,13 @@ package input
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-var zoneWord = regexp.MustCompile(`[a-z]+`)
+var zoneWord = lazy.Compile(`[a-z]+`)
 
 // Zone reads the name of a time zone: "Europe/Berlin", "utc", or a common name of Windows. "" is the local zone.
 func Zone(name string) (*time.Location, error) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/snapshot"
@@ -119,7 +120,7 @@ func copyAs(like, n snapshot.Node) snapshot.Node {
 	return out
 }
 
-var releaseForm = regexp.MustCompile(`^\d+\.\d+\.\d+`)
+var releaseForm = lazy.Compile(`^\d+\.\d+\.\d+`)
 
 // release is a version of pve-manager without what a preliminary one has at its end.
 func release(version string) string {

@@ -2,7 +2,6 @@ package labsite
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,11 +11,12 @@ import (
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/lab"
 )
 
 // faultPart is the beginning of a part of --fault that is not part of the value before it: phases have colons, too.
-var faultPart = regexp.MustCompile(`^(value|match|phase|nth|chance|after)=|^every$`)
+var faultPart = lazy.Compile(`^(value|match|phase|nth|chance|after)=|^every$`)
 
 // ParseFault reads KIND:HOST[:VALUE][:WHEN…].
 func ParseFault(text string) (lab.Fault, error) {

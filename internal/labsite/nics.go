@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
@@ -134,7 +134,7 @@ func (d device) addresses(login string) (all []netip.Prefix) {
 	return all
 }
 
-var virtual = regexp.MustCompile(`^(vmbr|bond|vlan)\d+$`)
+var virtual = lazy.Compile(`^(vmbr|bond|vlan)\d+$`)
 
 // descend finds the NICs below an interface, and the tag with which its frames arrive there.
 func descend(devices []device, name string, tag, depth int, found func(nic string, tag int)) {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/format"
 	"github.com/nicholas-fedor/shoutrrr/pkg/router"
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // destination is a URL that has been read.
@@ -116,7 +116,7 @@ func initialize(s types.Service, u *url.URL) error {
 	return rootCause(err, u)
 }
 
-var optionName = regexp.MustCompile(`^[A-Za-z_]{1,24}$`)
+var optionName = lazy.Compile(`^[A-Za-z_]{1,24}$`)
 
 // explain names the option that shoutrrr has refused, or else gives its reason. Its own text quotes values.
 func explain(err error, config types.ServiceConfig, u *url.URL) error {
@@ -186,7 +186,7 @@ func secretsOf(u *url.URL) secrets {
 }
 
 // webAddress is the address that a service makes of its URL: it holds the same token, in its path or behind it.
-var webAddress = regexp.MustCompile(`https?://[^\s"]+`)
+var webAddress = lazy.Compile(`https?://[^\s"]+`)
 
 func (s secrets) mask(text string) string {
 	for _, part := range s {

@@ -13,10 +13,11 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // call is one attempt to send one message.
@@ -222,7 +223,7 @@ func pauseOf(header string, a answer, now time.Time) time.Duration {
 	return 0
 }
 
-var retryAfterText = regexp.MustCompile(`\(retry after (\w+)\)`)
+var retryAfterText = lazy.Compile(`\(retry after (\w+)\)`)
 
 // retryAfter is the longest pause that an error asks for; 0 if none. It is read from the text, so any Sender can ask.
 func retryAfter(err error) (longest time.Duration) {

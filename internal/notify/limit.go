@@ -2,12 +2,13 @@ package notify
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // unit is what one character counts for at a service.
@@ -60,7 +61,7 @@ func (u unit) cut(text string, most int) string {
 }
 
 // essential finds the end of a line that its reader cannot do without: a command, or the age of a late message.
-var essential = regexp.MustCompile(`^(?:.*\s)?(pxrun [a-z].*)$|^(Delayed: .*)$`)
+var essential = lazy.Compile(`^(?:.*\s)?(pxrun [a-z].*)$|^(Delayed: .*)$`)
 
 // fit shortens a text. Commands get their room first, then all lines in order.
 func (u unit) fit(text string, most int) string {

@@ -13,13 +13,13 @@ import (
 	"net/textproto"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	mailurl "github.com/nicholas-fedor/shoutrrr/pkg/services/email/smtp"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // mailer is what an smtp URL says.
@@ -30,7 +30,7 @@ type mailer struct {
 }
 
 // authLogin is an option of later versions of shoutrrr. LOGIN is used whenever the server lacks PLAIN.
-var authLogin = regexp.MustCompile(`(?i)(^|&)auth=login(&|$)`)
+var authLogin = lazy.Compile(`(?i)(^|&)auth=login(&|$)`)
 
 func openMail(u *url.URL) (sendFunc, error) {
 	var s mailurl.Service

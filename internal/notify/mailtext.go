@@ -7,10 +7,11 @@ import (
 	"html"
 	"io"
 	"mime/quotedprintable"
-	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // compose writes a mail as RFC 5322 and MIME want it: ASCII, in short lines.
@@ -32,8 +33,8 @@ func (m mailer) compose(c *call, to string, now time.Time) string {
 
 var (
 	// needsQuoting finds what 7-bit mail cannot carry, and needsEncoding what a header cannot.
-	needsQuoting  = regexp.MustCompile(`[^\t\n -~]|.{900}`)
-	needsEncoding = regexp.MustCompile(`[^ -~]|=\?|\S{900}`)
+	needsQuoting  = lazy.Compile(`[^\t\n -~]|.{900}`)
+	needsEncoding = lazy.Compile(`[^ -~]|=\?|\S{900}`)
 )
 
 func mailPart(kind, text string) string {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +14,10 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/gotify"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/ntfy"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/pushover"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-var ntfyTopic = regexp.MustCompile(`(^|/)[\w-]{1,64}$`)
+var ntfyTopic = lazy.Compile(`(^|/)[\w-]{1,64}$`)
 
 func openNtfy(u *url.URL) (sendFunc, error) {
 	var s ntfy.Service
@@ -110,7 +110,7 @@ func openPushover(u *url.URL) (sendFunc, error) {
 	}, nil
 }
 
-var pagerDutyKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
+var pagerDutyKey = lazy.Compile(`^[A-Za-z0-9]{32}$`)
 
 func openPagerDuty(u *url.URL) (sendFunc, error) {
 	key := strings.Trim(u.Path, "/")

@@ -5,9 +5,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // acceptRedirect is the option of a webhook's URL that names a redirect as its receipt.
@@ -24,10 +25,10 @@ const appsScriptResults = "script.googleusercontent.com"
 
 var (
 	// loginAddress finds the words of a login page's address, and the parameters that lead back from it.
-	loginAddress = regexp.MustCompile(
+	loginAddress = lazy.Compile(
 		`(?i)\b((service)?(log|sign)[-_]?[io]n|oauth2?|authorize|sso|saml2?)\b|[?&](rd|next|redirect\w*|return\w*)=`)
 	// loginPage finds a password field, or a title that asks for a login.
-	loginPage = regexp.MustCompile(`(?i)type=["']?password|<title[^>]*>[^<]*\b(log|sign)[- ]?[io]n\b`)
+	loginPage = lazy.Compile(`(?i)type=["']?password|<title[^>]*>[^<]*\b(log|sign)[- ]?[io]n\b`)
 )
 
 // leadsToLogin judges the target of a redirect. Words that the request's own address has say nothing.

@@ -2,10 +2,11 @@ package pve
 
 import (
 	"fmt"
-	"regexp"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-var nodeName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
+var nodeName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 
 // CheckNodeName says what is wrong with the name of a node.
 func CheckNodeName(name string) error {

@@ -2,10 +2,10 @@ package pve
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -49,7 +49,7 @@ func ParseIndexes(text []byte) []Index {
 	return list
 }
 
-var uriLogin = regexp.MustCompile(`://[^/]*@`)
+var uriLogin = lazy.Compile(`://[^/]*@`)
 
 // CanonicalURI is the address of a repository as apt prints it: without a login, an empty host or a final slash.
 func CanonicalURI(uri string) string {
@@ -112,7 +112,7 @@ func (s Source) hasOrigin(names ...string) bool {
 }
 
 // cephInPath finds the release in Proxmox's path, ceph-squid, and in a mirror's, such as ceph_squid_trixie.
-var cephInPath = regexp.MustCompile(`.*[^/]/ceph[-_]([a-z]+)`)
+var cephInPath = lazy.Compile(`.*[^/]/ceph[-_]([a-z]+)`)
 
 // Product says what an entry serves: "pve", "ceph-squid" and the like ("ceph" if the address hides the release), "proxmox" for
 // Proxmox's other products, "debian", or "" for a third party's packages. Components (pve-docs 9.1.3, pve-package-repos.adoc) and

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // version names one process of a run: see journal.Meta.
@@ -31,7 +31,7 @@ func versionOf(m journal.Meta) version {
 	return version{m.Generation, m.Holder}
 }
 
-var logName = regexp.MustCompile(`^(\w+)/([1-9]\d{0,8})(?:\.(\w{1,32}))?\.log$`)
+var logName = lazy.Compile(`^(\w+)/([1-9]\d{0,8})(?:\.(\w{1,32}))?\.log$`)
 
 // parseName reads "<id>/<version>.log".
 func parseName(name string) (id string, v version, ok bool) {

@@ -1,9 +1,9 @@
 package report
 
-import "regexp"
+import "github.com/pxrun/pxrun/internal/lazy"
 
 // runCommand is a suggested command that names a run.
-var runCommand = regexp.MustCompile(`pxrun (?:resume|release|approve|runs show) [0-9A-Z]{26}( --| -i )?`)
+var runCommand = lazy.Compile(`pxrun (?:resume|release|approve|runs show) [0-9A-Z]{26}( --| -i )?`)
 
 // WithFlags adds flags to the commands in a text that name a run and have none yet, so that they work as printed.
 func WithFlags(text, flags string) string {

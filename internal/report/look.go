@@ -4,12 +4,12 @@
 package report
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
 
 	"charm.land/lipgloss/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Look says what the place that a report is written to can show.
@@ -130,7 +130,7 @@ func wrap(text string, columns int) []string {
 }
 
 // toPaste matches an override with a flag or a map. A line break would be copied with it, so it is left to the terminal.
-var toPaste = regexp.MustCompile(`^ +override: (--|\w+ = \{)`)
+var toPaste = lazy.Compile(`^ +override: (--|\w+ = \{)`)
 
 // Fold breaks a text at spaces where the terminal's lines end.
 func (l Look) Fold(text string) string { return strings.Join(wrap(text, l.Width), "\n") }

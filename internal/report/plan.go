@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 
@@ -205,17 +206,21 @@ func (v *planView) sharedForecast(t engine.TaskPlan) engine.TaskPlan {
 	return t
 }
 
-func taskChanges(t engine.TaskPlan) []module.Change {
-	changes := make([]module.Change, 0, len(t.Hosts))
-	for _, h := range t.Hosts {
-		for _, c := range h.Changes {
-			if c.Host == "" {
-				c.Host = h.Host
+// eachChange yields the changes of a task on all hosts, each with its host.
+func eachChange(t engine.TaskPlan) iter.Seq[module.Change] {
+	return func(yield func(module.Change) bool) {
+		for _, h := range t.Hosts {
+			for _, c := range h.Changes {
+				if c.Host = cmp.Or(c.Host, h.Host); !yield(c) {
+					return
+				}
 			}
-			changes = append(changes, c)
 		}
 	}
-	return changes
+}
+
+func taskChanges(t engine.TaskPlan) []module.Change {
+	return slices.AppendSeq(make([]module.Change, 0, len(t.Hosts)), eachChange(t))
 }
 
 func hasErrors(t engine.TaskPlan) bool {
@@ -387,7 +392,7 @@ func (v *planView) total() {
 		if t.Deferred != "" || len(deferredHosts(t)) > 0 {
 			unknown++
 		}
-		for _, c := range taskChanges(t) {
+		for c := range eachChange(t) {
 			counts[c.Action]++
 			changes++
 		}

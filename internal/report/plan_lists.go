@@ -28,7 +28,7 @@ type PlanItem struct {
 func ListsOf(p *engine.Plan) PlanLists {
 	var l PlanLists
 	for _, t := range p.Tasks {
-		for _, c := range taskChanges(t) {
+		for c := range eachChange(t) {
 			if c.Repair != "" {
 				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Summary, Detail: c.Repair}, c.Host)
 			}

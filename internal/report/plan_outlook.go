@@ -83,7 +83,7 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	}
 	takes := map[string]time.Duration{}
 	var longest, sum time.Duration
-	for _, c := range taskChanges(t) {
+	for c := range eachChange(t) {
 		o.add(c.Impact)
 		o.forecast = o.forecast || c.Predicted != ""
 		if c.Action == module.Reboot {
@@ -287,7 +287,7 @@ func (o outlook) rows(most int, line func(label string, r role, text string)) {
 func (v *planView) warnings() {
 	var items []PlanItem
 	for _, t := range v.plan.Tasks {
-		for _, c := range taskChanges(t) {
+		for c := range eachChange(t) {
 			for _, text := range c.Impact.Warnings {
 				items = withItem(items, PlanItem{Text: text}, c.Host)
 			}

@@ -25,7 +25,7 @@ type planPackages struct {
 func packagesOf(p *engine.Plan) planPackages {
 	all := planPackages{on: map[module.Version][]string{}}
 	for _, t := range p.Tasks {
-		for _, c := range taskChanges(t) {
+		for c := range eachChange(t) {
 			for _, version := range c.Impact.Packages {
 				all.on[version], all.hosts = appendNew(all.on[version], c.Host), appendNew(all.hosts, c.Host)
 			}

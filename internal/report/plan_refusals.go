@@ -1,18 +1,18 @@
 package report
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // guestMark stands for a guest's ID in a refusal.
 const guestMark = "\x00"
 
 // guestEntry is a guest's entry in an override's map.
-var guestEntry = regexp.MustCompile(`"` + guestMark + `" = "\w+"`)
+var guestEntry = lazy.Compile(`"` + guestMark + `" = "\w+"`)
 
 // mergeGuests makes one refusal of those that differ only in their guest and its node. Its override covers all of them.
 func mergeGuests(refusals []*module.Refusal) []*module.Refusal {

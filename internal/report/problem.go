@@ -3,6 +3,8 @@ package report
 import (
 	"regexp"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Problem is something that went wrong, on one host or on none in particular.
@@ -34,7 +36,7 @@ func groupProblems(problems []Problem) []problemGroup {
 }
 
 // address matches what differs between hosts in the errors of the network.
-var address = regexp.MustCompile(`\[[0-9a-fA-F:]+\](:\d+)?|\d+\.\d+\.\d+\.\d+(:\d+)?`)
+var address = lazy.Compile(`\[[0-9a-fA-F:]+\](:\d+)?|\d+\.\d+\.\d+\.\d+(:\d+)?`)
 
 // shape replaces what is particular to a host: its name and addresses. Other numbers stay; exit 1 is not exit 2.
 func shape(p Problem) string {

@@ -1,17 +1,18 @@
 package report
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 var (
 	// labelled matches what precedes the last column of a line: "  --limit HOSTS   ", or the mark of a list item.
-	labelled = regexp.MustCompile(`^(.*\S {2,}| *(?:[-*|]|\d+\.) | *)`)
-	listItem = regexp.MustCompile(`^([-*]|\d+\.) `)
+	labelled = lazy.Compile(`^(.*\S {2,}| *(?:[-*|]|\d+\.) | *)`)
+	listItem = lazy.Compile(`^([-*]|\d+\.) `)
 	// startsBlock matches a line that does not continue the paragraph above it.
-	startsBlock = regexp.MustCompile("^($| |[-*|] |\\|-|#|\\d+\\. |```)")
+	startsBlock = lazy.Compile("^($| |[-*|] |\\|-|#|\\d+\\. |```)")
 )
 
 // Hang breaks the lines that are too wide at spaces. Each continues below its last column.

@@ -3,7 +3,6 @@ package schedule
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // component is a BEGIN…END block of an iCalendar file.
@@ -132,7 +132,7 @@ func parseProperty(text string) (p property, ok bool) {
 	return p, colon > 0
 }
 
-var parameterForm = regexp.MustCompile(`; *([\w-]+)=("[^"]*"|[^;]*)`)
+var parameterForm = lazy.Compile(`; *([\w-]+)=("[^"]*"|[^;]*)`)
 
 // moment is a date or a time as a calendar writes it.
 type moment struct {
@@ -196,7 +196,7 @@ func (l length) after(wall time.Time, loc *time.Location) time.Time {
 	return instant(wall.AddDate(0, 0, l.days), loc).Add(l.exact)
 }
 
-var lengthForm = regexp.MustCompile(
+var lengthForm = lazy.Compile(
 	`^\+?P(?:(\d{1,4})W)?(?:(\d{1,5})D)?(?:T(?:(\d{1,6})H)?(?:(\d{1,7})M)?(?:(\d{1,9})S)?)?$`)
 
 func parseLength(text string) (length, error) {

@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // form is one way in which a secret is written.
@@ -51,9 +51,9 @@ func forms(text string) []form {
 }
 
 var (
-	tokenRun = regexp.MustCompile(`[A-Za-z0-9+_-]{16,}`)
+	tokenRun = lazy.Compile(`[A-Za-z0-9+_-]{16,}`)
 	// irregular is frequent in generated keys and rare in names.
-	irregular = regexp.MustCompile(`[0-9][A-Za-z]|[a-z][A-Z]`)
+	irregular = lazy.Compile(`[0-9][A-Za-z]|[a-z][A-Z]`)
 )
 
 // tokens are the parts of a secret that look generated. Pieces of other parts, such as the host of a URL, are ordinary text.

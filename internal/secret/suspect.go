@@ -1,25 +1,26 @@
 package secret
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 var (
-	camelHump = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	camelHump = lazy.Compile(`([a-z0-9])([A-Z])`)
 	// secretName matches what holds a secret, and keyName what holds one unless it is a path or a public key.
-	secretName = regexp.MustCompile(`passw(or)?[dt]|passphrase|kennwort|secret|token|credential|^vault_|_vault$|` +
+	secretName = lazy.Compile(`passw(or)?[dt]|passphrase|kennwort|secret|token|credential|^vault_|_vault$|` +
 		`(pass|psk|pwd?)\d*$|(^|_)(pass|pw|pwd|psk|pin|salt|pepper|seed|creds?|bearer|cookie|totp|otp|jwt|pat|dsn)\d*(_|$)|` +
 		`(^|_)(community|authorization)(_?string)?$`)
-	keyName = regexp.MustCompile(`(key|keys|keyring|auth|hash|licen[cs]e|subscription)\d*(_(data|content|b64|base64|hex))?$|` +
+	keyName = lazy.Compile(`(key|keys|keyring|auth|hash|licen[cs]e|subscription)\d*(_(data|content|b64|base64|hex))?$|` +
 		`web_?hook|(^|_)(hook|ping|push|heartbeat|healthchecks?)_(url|uuid|id)$|(^|_)key_(id|value)$`)
-	publicName = regexp.MustCompile(`(pub|public|authorized|host|gpg|apt|repo)_?keys?$`)
-	fileName   = regexp.MustCompile(`(file|path|dir)$`)
-	filePath   = regexp.MustCompile(`^(~|\.{1,2})?/[\w.@-]+(/[\w.@-]+)*/?$`)
-	publicKey  = regexp.MustCompile(`^(sk-)?(ssh-|ecdsa-)\S+ AAAA|^-----BEGIN (CERTIFICATE|[A-Z ]*PUBLIC KEY)`)
+	publicName = lazy.Compile(`(pub|public|authorized|host|gpg|apt|repo)_?keys?$`)
+	fileName   = lazy.Compile(`(file|path|dir)$`)
+	filePath   = lazy.Compile(`^(~|\.{1,2})?/[\w.@-]+(/[\w.@-]+)*/?$`)
+	publicKey  = lazy.Compile(`^(sk-)?(ssh-|ecdsa-)\S+ AAAA|^-----BEGIN (CERTIFICATE|[A-Z ]*PUBLIC KEY)`)
 
-	secretText = regexp.MustCompile(strings.Join([]string{
+	secretText = lazy.Compile(strings.Join([]string{
 		`\$ANSIBLE_VAULT;|PRIVATE KEY( BLOCK)?-----|AGE-SECRET-KEY-|ENC\[AES256_GCM`,
 		`://[^/\s:]*:[^/\s]+@`,                       // a password in a URL
 		`\$(1|2[abxy]|5|6|y|apr1|argon2id?)\$\S{8,}`, // a password's hash
@@ -33,7 +34,7 @@ var (
 		`\b(gh[pousr]_|github_pat_|glpat-|xox[abprs]-|tskey-|hvs\.|sk-|AKIA)[\w-]{16,}|\beyJ[\w-]{8,}\.eyJ|\b\d{8,10}:AA[\w-]{30}`,
 		`@\w+![\w.-]+[=:][[:xdigit:]]{8}-|\b(pve\d+[cbsp]|pbs[cbsp])-[[:xdigit:]]{10}\b|\bAQ[A-D][\w+/]{35}==`, // Proxmox and Ceph
 	}, "|"))
-	longWord = regexp.MustCompile(`[A-Za-z0-9+]{20,}`)
+	longWord = lazy.Compile(`[A-Za-z0-9+]{20,}`)
 )
 
 // InText reports whether a text has a part in a known form of a secret, such as a private key or password=VALUE.

@@ -1,8 +1,8 @@
 package secret
 
-import "regexp"
+import "github.com/pxrun/pxrun/internal/lazy"
 
-var urlPassword = regexp.MustCompile(`^((?:\w+://)?[^:/]*:)[^/].*@`)
+var urlPassword = lazy.Compile(`^((?:\w+://)?[^:/]*:)[^/].*@`)
 
 // MaskURL masks the password of a URL, also one with characters that should have been escaped.
 func MaskURL(url string) string { return urlPassword.ReplaceAllString(url, "${1}"+Masked+"@") }

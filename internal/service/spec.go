@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -40,7 +40,7 @@ type Credential struct {
 
 const namePrefix = "pxrun-schedule-"
 
-var notInName = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
+var notInName = lazy.Compile(`[^A-Za-z0-9_.-]+`)
 
 // Name is the name for the units of a site: its folder for people, and a hash that keeps sites apart.
 func Name(files []string) string {

@@ -3,10 +3,10 @@ package snapshot
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -51,7 +51,7 @@ var allowed = map[string][]string{
 const guestKeys = `agent|balloon|bios|boot|cpulimit|cpuunits|freeze|hotplug|meta|migrate_downtime|migrate_speed|numa|ostype|` +
 	`parent|protection|runningcpu|runningmachine|scsihw|shares|snaptime|startup|swap|unprivileged|vcpus|vmgenid`
 
-var snippetName = regexp.MustCompile(`snippets/[^,\s]+`)
+var snippetName = lazy.Compile(`snippets/[^,\s]+`)
 
 // hideSnippets replaces the names of snippets, which are free text, in the same way in configs and in paths.
 func hideSnippets(text string) string {
@@ -62,9 +62,9 @@ func hideSnippets(text string) string {
 
 var (
 	// userInfo are credentials in an address: https://user:password@host.
-	userInfo = regexp.MustCompile(`://[^/@\s]+@`)
+	userInfo = lazy.Compile(`://[^/@\s]+@`)
 	// telling are parts of option lists that hold a secret or lead to one.
-	telling = regexp.MustCompile(`(?i)pass|secret|cred|token|privkey|apikey`)
+	telling = lazy.Compile(`(?i)pass|secret|cred|token|privkey|apikey`)
 )
 
 // clean takes credentials out of a value: those in addresses, and those in lists of mount options and the like.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -97,7 +97,7 @@ func (n *Node) packages(p packages.State) {
 }
 
 // made are interfaces that guests and firewalls make.
-var made = regexp.MustCompile(`^(lo|tap\d+i\d+|veth\d+i\d+|fwbr\d+i\d+|fwpr\d+p\d+|fwln\d+[io]\d+)(@.*)?$`)
+var made = lazy.Compile(`^(lo|tap\d+i\d+|veth\d+i\d+|fwbr\d+i\d+|fwpr\d+p\d+|fwln\d+[io]\d+)(@.*)?$`)
 
 func interfacesOf(list []pve.Interface) []Interface {
 	var out []Interface

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -104,7 +104,7 @@ func (u *Upgrade) Has(name string) bool {
 }
 
 // quotation is the end of a message that may quote a file: the error of another program, or what looks like a credential.
-var quotation = regexp.MustCompile(`(?i)^((?:unable|failed|could not) .*?)(?: -|:) .*|\b\w*(?:pass|secret|token|key)\w*\s*[=:].*`)
+var quotation = lazy.Compile(`(?i)^((?:unable|failed|could not) .*?)(?: -|:) .*|\b\w*(?:pass|secret|token|key)\w*\s*[=:].*`)
 
 func (u *Upgrade) keepMessages(output string) {
 	messages, _ := major.ParseChecklist([]byte(output)) // the survey has reported it
@@ -122,9 +122,9 @@ func (u *Upgrade) keepMessages(output string) {
 }
 
 var (
-	surveyedPackage = regexp.MustCompile(`^(openssh-server|(intel|amd64)-microcode|firmware-.*)$`)
-	containerInit   = regexp.MustCompile(`(?m)^(\d{1,9}) (\d{1,4})$`)
-	modifiedFile    = regexp.MustCompile(`(?m)^..5\S{6} +(/.*)`)
+	surveyedPackage = lazy.Compile(`^(openssh-server|(intel|amd64)-microcode|firmware-.*)$`)
+	containerInit   = lazy.Compile(`(?m)^(\d{1,9}) (\d{1,4})$`)
+	modifiedFile    = lazy.Compile(`(?m)^..5\S{6} +(/.*)`)
 )
 
 // keepFacts takes from the surveys' reads, by their names, what a copy can be given.

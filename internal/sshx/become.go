@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -58,7 +58,7 @@ func (b become) answer(prompt string, session io.WriteCloser) func([]byte) {
 const wrongSudoPassword = "the become password is wrong; it is not tried again in this run, because that could lock the account" //nolint:gosec // a message
 
 // sudoPrompt matches the prompt that pxrun gives sudo.
-var sudoPrompt = regexp.MustCompile(`(; )?pxrun-[0-9a-f]{32}: ?`)
+var sudoPrompt = lazy.Compile(`(; )?pxrun-[0-9a-f]{32}: ?`)
 
 // sudoRefused explains why sudo started no shell, and remembers a wrong password.
 func (l *link) sudoRefused(said string) error {

@@ -8,10 +8,11 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // account is the local user and machine.
@@ -38,11 +39,11 @@ type tokens struct {
 }
 
 var (
-	percentToken = regexp.MustCompile(`%.`)
-	pathToken    = regexp.MustCompile(`%.|\$\{\w+\}`)
+	percentToken = lazy.Compile(`%.`)
+	pathToken    = lazy.Compile(`%.|\$\{\w+\}`)
 	// shellSafe are names that no shell interprets and no program takes for an option.
 	// Its Unicode classes are too expensive to compile at every start.
-	shellSafe = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([\pL\pN_.:/][\pL\pN_.:/@%+=-]*)?$`) })
+	shellSafe = lazy.Compile(`^([\pL\pN_.:/][\pL\pN_.:/@%+=-]*)?$`)
 )
 
 // path expands a leading ~, percent tokens and ${VARIABLE}.
@@ -55,7 +56,7 @@ func (t tokens) command(text string) (string, error) {
 	var err error
 	text = percentToken.ReplaceAllStringFunc(text, func(token string) string {
 		value := t.value(token)
-		if strings.Contains("hknr", token[1:]) && !shellSafe().MatchString(value) {
+		if strings.Contains("hknr", token[1:]) && !shellSafe.MatchString(value) {
 			err = fmt.Errorf("%s is %q, which cannot be passed to a shell safely", token, value)
 		}
 		return value

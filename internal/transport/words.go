@@ -1,16 +1,16 @@
 package transport
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // segments splits a word into runs of visible characters and single ones that cannot be seen.
-var segments = regexp.MustCompile(`([\pL\pM\pN\pP\pS ]+)|(?s:.)`)
+var segments = lazy.Compile(`([\pL\pM\pN\pP\pS ]+)|(?s:.)`)
 
 // Words shows a program and its arguments on one line, as they would be typed in bash.
 func Words(argv []string) string {

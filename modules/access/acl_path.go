@@ -3,15 +3,15 @@ package access
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
-var validPath = regexp.MustCompile(strings.ReplaceAll(`^/(|access|(access/groups|access/realm|nodes|storage)(/@)?|`+
+var validPath = lazy.Compile(strings.ReplaceAll(`^/(|access|(access/groups|access/realm|nodes|storage)(/@)?|`+
 	`vms(/[1-9][0-9]{2,})?|pool(/@){0,3}|mapping(/@){0,2}|sdn|sdn/zones((/@){0,2}|/@/@/[1-9][0-9]{0,3})|`+
 	`sdn/controllers(/[\w-]+)?|sdn/(dns|fabrics|ipams|prefix-lists|route-maps)(/[[:alnum:]]+)?)$`, "@", `[\w.-]+`))
 

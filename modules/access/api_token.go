@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -38,7 +38,7 @@ type tokenOutputs struct {
 	Fingerprint string        `hcl:"fingerprint" doc:"The first eight digits of the secret's SHA-256."`
 }
 
-var tokenID = regexp.MustCompile(`^(.+)!([A-Za-z][A-Za-z0-9._-]+)$`)
+var tokenID = lazy.Compile(`^(.+)!([A-Za-z][A-Za-z0-9._-]+)$`)
 
 func checkTokenID(id string) error {
 	parts := tokenID.FindStringSubmatch(id)

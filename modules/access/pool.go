@@ -9,12 +9,12 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -37,7 +37,7 @@ type poolArgs struct {
 	object.Presence
 }
 
-var poolID = regexp.MustCompile(`^[\w.-]+(/[\w.-]+){0,2}$`)
+var poolID = lazy.Compile(`^[\w.-]+(/[\w.-]+){0,2}$`)
 
 func checkPoolID(id string) error {
 	if id != "" && !poolID.MatchString(id) {

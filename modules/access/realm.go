@@ -8,11 +8,11 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -53,7 +53,7 @@ type realmArgs struct {
 	object.Common
 }
 
-var realmName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{1,31}$`)
+var realmName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]{1,31}$`)
 
 func (a *realmArgs) ValidateTask(name string) error {
 	if a.ID != "" {

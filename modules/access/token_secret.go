@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -67,7 +67,7 @@ func planSecret(ctx context.Context, s *reconcile.Session, a tokenArgs, changes 
 	return slices.Concat(changes, rotation, file), err
 }
 
-var fingerprintForm = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
+var fingerprintForm = lazy.Compile(`^[0-9a-f]{8,64}$`)
 
 // planRotation replaces the secret that the task names. The new one has another fingerprint, so this happens once.
 func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, current secret.String) ([]module.Change, error) {

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -39,8 +39,8 @@ type userArgs struct {
 }
 
 var (
-	userID       = regexp.MustCompile(`^[^\s\pZ:/]+@[A-Za-z][A-Za-z0-9._-]+$`)
-	emailAddress = regexp.MustCompile(`^[\pL\w+~-]+(\.[\pL\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)
+	userID       = lazy.Compile(`^[^\s\pZ:/]+@[A-Za-z][A-Za-z0-9._-]+$`)
+	emailAddress = lazy.Compile(`^[\pL\w+~-]+(\.[\pL\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)
 )
 
 func checkUserID(id string) error {

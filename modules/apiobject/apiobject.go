@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net/http"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -42,14 +42,14 @@ type args struct {
 
 // unsuitable are paths whose objects this module would handle wrongly.
 var unsuitable = []struct {
-	path *regexp.Regexp
+	path *lazy.Regexp
 	why  string
 }{
-	{regexp.MustCompile(`^/access/(users|groups|roles|acl|domains)(/|$)`),
+	{lazy.Compile(`^/access/(users|groups|roles|acl|domains)(/|$)`),
 		"has modules of its own, which keep the last administrator: user, user_group, role, acl, api_token and realm"},
-	{regexp.MustCompile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, which names another rule after each edit"},
-	{regexp.MustCompile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
-	{regexp.MustCompile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},
+	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, which names another rule after each edit"},
+	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
+	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},
 }
 
 func (a *args) Validate() error {

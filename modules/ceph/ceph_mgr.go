@@ -5,11 +5,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -24,7 +24,7 @@ type mgrArgs struct {
 }
 
 var (
-	mgrModuleName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+	mgrModuleName = lazy.Compile(`^[a-z][a-z0-9_]*$`)
 	alwaysOn      = strings.Fields("balancer crash devicehealth orchestrator pg_autoscaler progress rbd_support status telemetry volumes")
 )
 

@@ -5,13 +5,13 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 )
@@ -67,7 +67,7 @@ func (a *poolArgs) Validate() error {
 	return a.poolSettings.validate("")
 }
 
-var poolName = regexp.MustCompile(`^[A-Za-z0-9._][A-Za-z0-9._-]*$`)
+var poolName = lazy.Compile(`^[A-Za-z0-9._][A-Za-z0-9._-]*$`)
 
 func checkPoolName(name string) error {
 	if !poolName.MatchString(name) {

@@ -3,17 +3,17 @@ package ceph
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-var crushName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+var crushName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 // checkCrushName accepts what Ceph takes as names in CRUSH maps.
 func checkCrushName(name string) error {

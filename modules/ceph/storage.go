@@ -3,13 +3,13 @@ package ceph
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-var storageName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*[A-Za-z0-9]$`)
+var storageName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]*[A-Za-z0-9]$`)
 
 // poolStorage plans the storage of a pool: its disks for guests. Without monhost Proxmox finds the monitors by itself and
 // keeps a copy of the key (reference §8.8).

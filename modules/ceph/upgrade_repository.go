@@ -1,9 +1,8 @@
 package ceph
 
 import (
-	"regexp"
-
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -19,7 +18,7 @@ const (
 // rename replaces the name of a repository, such as ceph-reef, in a file of apt's sources.
 type rename struct{ file, from, to string }
 
-var releaseInPath = regexp.MustCompile(`[^/]/((ceph[-_])(?:pacific|quincy|reef|squid))\b`)
+var releaseInPath = lazy.Compile(`[^/]/((ceph[-_])(?:pacific|quincy|reef|squid))\b`)
 
 // repositoryRenames point Ceph's sources at a release. Server, suite and component stay, so a mirror stays a mirror.
 func repositoryRenames(sources []pve.Source, release string) []rename {

@@ -3,11 +3,11 @@ package ceph
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -83,7 +83,7 @@ func (u *upgrade) underNoout(restarts []module.Change) []module.Change {
 	return restarts
 }
 
-var ranksNote = regexp.MustCompile(`^max_mds=([1-9]\d*),allow_standby_replay=(true|false)$`)
+var ranksNote = lazy.Compile(`^max_mds=([1-9]\d*),allow_standby_replay=(true|false)$`)
 
 // restoreRanks refuses while metadata servers of two releases run, which ranks cannot be shared between.
 const restoreRanks = `versions=$(q mds metadata) || exit 1

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -32,7 +32,7 @@ type acmeArgs struct {
 	Allow   []string            `hcl:"allow,optional" doc:"Refusals to let pass: no_plugin_data, unverified."`
 }
 
-var email = regexp.MustCompile(`^[\w+~-]+(\.[\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)
+var email = lazy.Compile(`^[\w+~-]+(\.[\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)
 
 // Validate checks what needs no cluster.
 func (a *acmeArgs) Validate() error {

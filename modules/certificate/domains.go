@@ -8,11 +8,11 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -25,9 +25,9 @@ const (
 )
 
 var (
-	domainName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]*(\.[a-z0-9][a-z0-9_-]*)+$`)
-	aliasName  = regexp.MustCompile(`^[a-z0-9_][a-z0-9_-]*(\.[a-z0-9_][a-z0-9_-]*)+$`)
-	configID   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_-]+$`)
+	domainName = lazy.Compile(`^[a-z0-9][a-z0-9_-]*(\.[a-z0-9][a-z0-9_-]*)+$`)
+	aliasName  = lazy.Compile(`^[a-z0-9_][a-z0-9_-]*(\.[a-z0-9_][a-z0-9_-]*)+$`)
+	configID   = lazy.Compile(`^[a-zA-Z][a-zA-Z0-9_-]+$`)
 )
 
 // domain is a name in a node's certificate, and how it is validated.

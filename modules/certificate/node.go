@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -37,7 +37,7 @@ type files struct {
 	readOnly bool
 }
 
-var notQuorate = regexp.MustCompile(`"quorate":\s*0`)
+var notQuorate = lazy.Compile(`"quorate":\s*0`)
 
 func command(argv ...string) transport.Command { return transport.Command{Argv: argv} }
 
@@ -84,7 +84,7 @@ type node struct {
 	forecast string
 }
 
-var proxySetting = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(LISTEN_IP|TLS_KEY_FILE)=["']?([^"'\s]*)`)
+var proxySetting = lazy.Compile(`(?m)^\s*(?:export\s+)?(LISTEN_IP|TLS_KEY_FILE)=["']?([^"'\s]*)`)
 
 // proxySettings reads /etc/default/pveproxy.
 func proxySettings(text string) (address, keyFile string) {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -85,7 +85,7 @@ func sameData(have, want string) bool {
 	return slices.Equal(sorted(have), sorted(want)) || slices.Equal(sorted(have), sorted(bytewise.String()))
 }
 
-var dataLine = regexp.MustCompile(`^[A-Za-z_]\w*=.`)
+var dataLine = lazy.Compile(`^[A-Za-z_]\w*=.`)
 
 func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step reconcile.Step) error {
 	if step.Action != module.Create && step.Action != module.Update {

@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -91,7 +91,7 @@ func act(ctx context.Context, t module.Target, host string, c transport.Command)
 	return r.Out(), err
 }
 
-var fingerprintForm = regexp.MustCompile(`^([A-F0-9]{2}:){31}[A-F0-9]{2}$`)
+var fingerprintForm = lazy.Compile(`^([A-F0-9]{2}:){31}[A-F0-9]{2}$`)
 
 // readFingerprint reads the fingerprint of the member's API certificate over SSH, so that nobody has to compare it.
 func readFingerprint(ctx context.Context, t module.Target, host string) (string, error) {

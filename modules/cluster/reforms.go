@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // What the IDs of changes have after their host, beside the steps of node_join and qdevice.
@@ -15,7 +15,7 @@ const (
 )
 
 // linkID is what they have of corosync_link.
-var linkID = regexp.MustCompile(`^link[0-9]+-`)
+var linkID = lazy.Compile(`^link[0-9]+-`)
 
 // Reforms reports whether a change is one of those that rewrite the configuration which all nodes of a cluster share: a cluster is made, a node comes or
 // goes, a QDevice or a link does. The cluster may be without quorum for some seconds then. Journals hold no more of a change than its ID tells.

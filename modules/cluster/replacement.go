@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -33,7 +33,7 @@ type replacementArgs struct {
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s is no limit."`
 }
 
-var keyFingerprint = regexp.MustCompile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)
+var keyFingerprint = lazy.Compile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)
 
 // Validate checks the fingerprints.
 func (a *replacementArgs) Validate() error {

@@ -4,16 +4,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-var nicLine = regexp.MustCompile(`(?m)^(net\d+):\s*(.*)$`)
+var nicLine = lazy.Compile(`(?m)^(net\d+):\s*(.*)$`)
 
 // unfiltered lists the NICs in a guest's configuration that do not have the firewall enabled.
 func unfiltered(text string) (nics []string) {

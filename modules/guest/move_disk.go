@@ -5,13 +5,13 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -35,7 +35,7 @@ type moveDiskArgs struct {
 	MoveTimeout  time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
 }
 
-var diskForm = regexp.MustCompile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
+var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
 
 // Validate checks the disk's name.
 func (a *moveDiskArgs) Validate() error {

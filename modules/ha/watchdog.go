@@ -5,11 +5,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -23,7 +23,7 @@ type watchdogArgs struct {
 	Module string `hcl:"module,optional" doc:"The watchdog kernel module: softdog, iTCO_wdt, ipmi_watchdog, … (default: unchanged, which is softdog on a fresh node)." example:"\"ipmi_watchdog\""`
 }
 
-var kernelModule = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+var kernelModule = lazy.Compile(`^[A-Za-z0-9_-]+$`)
 
 // Validate checks the name, which is written into a file of shell variables.
 func (a *watchdogArgs) Validate() error {

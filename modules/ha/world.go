@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	family "github.com/pxrun/pxrun/modules/internal/members"
@@ -169,8 +169,8 @@ func plannedNodes(earlier []module.Planned) []string {
 }
 
 var (
-	sidForm = regexp.MustCompile(`^(vm|ct):([1-9][0-9]{2,8})$`)
-	idForm  = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]+$`)
+	sidForm = lazy.Compile(`^(vm|ct):([1-9][0-9]{2,8})$`)
+	idForm  = lazy.Compile(`^[A-Za-z][A-Za-z0-9_-]+$`)
 )
 
 func checkSIDs(sids []string) error {

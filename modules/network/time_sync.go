@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -28,7 +28,7 @@ type timeSyncArgs struct {
 	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long the clock may take to be synchronised after something was changed."`
 }
 
-var serverName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.:-]*[A-Za-z0-9])?$`)
+var serverName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9.:-]*[A-Za-z0-9])?$`)
 
 // Validate checks the names, which go into a configuration file.
 func (a *timeSyncArgs) Validate() error {

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -20,7 +20,7 @@ const (
 	maxServers = 3
 )
 
-var domain = regexp.MustCompile(`^(\.|[\w-]+(\.[\w-]+)*\.?)$`)
+var domain = lazy.Compile(`^(\.|[\w-]+(\.[\w-]+)*\.?)$`)
 
 func list(text string) []string { return object.Field{}.Elements(text) }
 

@@ -10,13 +10,13 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -47,10 +47,10 @@ const key = "settings"
 var ownPaths = []string{dnsServers, dnsSearch, "timezone"}
 
 var (
-	acmeKey        = regexp.MustCompile(`^acme(domain\d+)?$`)
-	trailingBlanks = regexp.MustCompile(`(?m) +$`)
-	notStorable    = regexp.MustCompile(`\n|[^\x00-\xff]`)
-	macAddress     = regexp.MustCompile(`(?i)^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$`)
+	acmeKey        = lazy.Compile(`^acme(domain\d+)?$`)
+	trailingBlanks = lazy.Compile(`(?m) +$`)
+	notStorable    = lazy.Compile(`\n|[^\x00-\xff]`)
+	macAddress     = lazy.Compile(`(?i)^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$`)
 	maxima         = map[string]int{"startall-onboot-delay": 300, "ballooning-target": 100}
 )
 

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -56,8 +56,8 @@ var metricTypes = map[string]struct {
 
 var (
 	metricFields = append(object.FieldsOf[metricArgs](), object.Field{Name: "otel-headers", Arg: "headers", Secret: true})
-	notASCII     = regexp.MustCompile(`[^ -~]`)
-	graphitePath = format{regexp.MustCompile(`^` + hostName + `$`), "words of letters, digits and - with dots between them"}
+	notASCII     = lazy.Compile(`[^ -~]`)
+	graphitePath = format{lazy.Compile(`^` + hostName + `$`), "words of letters, digits and - with dots between them"}
 )
 
 // ValidateTask checks the task's name where it is that of the entry.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -40,16 +41,16 @@ var (
 	}
 	matcherFields = object.FieldsOf[matcherArgs]()
 
-	severity  = format{regexp.MustCompile(`^(info|notice|warning|error|unknown)$`), "info, notice, warning, error or unknown"}
-	fieldRule = format{regexp.MustCompile(`^\s*(exact|regex):\w[\w.-]*=`), "exact:FIELD=VALUE or regex:FIELD=PATTERN"}
+	severity  = format{lazy.Compile(`^(info|notice|warning|error|unknown)$`), "info, notice, warning, error or unknown"}
+	fieldRule = format{lazy.Compile(`^\s*(exact|regex):\w[\w.-]*=`), "exact:FIELD=VALUE or regex:FIELD=PATTERN"}
 
 	day      = `(?:mon|tue|wed|thu|fri|sat|sun|(?:mon|tues|wednes|thurs|fri|satur|sun)day)`
 	days     = day + `(?:\.\.` + day + `)?`
 	clock    = `0*(1?\d|2[0-3])(?::0*([1-5]?\d))?`
-	calendar = regexp.MustCompile(`(?i)^\s*(?:` + days + `(?:,` + days + `)* *)?` + clock + ` *- *` + clock + `\s*$`)
+	calendar = lazy.Compile(`(?i)^\s*(?:` + days + `(?:,` + days + `)* *)?` + clock + ` *- *` + clock + `\s*$`)
 
 	// quoted are the parts of a regular expression in which a brace may stand.
-	quoted = regexp.MustCompile(`\\[pPx]\{[^}]*\}|\\[^Q]|\[\^?\]?(\\.|[^\]])*\]|\{\d+(,\d*)?\}`)
+	quoted = lazy.Compile(`\\[pPx]\{[^}]*\}|\\[^Q]|\[\^?\]?(\\.|[^\]])*\]|\{\d+(,\d*)?\}`)
 )
 
 // ValidateTask checks the task's name where it is that of the matcher.
@@ -124,7 +125,7 @@ func wantedMatcher(_ matcherArgs, o object.Object) []object.Object {
 	return []object.Object{o}
 }
 
-var aroundComma = regexp.MustCompile(`\s*,\s*`)
+var aroundComma = lazy.Compile(`\s*,\s*`)
 
 // severalSeverityRules reports whether a matcher's severities are no alternatives: "warning" and "error" as two rules
 // that must both match are never true.

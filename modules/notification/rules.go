@@ -5,28 +5,28 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 var (
-	validName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]+$`)
+	validName = lazy.Compile(`^[A-Za-z][A-Za-z0-9_-]+$`)
 	hostName  = `[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?)*`
-	host      = format{regexp.MustCompile(`^(` + hostName + `|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]+)$`),
+	host      = format{lazy.Compile(`^(` + hostName + `|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]+)$`),
 		"a host name or an IP address, without a scheme or port"}
 )
 
 // format is what the values of a parameter look like.
 type format struct {
-	pattern *regexp.Regexp
+	pattern *lazy.Regexp
 	is      string
 }
 

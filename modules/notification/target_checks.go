@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -32,17 +32,17 @@ var (
 	targetFields = append(object.FieldsOf[targetArgs](),
 		object.Field{Name: "header", Arg: "headers", Array: true}, object.Field{Name: "secret", Arg: "secrets", Secret: true})
 
-	recipient = format{regexp.MustCompile(`^[\w+~-]+(\.[\w+~-]+)*(@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*)?$`), "one mail address"}
-	short     = format{regexp.MustCompile(`^.{2,64}$`), "2 to 64 characters long"}
-	userID    = format{regexp.MustCompile(`^[^\s:/]+@[A-Za-z][\w.-]+$`), "a user with a realm, such as root@pam"}
-	sender    = format{regexp.MustCompile(`^[^\s@]+@[^\s@]+$`), "a mail address"}
+	recipient = format{lazy.Compile(`^[\w+~-]+(\.[\w+~-]+)*(@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*)?$`), "one mail address"}
+	short     = format{lazy.Compile(`^.{2,64}$`), "2 to 64 characters long"}
+	userID    = format{lazy.Compile(`^[^\s:/]+@[A-Za-z][\w.-]+$`), "a user with a realm, such as root@pam"}
+	sender    = format{lazy.Compile(`^[^\s@]+@[^\s@]+$`), "a mail address"}
 	httpURL   = format{
-		regexp.MustCompile(`^https?://(` + hostName + `|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/.*)?$`),
+		lazy.Compile(`^https?://(` + hostName + `|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/.*)?$`),
 		"a URL like https://HOST/PATH, with templates and a query only after the / that follows the host",
 	}
-	headerName = format{regexp.MustCompile(`^[\w!#$%&'*+.^|~-]+$`), "the name of a header"}
-	secretName = format{regexp.MustCompile(`^[\w-]+$`), "a name of letters, digits, - and _"}
-	secretUse  = regexp.MustCompile(`\{\{[^}]*\bsecrets\.([\w-]+)`)
+	headerName = format{lazy.Compile(`^[\w!#$%&'*+.^|~-]+$`), "the name of a header"}
+	secretName = format{lazy.Compile(`^[\w-]+$`), "a name of letters, digits, - and _"}
+	secretUse  = lazy.Compile(`\{\{[^}]*\bsecrets\.([\w-]+)`)
 )
 
 // users are the names of the cluster's users.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -77,10 +77,10 @@ func decodeWebhook(v object.Values) {
 }
 
 var (
-	template = regexp.MustCompile(`\{\{.*?\}\}`)
+	template = lazy.Compile(`\{\{.*?\}\}`)
 	// namedValue finds a value that starts with plain text in a header, a query, a form or JSON.
-	namedValue = regexp.MustCompile(`([\w-]+)"?[ \t]*[:=][ \t]*"?(?:(?:Bearer|Basic|Token) +)?([\w+.~-]*)`)
-	longHex    = regexp.MustCompile(`[0-9a-fA-F-]{32,}`)
+	namedValue = lazy.Compile(`([\w-]+)"?[ \t]*[:=][ \t]*"?(?:(?:Bearer|Basic|Token) +)?([\w+.~-]*)`)
+	longHex    = lazy.Compile(`[0-9a-fA-F-]{32,}`)
 )
 
 // hasCredential reports whether a URL, header or body seems to have a token in its text, instead of among the secrets.

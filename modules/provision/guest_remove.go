@@ -6,12 +6,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -63,7 +63,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 }
 
 // volumeOwner finds the guest's ID in a volume's: in its folder, or else in its name.
-var volumeOwner = regexp.MustCompile(`[:/](?:(\d+)/[^/]+|(?:vm|base|subvol|basevol)-(\d+)-[^/]+)$`)
+var volumeOwner = lazy.Compile(`[:/](?:(\d+)/[^/]+|(?:vm|base|subvol|basevol)-(\d+)-[^/]+)$`)
 
 // ofAnother reports whether a volume belongs to another guest, so that Proxmox VE keeps it when this one is destroyed.
 func ofAnother(v guest.Volume, id int) bool {

@@ -7,9 +7,9 @@ import (
 	"net/url"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -29,9 +29,9 @@ type imageArgs struct {
 const snippets = "snippets"
 
 var (
-	checksumForm = regexp.MustCompile(`^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$`)
+	checksumForm = lazy.Compile(`^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$`)
 	// unsafeInName is what Proxmox VE replaces in the name of a download.
-	unsafeInName = regexp.MustCompile(`^[.-]|[^a-zA-Z0-9_.-]`)
+	unsafeInName = lazy.Compile(`^[.-]|[^a-zA-Z0-9_.-]`)
 	// unpackers are programs by the ending of their files. Every node has them.
 	unpackers = map[string]string{".gz": "gzip", ".xz": "xz", ".zst": "zstd", ".bz2": "bzip2"}
 )
@@ -39,12 +39,12 @@ var (
 // imageTypes are the content types, in the order in which a name is tried, with their default folders.
 var imageTypes = []struct {
 	name, folder, endings string
-	form                  *regexp.Regexp
+	form                  *lazy.Regexp
 }{
-	{"import", "import", ".qcow2, .raw, .vmdk or .ova", regexp.MustCompile(`.\.(qcow2|raw|vmdk|ova)$`)},
-	{"iso", "template/iso", ".iso or .img", regexp.MustCompile(`(?i).\.(iso|img)$`)},
-	{"vztmpl", "template/cache", ".tar.gz, .tar.xz, .tar.zst or .tar.bz2", regexp.MustCompile(`(?i).\.tar\.(gz|xz|zst|bz2)$`)},
-	{snippets, snippets, "", regexp.MustCompile(`.`)},
+	{"import", "import", ".qcow2, .raw, .vmdk or .ova", lazy.Compile(`.\.(qcow2|raw|vmdk|ova)$`)},
+	{"iso", "template/iso", ".iso or .img", lazy.Compile(`(?i).\.(iso|img)$`)},
+	{"vztmpl", "template/cache", ".tar.gz, .tar.xz, .tar.zst or .tar.bz2", lazy.Compile(`(?i).\.tar\.(gz|xz|zst|bz2)$`)},
+	{snippets, snippets, "", lazy.Compile(`.`)},
 }
 
 // imageFile is a file of a storage.

@@ -3,12 +3,12 @@ package provision
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -51,7 +51,7 @@ func (u imageUser) plannedFor(t module.Target, action module.Action) bool {
 	return slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id && p.Action == action })
 }
 
-var optionLine = regexp.MustCompile(`(?m)^/etc/pve/nodes/([^/]+)/[a-z-]+/(\d+)\.conf:([a-z0-9_]+):\s*(.*)$`)
+var optionLine = lazy.Compile(`(?m)^/etc/pve/nodes/([^/]+)/[a-z-]+/(\d+)\.conf:([a-z0-9_]+):\s*(.*)$`)
 
 func parseImageUsers(found, volume string) []imageUser {
 	var users []imageUser

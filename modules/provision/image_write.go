@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -159,7 +159,7 @@ func (p imagePlace) download(ctx context.Context, t module.Target, o imageOrigin
 }
 
 // urlInLog matches a URL as wget logs it, also after a redirection. The groups leave out its login and its query.
-var urlInLog = regexp.MustCompile(`(https?://)(?:[^/\s]*@)?([^?\s]*)(?:\?\S*)?`)
+var urlInLog = lazy.Compile(`(https?://)(?:[^/\s]*@)?([^?\s]*)(?:\?\S*)?`)
 
 func (p imagePlace) upload(ctx context.Context, t module.Target, o imageOrigin, part string) error {
 	file, err := os.Open(o.source)

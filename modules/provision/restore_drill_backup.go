@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -28,16 +29,16 @@ type drillBackup struct {
 
 var (
 	// drillKept are the options that tie a guest to nothing outside it. An option that is not known is dropped.
-	drillKept = regexp.MustCompile(`^(acpi|agent|arch|balloon|bios|boot|bootdisk|cipassword|citype|ciupgrade|ciuser|cmode|` +
+	drillKept = lazy.Compile(`^(acpi|agent|arch|balloon|bios|boot|bootdisk|cipassword|citype|ciupgrade|ciuser|cmode|` +
 		`console|cores|cpu|cpulimit|cpuunits|entrypoint|env|features|hostname|hotplug|keyboard|kvm|localtime|machine|memory|` +
 		`meta|name|nameserver|numa|ostype|scsihw|searchdomain|shares|smbios1|smp|sockets|sshkeys|startdate|swap|tablet|tdf|` +
 		`timezone|tty|unprivileged|vcpus|vmgenid|watchdog|lxc\.(idmap|environment\.runtime|init\.(cwd|[ug]id|groups)|signal\.\w+))$`)
 	// drillKeptAs matches options that are harmless with some values only.
-	drillKeptAs = regexp.MustCompile(`^(serial\d+: socket$|rng0: (.*[,=])?/dev/u?random(,|$)|` +
+	drillKeptAs = lazy.Compile(`^(serial\d+: socket$|rng0: (.*[,=])?/dev/u?random(,|$)|` +
 		`vga: (type=)?(std|cirrus|vmware|qxl\d?|serial\d|virtio|none|memory=\d+)(,|$))`)
-	drillOption = regexp.MustCompile(`(?m)^[ \t]*([a-z][\w.-]*)[ \t]*[:=][ \t]*(.*?)[ \t\r]*$`)
-	drillDisk   = regexp.MustCompile(`^((ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+|rootfs)$`)
-	drillNIC    = regexp.MustCompile(`^net(\d+)$`)
+	drillOption = lazy.Compile(`(?m)^[ \t]*([a-z][\w.-]*)[ \t]*[:=][ \t]*(.*?)[ \t\r]*$`)
+	drillDisk   = lazy.Compile(`^((ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+|rootfs)$`)
+	drillNIC    = lazy.Compile(`^net(\d+)$`)
 )
 
 // diskOf takes the value of a disk or mount point apart.
@@ -75,7 +76,7 @@ func (b *drillBackup) read(text string) {
 	}
 }
 
-var drillCloudInit = regexp.MustCompile(`^[^/].*[:/]vm-\d+-cloudinit(\.\w+)?$`)
+var drillCloudInit = lazy.Compile(`^[^/].*[:/]vm-\d+-cloudinit(\.\w+)?$`)
 
 func drillHarmless(key, value string) bool {
 	return drillKept.MatchString(key) || drillKeptAs.MatchString(key+": "+value)

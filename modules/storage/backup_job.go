@@ -6,13 +6,13 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -49,7 +49,7 @@ type backupJobArgs struct {
 	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Its backups are never deleted."`
 }
 
-var jobName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)
+var jobName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)
 
 // Validate checks what needs no cluster.
 func (a *backupJobArgs) Validate() error {

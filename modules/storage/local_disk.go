@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -40,7 +40,7 @@ const zfsPool = "zfspool"
 // fewestDisks is what Proxmox VE demands for each RAID level.
 var fewestDisks = map[string]int{"single": 1, "mirror": 2, "raid10": 4, "raidz": 3, "raidz2": 4, "raidz3": 5}
 
-var reservedByZFS = regexp.MustCompile(`^(mirror|raidz|draid|spare|log$)`)
+var reservedByZFS = lazy.Compile(`^(mirror|raidz|draid|spare|log$)`)
 
 // Validate checks what can be checked without a node.
 func (a *localDiskArgs) Validate() error {

@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -32,7 +32,7 @@ type multipathOut struct {
 }
 
 var (
-	wwidForm         = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z_.:-]*$`)
+	wwidForm         = lazy.Compile(`^[0-9A-Za-z][0-9A-Za-z_.:-]*$`)
 	multipathPackage = apt.Request{Names: []string{"multipath-tools"}, State: apt.Present, UpdateCache: true}
 )
 

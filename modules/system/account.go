@@ -6,11 +6,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -34,7 +34,7 @@ type accountArgs struct {
 	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
 }
 
-var accountName = regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,31}$`)
+var accountName = lazy.Compile(`^[a-z_][a-z0-9_.-]{0,31}$`)
 
 // Validate checks what the tags can't say.
 func (a accountArgs) Validate() error {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 )
@@ -77,7 +78,7 @@ func (a fileArgs) Validate() error {
 	return errors.Join(errs...)
 }
 
-var userName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$`)
+var userName = lazy.Compile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$`)
 
 // onPmxcfs reports whether a path is in the file system that the cluster shares.
 func onPmxcfs(p string) bool { return p == "/etc/pve" || strings.HasPrefix(p, "/etc/pve/") }
@@ -166,7 +167,7 @@ var protectedFiles = []struct{ pattern, why, fix string }{
 	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},
 }
 
-var guestConfig = regexp.MustCompile(`^/etc/pve/(nodes/[^/]+/|local/)?(qemu-server|lxc)(/|$)`)
+var guestConfig = lazy.Compile(`^/etc/pve/(nodes/[^/]+/|local/)?(qemu-server|lxc)(/|$)`)
 
 // refuseFile says no to files that reference §14 forbids to touch.
 func refuseFile(host string, a fileArgs) error {
@@ -185,8 +186,8 @@ func refuseFile(host string, a fileArgs) error {
 }
 
 var (
-	networkFile  = regexp.MustCompile(`^/etc/network/interfaces(\.new|\.d/.+)?$`)
-	firewallFile = regexp.MustCompile(`^/etc/pve/(firewall/[^/]+|(nodes/[^/]+|local)/host)\.fw$`)
+	networkFile  = lazy.Compile(`^/etc/network/interfaces(\.new|\.d/.+)?$`)
+	firewallFile = lazy.Compile(`^/etc/pve/(firewall/[^/]+|(nodes/[^/]+|local)/host)\.fw$`)
 )
 
 // warnOfLockout names the module that changes a file with a way back, where there is one.

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -29,14 +29,14 @@ type mountArgs struct {
 }
 
 var (
-	systemMount = regexp.MustCompile(`^/((boot|etc|proc|sys|var/lib/(pve-cluster|ceph))(/.*)?|dev|run|root|usr|var|var/lib)$`)
-	networkType = regexp.MustCompile(`^(nfs4?|cifs|smb3|ceph|glusterfs|davfs|ocfs2|gfs2|fuse\.(sshfs|ceph|glusterfs|s3fs|rclone))$`)
-	mountType   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
-	mountOption = regexp.MustCompile(`^[^\s,]+$`)
-	mountSource = regexp.MustCompile(`^[^\s#"-][^\r\n"]*$`)
-	passOption  = regexp.MustCompile(`^(pass|password2?|secret)=`)
+	systemMount = lazy.Compile(`^/((boot|etc|proc|sys|var/lib/(pve-cluster|ceph))(/.*)?|dev|run|root|usr|var|var/lib)$`)
+	networkType = lazy.Compile(`^(nfs4?|cifs|smb3|ceph|glusterfs|davfs|ocfs2|gfs2|fuse\.(sshfs|ceph|glusterfs|s3fs|rclone))$`)
+	mountType   = lazy.Compile(`^[a-z0-9][a-z0-9._-]*$`)
+	mountOption = lazy.Compile(`^[^\s,]+$`)
+	mountSource = lazy.Compile(`^[^\s#"-][^\r\n"]*$`)
+	passOption  = lazy.Compile(`^(pass|password2?|secret)=`)
 	// unstableDevice has the names that the kernel gives in the order in which it finds the devices.
-	unstableDevice = regexp.MustCompile(`^/dev/([sv]d[a-z]|nvme\d|dm-\d|zd\d)[a-z0-9]*$`)
+	unstableDevice = lazy.Compile(`^/dev/([sv]d[a-z]|nvme\d|dm-\d|zd\d)[a-z0-9]*$`)
 )
 
 // Validate checks what the tags can't say.

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -267,7 +267,7 @@ func fileChanges(host string, before, after pve.SourceFiles) []module.Change {
 }
 
 // loginInURI is a name and a password in the address of a repository.
-var loginInURI = regexp.MustCompile(`(://)[^/@\s]+@`)
+var loginInURI = lazy.Compile(`(://)[^/@\s]+@`)
 
 // shownSources is a file of sources as plans and journals may have it.
 func shownSources(text string) string { return loginInURI.ReplaceAllString(text, "${1}(secret)@") }

@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -25,7 +25,7 @@ type serviceArgs struct {
 	Masked  *bool  `hcl:"masked,optional" doc:"Whether nothing can start it; left alone when not given."`
 }
 
-var unitName = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)
+var unitName = lazy.Compile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)
 
 // Validate checks what the tags can't say.
 func (a serviceArgs) Validate() error {

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -28,7 +28,7 @@ type sysctlArgs struct {
 	Unset  []string                 `hcl:"unset,optional" doc:"Settings to take out of the file. Their running values stay until the next boot."`
 }
 
-var sysctlKey = regexp.MustCompile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
+var sysctlKey = lazy.Compile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
 
 // Validate checks what the tags can't say.
 func (a sysctlArgs) Validate() error {

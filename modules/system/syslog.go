@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -26,7 +26,7 @@ type syslogArgs struct {
 	Ensure   string `hcl:"ensure,optional" doc:"Whether messages are forwarded." default:"present" oneof:"present absent"`
 }
 
-var serverName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+var serverName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 // Validate checks what the tags can't say.
 func (a syslogArgs) Validate() error {

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -36,7 +36,7 @@ type MajorArgs struct {
 	MinFreeBoot int               `hcl:"min_free_boot,optional" default:"300" min:"0" doc:"MiB that must be free at /boot."`
 }
 
-var repositoryAddress = regexp.MustCompile(`^[a-z+]+:/\S+$`)
+var repositoryAddress = lazy.Compile(`^[a-z+]+:/\S+$`)
 
 // Validate checks names and addresses.
 func (a *MajorArgs) Validate() error {

@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -36,7 +36,7 @@ type rebootArgs struct {
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
-var guestID = regexp.MustCompile(`^(vm|ct):[1-9][0-9]*$`)
+var guestID = lazy.Compile(`^(vm|ct):[1-9][0-9]*$`)
 
 // Validate checks the names of guests and gates.
 func (a *rebootArgs) Validate() error {

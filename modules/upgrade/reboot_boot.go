@@ -2,11 +2,11 @@ package upgrade
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -37,4 +37,4 @@ func aheadOf(planned []module.Planned, host string) (ahead boot.Ahead) {
 	return ahead
 }
 
-var kernelPackage = regexp.MustCompile(`^(proxmox|pve)-kernel-[0-9]`)
+var kernelPackage = lazy.Compile(`^(proxmox|pve)-kernel-[0-9]`)

@@ -2,12 +2,12 @@ package upgrade
 
 import (
 	"context"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -52,7 +52,7 @@ func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests .
 }
 
 // taskStart finds the start time in the ID of a task.
-var taskStart = regexp.MustCompile(`UPID:[^:]+:[^:]+:[^:]+:([0-9A-F]+):`)
+var taskStart = lazy.Compile(`UPID:[^:]+:[^:]+:[^:]+:([0-9A-F]+):`)
 
 // parseAutostarts reads the output of startsScript. The last start counts: an earlier one may have failed.
 func parseAutostarts(text string) map[string]module.Downtime {

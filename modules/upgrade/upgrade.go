@@ -5,12 +5,12 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -32,7 +32,7 @@ type upgradeArgs struct {
 	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
 }
 
-var debianName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
+var debianName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)
 
 // ignorable are the gates of an upgrade.
 var ignorable = []string{"others", "quorum"}

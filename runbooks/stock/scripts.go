@@ -3,9 +3,10 @@ package stock
 import (
 	"embed"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // ModulePrefix begins the names under which scripts require built-in modules: require("pxrun.members").
@@ -62,7 +63,7 @@ func read(folder, prefix string) []Script {
 	return scripts
 }
 
-var argument = regexp.MustCompile(`^@arg (\w+)\s+(.+)$`)
+var argument = lazy.Compile(`^@arg (\w+)\s+(.+)$`)
 
 // head reads the comment at the head of a script: a sentence, paragraphs, and a line "@arg NAME DOC" for each argument.
 func head(source string) Script {

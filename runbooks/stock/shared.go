@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // sharedLine is a line such as `arguments "rolling_upgrade" "policy soak" {}`. It is not part of the language: Source replaces it with the
 // declarations of those arguments in the named runbook, so that each is written once and every printed runbook is complete.
-var sharedLine = regexp.MustCompile(`(?m)^  arguments "(\w+)" "([\w ]+)" \{\}\n`)
+var sharedLine = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w ]+)" \{\}\n`)
 
 // withShared expands the shared lines. One that names something unknown stays, and makes the runbook invalid.
 func withShared(text []byte) []byte {
@@ -35,7 +37,7 @@ func withShared(text []byte) []byte {
 
 // stepsLine is a line such as `steps_without "rolling_upgrade" "upgrade" {}`. Source replaces it with the steps of the named
 // runbook, less the tasks of those modules.
-var stepsLine = regexp.MustCompile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
+var stepsLine = lazy.Compile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
 
 func withSteps(text []byte) []byte {
 	return stepsLine.ReplaceAllFunc(text, func(line []byte) []byte {

@@ -3,9 +3,10 @@ package stock
 
 import (
 	"embed"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 //go:embed *.hcl
@@ -31,7 +32,7 @@ func Source(name string) ([]byte, bool) {
 	return withSteps(withShared(text)), err == nil
 }
 
-var description = regexp.MustCompile(`(?m)^  description = "([^"]*)"$`)
+var description = lazy.Compile(`(?m)^  description = "([^"]*)"$`)
 
 // Description is the one sentence about a built-in runbook.
 func Description(name string) string {

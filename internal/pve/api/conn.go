@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -23,7 +23,7 @@ const (
 )
 
 // booleanAsWord is how pveproxy refuses, before it does anything, a spelling that pvesh accepts.
-var booleanAsWord = regexp.MustCompile(`type check \('boolean'\) failed - got '(?i:yes|no|on|off|true|false)'`)
+var booleanAsWord = lazy.Compile(`type check \('boolean'\) failed - got '(?i:yes|no|on|off|true|false)'`)
 
 // Serve makes a connection send API calls to the host's pveproxy, and run pvesh where that is not possible. slow is
 // told why, the first time. Other commands pass through.

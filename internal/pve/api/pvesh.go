@@ -8,12 +8,12 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -88,9 +88,9 @@ func RunPvesh(ctx context.Context, host string, call transport.Command,
 
 var (
 	// noise is what pvesh prints on standard error besides the failure.
-	noise         = regexp.MustCompile(`^(trying to acquire |OK$|user config - ignore )`)
-	unknownOption = regexp.MustCompile(`^Unknown option: (\S+)$`)
-	perlPlace     = regexp.MustCompile(` at /\S+ line \d+(, <\w+> \w+ \d+)?\.?$`)
+	noise         = lazy.Compile(`^(trying to acquire |OK$|user config - ignore )`)
+	unknownOption = lazy.Compile(`^Unknown option: (\S+)$`)
+	perlPlace     = lazy.Compile(` at /\S+ line \d+(, <\w+> \w+ \d+)?\.?$`)
 )
 
 const badParameters = "400 Parameter verification failed."
@@ -129,7 +129,7 @@ func refusal(stderr string) string {
 
 // taskAtEnd finds a task's ID behind its progress. Progress need not end its last line, and pvesh joins the output of
 // another node to one JSON string.
-var taskAtEnd = regexp.MustCompile(`"(UPID:[^"\\]+)(?:"|\\"")$`)
+var taskAtEnd = lazy.Compile(`"(UPID:[^"\\]+)(?:"|\\"")$`)
 
 func withoutProgress(line []byte) []byte {
 	if m := taskAtEnd.FindSubmatch(line); m != nil {

@@ -3,11 +3,11 @@ package boot
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
@@ -49,9 +49,9 @@ func parseCards(text string) []card {
 }
 
 var (
-	kernelName = regexp.MustCompile(`^eth[0-9]+$`)
-	plainName  = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
-	ethernet   = regexp.MustCompile(`^([0-9a-f]{2}:){5}[0-9a-f]{2}$`)
+	kernelName = lazy.Compile(`^eth[0-9]+$`)
+	plainName  = lazy.Compile(`^[A-Za-z0-9_-]+$`)
+	ethernet   = lazy.Compile(`^([0-9a-f]{2}:){5}[0-9a-f]{2}$`)
 )
 
 // mac is the permanent address; "" if there is none. A member of a bond shows the bond's address as its own.

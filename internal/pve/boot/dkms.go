@@ -1,11 +1,11 @@
 package boot
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
@@ -19,7 +19,7 @@ type driver struct {
 	kernels []string // that any version is installed for
 }
 
-var dkmsLine = regexp.MustCompile(`(?m)^([^\s/,]+)/([^\s,]+)(?:, ([^\s,]+), \S+)?: (\S+)(.*)$`)
+var dkmsLine = lazy.Compile(`(?m)^([^\s/,]+)/([^\s,]+)(?:, ([^\s,]+), \S+)?: (\S+)(.*)$`)
 
 func parseDrivers(text string) []driver {
 	var all []driver

@@ -3,10 +3,10 @@ package boot
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
@@ -35,11 +35,11 @@ if [ -f /etc/network/interfaces.new ]; then
 fi`
 
 var (
-	upLine       = regexp.MustCompile(`^(pre-|post-)?up\s`)
-	shellComment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
-	shellCommand = regexp.MustCompile(`[^;&|\n]+(\|\|)?`)
-	shellWord    = regexp.MustCompile(`!|[\w./$@{}-]+`)
-	leaves       = regexp.MustCompile(`^\s*(exit|return|true|:)`)
+	upLine       = lazy.Compile(`^(pre-|post-)?up\s`)
+	shellComment = lazy.Compile(`(?m)(^|\s)#.*$`)
+	shellCommand = lazy.Compile(`[^;&|\n]+(\|\|)?`)
+	shellWord    = lazy.Compile(`!|[\w./$@{}-]+`)
+	leaves       = lazy.Compile(`^\s*(exit|return|true|:)`)
 
 	// serviceTools hand a job to systemd and wait for it. The verbs that begin with "try" do nothing to a stopped unit.
 	serviceTools = []string{"systemctl", "service", "invoke-rc.d", "deb-systemd-invoke"}

@@ -2,9 +2,10 @@ package boot
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 const loaderScript = `if [ -d /sys/firmware/efi ]; then
@@ -37,8 +38,8 @@ type loader struct {
 }
 
 var (
-	firmwareEntry = regexp.MustCompile(`^boot([0-9a-f]{4})\*.*\\efi\\([\w.-]+)\\([\w.-]+?\.efi)`)
-	espVersions   = regexp.MustCompile(`([\w-]+) \(versions: ([^)]*)\)`)
+	firmwareEntry = lazy.Compile(`^boot([0-9a-f]{4})\*.*\\efi\\([\w.-]+)\\([\w.-]+?\.efi)`)
+	espVersions   = lazy.Compile(`([\w-]+) \(versions: ([^)]*)\)`)
 )
 
 func parseLoader(text string) loader {

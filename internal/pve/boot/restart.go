@@ -3,10 +3,10 @@ package boot
 import (
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -18,13 +18,13 @@ type Ahead struct{ Packages, Kernel, Grub bool }
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
-	anyHost = regexp.MustCompile(`^(kernel:|fstab:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	anyHost = lazy.Compile(`^(kernel:|fstab:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
-	reinstalled = regexp.MustCompile(`^(dpkg$|boot:(menu|grub)$|dkms:|crypttab:|initramfs:)`)
+	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|dkms:|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
-	unchanged = regexp.MustCompile(`^(boot:(loader|esp|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
+	unchanged = lazy.Compile(`^(boot:(loader|esp|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
 
-	headersPackage = regexp.MustCompile(`^(proxmox-default-headers|pve-headers|(proxmox|pve)-headers-\d+\.\d+)$`)
+	headersPackage = lazy.Compile(`^(proxmox-default-headers|pve-headers|(proxmox|pve)-headers-\d+\.\d+)$`)
 )
 
 // Restart judges an ordinary restart. It has the proofs of the major upgrade, but only what will be different at this

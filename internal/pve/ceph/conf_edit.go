@@ -3,17 +3,18 @@ package ceph
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 var (
-	monHostLine = regexp.MustCompile(`^(\s*mon[_ ]host\s*=\s*)(.*)`)
+	monHostLine = lazy.Compile(`^(\s*mon[_ ]host\s*=\s*)(.*)`)
 	// monHost is one monitor of mon_host: a vector in brackets, or a word.
-	monHost = regexp.MustCompile(`\[v[12]:(?:[^\[\]]|\[[^\]]*\])*\]|[^\s,;]+`)
+	monHost = lazy.Compile(`\[v[12]:(?:[^\[\]]|\[[^\]]*\])*\]|[^\s,;]+`)
 	// monAddress is its first address, with or without protocol and port.
-	monAddress = regexp.MustCompile(`^(?:\[?v[12]:)?(?:\[([0-9a-fA-F:]+)\]|(\d+\.[\d.]+)|([0-9a-fA-F:]+)$)`)
+	monAddress = lazy.Compile(`^(?:\[?v[12]:)?(?:\[([0-9a-fA-F:]+)\]|(\d+\.[\d.]+)|([0-9a-fA-F:]+)$)`)
 )
 
 // DaemonsOn are the ids of a kind of daemon whose sections name a node, by their host or else by their id.

@@ -3,10 +3,10 @@ package ceph
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -34,7 +34,7 @@ type Obstacle struct{ Saw, Want, Look, Fix string }
 // CorePackages are those whose release is the release of a node.
 var CorePackages = []string{"ceph-common", "ceph-base", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds"}
 
-var packageName = regexp.MustCompile(`^(lib|python3-|libsqlite3-mod-)?(ceph|rados|rbd|rgw)`)
+var packageName = lazy.Compile(`^(lib|python3-|libsqlite3-mod-)?(ceph|rados|rbd|rgw)`)
 
 // Includes reports whether a package in a version is part of the new release. librados2-perl, which is Proxmox's own, is not.
 func (s Step) Includes(name, version string) bool {

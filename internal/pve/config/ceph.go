@@ -1,9 +1,10 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Ceph is a ceph.conf: values by section and key.
@@ -32,7 +33,7 @@ func CephKey(key string) string {
 }
 
 // monEndpoint matches "10.0.0.1:6789" and the members of a vector such as "[v2:[fd00::1]:3300/0,v1:[fd00::1]:6789/0]".
-var monEndpoint = regexp.MustCompile(`^\[??(?:v[12]:|any:)?(?:\[([[:xdigit:]:.]+)\]|([\w.-]+))(?::\d+)?(?:/\d+)?\]?$`)
+var monEndpoint = lazy.Compile(`^\[??(?:v[12]:|any:)?(?:\[([[:xdigit:]:.]+)\]|([\w.-]+))(?::\d+)?(?:/\d+)?\]?$`)
 
 // MonHosts are the addresses or names in mon_host, without protocols and ports.
 func (c Ceph) MonHosts() []string {

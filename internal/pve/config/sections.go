@@ -5,9 +5,10 @@ package config
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Section is one entry of a section config: storage.cfg, replication.cfg, jobs.cfg and those of HA (reference §1.9).
@@ -20,8 +21,8 @@ type Section struct {
 }
 
 var (
-	sectionHeader = regexp.MustCompile(`^(\S+):\s*(\S+)\s*$`)
-	sectionValue  = regexp.MustCompile(`^\s+(\S+)(?:\s+(.*\S))?\s*$`)
+	sectionHeader = lazy.Compile(`^(\S+):\s*(\S+)\s*$`)
+	sectionValue  = lazy.Compile(`^\s+(\S+)(?:\s+(.*\S))?\s*$`)
 )
 
 // ParseSections reads a section config as Proxmox does: an empty line ends a section, and nothing else does; of two values

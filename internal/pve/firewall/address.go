@@ -4,14 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 const namePattern = `[A-Za-z][A-Za-z0-9_-]+`
 
-var referenceText = regexp.MustCompile(`^(\+?)(dc/|guest/|sdn/)?(` + namePattern + `)$`)
+var referenceText = lazy.Compile(`^(\+?)(dc/|guest/|sdn/)?(` + namePattern + `)$`)
 
 // reference names an alias or, with the mark "+", a set. Only the names of aliases ignore case.
 type reference struct{ mark, scope, name string }

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Fault is a part of a file that Proxmox VE would skip or misread.
@@ -63,9 +64,9 @@ func (c *checker) add(at, line string, err error) {
 }
 
 var (
-	validName     = regexp.MustCompile(`^` + namePattern + `$`)
-	nodeInterface = regexp.MustCompile(`^[a-zA-Z]\w{1,20}([:.]\d+)?$`)
-	guestNIC      = regexp.MustCompile(`^net\d+$`)
+	validName     = lazy.Compile(`^` + namePattern + `$`)
+	nodeInterface = lazy.Compile(`^[a-zA-Z]\w{1,20}([:.]\d+)?$`)
+	guestNIC      = lazy.Compile(`^net\d+$`)
 )
 
 func (c *checker) definition(at, what, name, comment string, longest int) {

@@ -6,9 +6,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Scope is what a file is for.
@@ -170,9 +171,9 @@ func (f File) Option(name string) string {
 func (f File) Enabled() bool { return f.Option("enable") != "0" }
 
 var (
-	header    = regexp.MustCompile(`(?i)^\[(?:(options|aliases|rules)\]|(ipset|group)\s+(\S+)\]\s*(?:#\s*(.*))?)$`)
-	aliasLine = regexp.MustCompile(`^(\S+)\s(\S+)$`)
-	ruleLine  = regexp.MustCompile(`^(\|?)(\S+)\s+(?:(\S+)\((ACCEPT|DROP|REJECT)\)|(\S+))((?:\s+-\S+ \S+)*)$`)
+	header    = lazy.Compile(`(?i)^\[(?:(options|aliases|rules)\]|(ipset|group)\s+(\S+)\]\s*(?:#\s*(.*))?)$`)
+	aliasLine = lazy.Compile(`^(\S+)\s(\S+)$`)
+	ruleLine  = lazy.Compile(`^(\|?)(\S+)\s+(?:(\S+)\((ACCEPT|DROP|REJECT)\)|(\S+))((?:\s+-\S+ \S+)*)$`)
 )
 
 // Parse reads a file. Like Proxmox VE, it skips what it cannot read.

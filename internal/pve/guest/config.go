@@ -3,19 +3,19 @@ package guest
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 var (
-	machineDrive   = regexp.MustCompile(`^(?:ide|sata|scsi|virtio|unused)\d+$|^(?:efidisk|tpmstate)0$`)
-	containerDrive = regexp.MustCompile(`^rootfs$|^(?:mp|unused)\d+$`)
-	netKey         = regexp.MustCompile(`^net\d+$`)
-	deviceKey      = regexp.MustCompile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
+	machineDrive   = lazy.Compile(`^(?:ide|sata|scsi|virtio|unused)\d+$|^(?:efidisk|tpmstate)0$`)
+	containerDrive = lazy.Compile(`^rootfs$|^(?:mp|unused)\d+$`)
+	netKey         = lazy.Compile(`^net\d+$`)
+	deviceKey      = lazy.Compile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
 )
 
 // Parse reads a guest's config. Pending changes count only where a move applies them or takes their volumes along.
@@ -263,7 +263,7 @@ func ParseSize(text string) int64 {
 }
 
 // confHeader is what stands before each config in the output of head.
-var confHeader = regexp.MustCompile(`^==> /etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf <==$`)
+var confHeader = lazy.Compile(`^==> /etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf <==$`)
 
 // ParseConfigs reads many configs as `head -v` prints them.
 func ParseConfigs(text []byte) []Guest {

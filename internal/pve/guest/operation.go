@@ -2,13 +2,13 @@ package guest
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Operation is a wanted state of one guest. Its methods are pure.
@@ -122,7 +122,7 @@ func (s Shutdown) Decide(d Detail) (*Step, error) {
 // Predict implements Operation.
 func (Shutdown) Predict(d Detail) Detail { return d.withPower("stopped", "stopped") }
 
-var snapshotName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
+var snapshotName = lazy.Compile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
 
 func (d Detail) snapshotIndex(name string) int {
 	return slices.IndexFunc(d.History, func(s Snapshot) bool { return s.Name == name })

@@ -3,11 +3,11 @@ package guest
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // option says what some options of a config mean for a move. A row with nothing but keys is harmless whatever its
@@ -111,7 +111,7 @@ type optionTable struct {
 	rows  []option
 	exact map[string]int // by key, with # in place of its number
 	open  map[string]int // by the text before the *
-	parts []*regexp.Regexp
+	parts []*lazy.Regexp
 }
 
 func newOptionTable(rows ...option) optionTable {
@@ -124,12 +124,12 @@ func newOptionTable(rows ...option) optionTable {
 				t.exact[key] = i
 			}
 		}
-		t.parts = append(t.parts, regexp.MustCompile("^("+keyPattern(strings.Fields(row.parts))+")$"))
+		t.parts = append(t.parts, lazy.Compile("^("+keyPattern(strings.Fields(row.parts))+")$"))
 	}
 	return t
 }
 
-var keyNumber = regexp.MustCompile(`^([a-z]+|lxc\.net\.)[0-9]+(\.|$)`)
+var keyNumber = lazy.Compile(`^([a-z]+|lxc\.net\.)[0-9]+(\.|$)`)
 
 // find returns the row of a key; -1 if it is unknown.
 func (t optionTable) find(key string) int {
@@ -165,9 +165,9 @@ func KnownOption(kind Kind, key string) (known bool, similar string) {
 }
 
 // keyPattern is an extended regular expression for keys of the table.
-func keyPattern(keys []string) string {
-	return strings.NewReplacer(".", "[.]", "#", "[0-9]+", "*", "[^:= ]*").Replace(strings.Join(keys, "|"))
-}
+func keyPattern(keys []string) string { return wildcards.Replace(strings.Join(keys, "|")) }
+
+var wildcards = strings.NewReplacer(".", "[.]", "#", "[0-9]+", "*", "[^:= ]*")
 
 // ConfigsCommand prints all guests' configs as ParseConfigs reads them. Harmless options stay on the node, except for
 // those that match also, an extended regular expression: the answer for a thousand guests must fit in a connection's

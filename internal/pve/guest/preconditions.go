@@ -3,9 +3,10 @@ package guest
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Preconditions are what Proxmox VE itself says of a machine's migration (reference §6.4). They are the authority on
@@ -78,7 +79,7 @@ func ParsePreconditions(body string, exit int) Preconditions {
 }
 
 // lockedForm is the refusal of a guest that is locked (libpve-guest-common-perl 5 and 6, AbstractConfig.pm, check_lock).
-var lockedForm = regexp.MustCompile(`\bis locked \(([a-z-]+)\)`)
+var lockedForm = lazy.Compile(`\bis locked \(([a-z-]+)\)`)
 
 // AdoptLocks records the locks that were taken between the read of the configs and the answers, so that they are waited for like any other.
 func (s *Site) AdoptLocks(answers map[int]Preconditions) {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -16,8 +16,8 @@ import (
 type Set map[string]string
 
 var (
-	optionName = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
-	macAddress = regexp.MustCompile(`^(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}$`)
+	optionName = lazy.Compile(`^[a-z][a-z0-9_-]*$`)
+	macAddress = lazy.Compile(`^(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}$`)
 	// unsettable are parameters that are no options, bypass a guard, or are not stored as they are given.
 	unsettable = strings.Fields("delete revert force digest skiplock lock template vmstate cdrom cipassword sshkeys")
 )

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -228,7 +228,7 @@ func display(s setting) {
 }
 
 // commonDevice matches devices that do the same on every node that has them: those of the kernel, and GPUs.
-var commonDevice = regexp.MustCompile(`^/dev/(net(/tun)?|fuse|kvm|kmsg|ppp|vhost-(net|vsock)|vsock|uinput|null|zero|full|u?random|` +
+var commonDevice = lazy.Compile(`^/dev/(net(/tun)?|fuse|kvm|kmsg|ppp|vhost-(net|vsock)|vsock|uinput|null|zero|full|u?random|` +
 	`loop(-control|\d+)|binder(fs)?|dri(/card\d+|/renderD\d+)?|kfd|fb\d+|accel(/accel\d+)?|nvidia[a-z0-9/-]*)$`)
 
 func (s setting) device(name string, common need) {
@@ -240,7 +240,7 @@ func (s setting) device(name string, common need) {
 }
 
 // systemFolder matches what belongs to the system and holds no data of a guest.
-var systemFolder = regexp.MustCompile(`^/(sys|usr|lib|lib64|bin|sbin|boot)(/|$)`)
+var systemFolder = lazy.Compile(`^/(sys|usr|lib|lib64|bin|sbin|boot)(/|$)`)
 
 // mountEntry reads a line of an fstab. With "optional" the container starts without the source, and nobody notices.
 func mountEntry(s setting) {

@@ -2,11 +2,11 @@ package guest
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -15,10 +15,10 @@ import (
 var copyable = []string{"dir", "btrfs", "zfspool", "lvmthin", "lvm"}
 
 // ownerForm takes the owner out of the name of a volume.
-var ownerForm = regexp.MustCompile(`^(?:vm|base|subvol|basevol)-(\d+)-`)
+var ownerForm = lazy.Compile(`^(?:vm|base|subvol|basevol)-(\d+)-`)
 
 // cloneForm matches a volume whose ID starts with the image that it is based on.
-var cloneForm = regexp.MustCompile(`:(?:\d+/)?base(?:vol)?-\d+-[^/]+/`)
+var cloneForm = lazy.Compile(`:(?:\d+/)?base(?:vol)?-\d+-[^/]+/`)
 
 // volumes looks at everything that the guest keeps data on.
 func (d *decision) volumes() {

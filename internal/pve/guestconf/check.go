@@ -3,24 +3,24 @@ package guestconf
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
 var (
-	keyForm     = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
-	nameForm    = regexp.MustCompile(`^(?i)(?:[a-z0-9](?:[a-z0-9-]*[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$`)
-	tagForm     = regexp.MustCompile(`^(?i)[a-z0-9_][a-z0-9_+.-]*$`)
-	macForm     = regexp.MustCompile(`^(?i)[0-9a-f][02468ace](?::[0-9a-f]{2}){5}$`)
-	storageForm = regexp.MustCompile(`^(?i)[a-z][a-z0-9._-]*$`)
+	keyForm     = lazy.Compile(`^[a-z][a-z0-9_-]*$`)
+	nameForm    = lazy.Compile(`^(?i)(?:[a-z0-9](?:[a-z0-9-]*[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$`)
+	tagForm     = lazy.Compile(`^(?i)[a-z0-9_][a-z0-9_+.-]*$`)
+	macForm     = lazy.Compile(`^(?i)[0-9a-f][02468ace](?::[0-9a-f]{2}){5}$`)
+	storageForm = lazy.Compile(`^(?i)[a-z][a-z0-9._-]*$`)
 	// newVolume is how the API is asked to allocate one.
-	newVolume = regexp.MustCompile(`^[^/:]+:(\d+(?:\.\d+)?)$`)
-	keyLine   = regexp.MustCompile(`^#|(?:^|\s)(?:ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/=]+(?:\s|$)`)
+	newVolume = lazy.Compile(`^[^/:]+:(\d+(?:\.\d+)?)$`)
+	keyLine   = lazy.Compile(`^#|(?:^|\s)(?:ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/=]+(?:\s|$)`)
 )
 
 // families are those that each block may name.
@@ -137,13 +137,13 @@ func (b *builder) check(path, key string, w wish) {
 }
 
 var (
-	tooLittle    = regexp.MustCompile(`^(?:\d|1[0-5])$`)
-	notAnImage   = regexp.MustCompile(`^[^/:]+:(?:iso|vztmpl|snippets|backup)/`)
-	snippetParts = regexp.MustCompile(`^(?:user|network|meta|vendor)$`)
-	startupParts = regexp.MustCompile(`^(?:order|up|down)$`)
+	tooLittle    = lazy.Compile(`^(?:\d|1[0-5])$`)
+	notAnImage   = lazy.Compile(`^[^/:]+:(?:iso|vztmpl|snippets|backup)/`)
+	snippetParts = lazy.Compile(`^(?:user|network|meta|vendor)$`)
+	startupParts = lazy.Compile(`^(?:order|up|down)$`)
 )
 
-func (b *builder) each(path string, words []string, form *regexp.Regexp, what string) {
+func (b *builder) each(path string, words []string, form *lazy.Regexp, what string) {
 	for _, word := range words {
 		if !form.MatchString(word) {
 			b.fail(path, "%q is not %s", word, what)

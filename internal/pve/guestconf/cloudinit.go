@@ -5,12 +5,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-crypt/x/crypt"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/secret"
 )
@@ -67,8 +67,8 @@ const standardRounds = 5000
 
 var (
 	// hashForm is what Proxmox VE takes for a hash and stores as it is.
-	hashForm = regexp.MustCompile(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
-	shaCrypt = regexp.MustCompile(`^\$([56])\$(?:rounds=(\d{4,7})\$)?([^$]{0,16})\$([^$]+)$`)
+	hashForm = lazy.Compile(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
+	shaCrypt = lazy.Compile(`^\$([56])\$(?:rounds=(\d{4,7})\$)?([^$]{0,16})\$([^$]+)$`)
 )
 
 // matches reports whether a config has a password. Proxmox VE hashes with SHA-256 crypt. A hash of a kind that cannot
@@ -95,7 +95,7 @@ func hidden(text string) string {
 	return "(hidden)"
 }
 
-var keyData = regexp.MustCompile(`AAAA[A-Za-z0-9+/]{20,}([A-Za-z0-9+/]{8}=*)`)
+var keyData = lazy.Compile(`AAAA[A-Za-z0-9+/]{20,}([A-Za-z0-9+/]{8}=*)`)
 
 // keyNames shortens encoded public keys for a plan.
 func keyNames(encoded string) string {

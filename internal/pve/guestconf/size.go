@@ -2,15 +2,15 @@ package guestconf
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/zclconf/go-cty/cty"
 )
 
-var sizeForm = regexp.MustCompile(`^(\d{1,15}(?:\.\d+)?) ?([KMGT])(?:i?B)?$`)
+var sizeForm = lazy.Compile(`^(\d{1,15}(?:\.\d+)?) ?([KMGT])(?:i?B)?$`)
 
 // Size is the size of a volume with its unit, as configs have it: 32G.
 type Size string

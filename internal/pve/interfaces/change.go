@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Change is a node's way from one configuration to another.
@@ -33,7 +35,7 @@ func (c Change) Problems() []Problem {
 	return problems
 }
 
-var guestPort = regexp.MustCompile(`^(?:tap|veth|fwpr|fwln)(\d+)[ip]\d+$`)
+var guestPort = lazy.Compile(`^(?:tap|veth|fwpr|fwln)(\d+)[ip]\d+$`)
 
 func isGuestPort(name string) bool { return guestPort.MatchString(name) }
 

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Kind is what an interface is. The first four are the names of a task's blocks.
@@ -119,9 +120,9 @@ func Read(files ...*File) Config {
 }
 
 var (
-	dottedName = regexp.MustCompile(`^(.+)\.(\d+)$`)
-	vlanName   = regexp.MustCompile(`^vlan(\d+)$`)
-	bondName   = regexp.MustCompile(`^bond\d+$`)
+	dottedName = lazy.Compile(`^(.+)\.(\d+)$`)
+	vlanName   = lazy.Compile(`^vlan(\d+)$`)
+	bondName   = lazy.Compile(`^bond\d+$`)
 )
 
 func (f *File) read(name string) Interface {

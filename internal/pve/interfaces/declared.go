@@ -4,17 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 var (
-	validName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,14}$`)
-	validKey  = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
+	validName = lazy.Compile(`^[A-Za-z][A-Za-z0-9_.-]{0,14}$`)
+	validKey  = lazy.Compile(`^[a-z][a-z0-9_-]*$`)
 	// validPort allows for alternative names, which may be longer.
-	validPort = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,126}$`)
+	validPort = lazy.Compile(`^[A-Za-z][A-Za-z0-9_.-]{0,126}$`)
 )
 
 // Validate finds what is wrong with a declaration on any node.

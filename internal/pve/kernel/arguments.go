@@ -2,9 +2,10 @@ package kernel
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // protected are the keys that find and start the root file system.
@@ -12,7 +13,7 @@ var protected = []string{"root", "boot", "rootflags", "rootfstype", "ro", "rw", 
 
 var (
 	// word keeps quoted spaces. A quote may be escaped for the shell.
-	word     = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
+	word     = lazy.Compile(`(?:"[^"]*"|'[^']*'|\S)+`)
 	unquoter = strings.NewReplacer(`"`, "", `'`, "", `\`, "")
 )
 
@@ -85,7 +86,7 @@ func editLine(line string, changed Values, add bool) string {
 const grubDefault = "GRUB_CMDLINE_LINUX_DEFAULT"
 
 // assignment has the groups: all before the value, the variable, the value with its quotes, the rest.
-var assignment = regexp.MustCompile(
+var assignment = lazy.Compile(
 	`(?m)^([ \t]*(?:export +)?(GRUB_CMDLINE_LINUX(?:_DEFAULT)?)=)("(?:[^"\\\n]|\\.)*"|'[^'\n]*'|[\w.,:=/-]*)([ \t]+#.*|[ \t]*)$`)
 
 func isGrub(f File) bool { return strings.HasPrefix(f.Path, grubFile) }

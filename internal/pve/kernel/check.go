@@ -3,17 +3,18 @@ package kernel
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // These characters mean nothing to the shell within quotes, to GRUB or to modprobe.
 var (
-	plainArgument = regexp.MustCompile(`^\w[\w.-]*(=[\w.,:=/@+%!^~*-]*)?$`)
-	plainValue    = regexp.MustCompile(`^[\w.,:;=/@+%!^~*-]*$`)
-	plainName     = regexp.MustCompile(`^\w+$`)
-	plainOption   = regexp.MustCompile(`^\w+\.\w[\w.]*$`)
+	plainArgument = lazy.Compile(`^\w[\w.-]*(=[\w.,:=/@+%!^~*-]*)?$`)
+	plainValue    = lazy.Compile(`^[\w.,:;=/@+%!^~*-]*$`)
+	plainName     = lazy.Compile(`^\w+$`)
+	plainOption   = lazy.Compile(`^\w+\.\w[\w.]*$`)
 )
 
 // Check reports whether a setting can be declared with a value.

@@ -2,11 +2,11 @@ package major
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -93,8 +93,8 @@ func ParseAptState(stdout []byte) (AptState, error) {
 }
 
 var (
-	globalFilter = regexp.MustCompile(`(?m)^[^#\n]*\bglobal_filter\s*=\s*(?:"[^"]*"|\[(?:\s|,|#.*|"[^"]*")*)`)
-	filterRule   = regexp.MustCompile(`"[^"]*"`)
+	globalFilter = lazy.Compile(`(?m)^[^#\n]*\bglobal_filter\s*=\s*(?:"[^"]*"|\[(?:\s|,|#.*|"[^"]*")*)`)
+	filterRule   = lazy.Compile(`"[^"]*"`)
 )
 
 // lostFilters compares two versions of lvm.conf. Added rules are expected: pve-manager extends its own.

@@ -2,9 +2,10 @@ package major
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Level is the word in front of a message of pve8to9.
@@ -25,9 +26,9 @@ type Message struct {
 }
 
 var (
-	colourCode    = regexp.MustCompile("\x1b\\[[0-9;]*m")
-	checklistLine = regexp.MustCompile(`^(PASS|NOTICE|WARN|FAIL|INFO|SKIP):(.*)`)
-	checklistSum  = regexp.MustCompile(`(?m)^(TOTAL|WARNINGS|FAILURES): +(\d+)\s*$`)
+	colourCode    = lazy.Compile("\x1b\\[[0-9;]*m")
+	checklistLine = lazy.Compile(`^(PASS|NOTICE|WARN|FAIL|INFO|SKIP):(.*)`)
+	checklistSum  = lazy.Compile(`(?m)^(TOTAL|WARNINGS|FAILURES): +(\d+)\s*$`)
 )
 
 // ParseChecklist reads the output of pve8to9 or pbs3to4. Both exit 0 whatever they find, so the output counts only if it has a

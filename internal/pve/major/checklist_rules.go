@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Names of findings that the upgrade itself can cause.
@@ -160,7 +162,7 @@ func messageName(text string) string {
 	return fmt.Sprintf("%s-%x", strings.Join(words[:min(len(words), 4)], "-"), sum[:3])
 }
 
-var ownPackageName = regexp.MustCompile(`^((lib)?pve-.*|proxmox-ve|proxmox-backup-server|qemu-server|lxc-pve|corosync)$`)
+var ownPackageName = lazy.Compile(`^((lib)?pve-.*|proxmox-ve|proxmox-backup-server|qemu-server|lxc-pve|corosync)$`)
 
 // pendingUpdates blocks for packages of Proxmox: their successors rely on the migrations of the newest 8.4.
 func pendingUpdates(h ruleHit) []Finding {

@@ -3,13 +3,13 @@ package major
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -41,7 +41,7 @@ var guestReads = surveyReads{
 // Guests examines running containers, and VMs with PCI devices.
 var Guests = guestReads.survey("guests", func(node nodeTexts) ([]Finding, error) { return judgeGuests(node), nil })
 
-var guestOptionLine = regexp.MustCompile(`(?m)^/.*?/(\d+)\.conf:(.*)`)
+var guestOptionLine = lazy.Compile(`(?m)^/.*?/(\d+)\.conf:(.*)`)
 
 // guestOptions reads lines of guest configs, by guest ID. Pending values count, and snapshots do not.
 func guestOptions(text string) map[string]map[string]string {
@@ -160,7 +160,7 @@ func ParseUnexamined(stdout []byte) (Unexamined, error) {
 // FullChecker also examines stopped containers. It mounts them, so a plan cannot run it.
 var FullChecker = transport.Command{Script: checklistScript("pve8to9 --full"), Mutates: true, Timeout: 30 * time.Minute}
 
-var containerMessage = regexp.MustCompile(`^(Found|Failed to) .*\bCTs?\b`)
+var containerMessage = lazy.Compile(`^(Found|Failed to) .*\bCTs?\b`)
 
 // JudgeContainers reads what FullChecker says about containers.
 func JudgeContainers(stdout []byte) ([]Finding, error) {

@@ -2,12 +2,12 @@ package major
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -71,7 +71,7 @@ func relationsOf(automatic, candidates string) Relations {
 	return r
 }
 
-var relationPattern = regexp.MustCompile(`([a-z0-9][a-z0-9+.-]+)(?::\w+)?(?:\s*\(([<=>]+)\s*([^)\s]+)\))?`)
+var relationPattern = lazy.Compile(`([a-z0-9][a-z0-9+.-]+)(?::\w+)?(?:\s*\(([<=>]+)\s*([^)\s]+)\))?`)
 
 // matching returns the packages, of some with their versions, to which a field of a candidate applies.
 func (r Relations) matching(candidate, field string, versions map[string]string) []string {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -38,8 +38,8 @@ func isVital(name string) bool {
 
 var (
 	// runtimeName matches libraries and interpreters. A server such as postgresql-15 is not replaced by the next: its data stay behind.
-	runtimeName   = regexp.MustCompile(`^(lib|python3\.|perl-modules-)`)
-	versionInName = regexp.MustCompile(`[0-9][0-9.-]*`)
+	runtimeName   = lazy.Compile(`^(lib|python3\.|perl-modules-)`)
+	versionInName = lazy.Compile(`[0-9][0-9.-]*`)
 )
 
 // lineage is what the names of a package and its successors share: libssl3 and libssl3t64, libperl5.36 and libperl5.40.

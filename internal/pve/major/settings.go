@@ -2,10 +2,10 @@ package major
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -34,7 +34,7 @@ func storagePlugins(files string) []Finding {
 }
 
 // changedFile matches a line of dpkg --verify about the content of a file that is not a configuration file.
-var changedFile = regexp.MustCompile(`(?m)^..5\S{6} +(/.*)`)
+var changedFile = lazy.Compile(`(?m)^..5\S{6} +(/.*)`)
 
 func patchedFiles(verified string) []Finding {
 	var findings []Finding

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"net/textproto"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -147,7 +147,7 @@ func outranked(e pve.Source, all []pve.Source) bool {
 	})
 }
 
-var cephOf8 = regexp.MustCompile(`(/ceph[-_])(quincy|reef)`)
+var cephOf8 = lazy.Compile(`(/ceph[-_])(quincy|reef)`)
 
 func (c SourceChoices) addressesOf9(e pve.Source) []string {
 	for _, from := range slices.Sorted(maps.Keys(c.Mirrors)) {

@@ -3,12 +3,12 @@ package major
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -96,8 +96,8 @@ func installedFindings(s packages.State) []Finding {
 
 var (
 	// preferencesName matches the file names that apt reads (apt_preferences(5)).
-	preferencesName = regexp.MustCompile(`/([\w-]+|[\w.-]+\.pref)$`)
-	namesBookworm   = regexp.MustCompile(`(?m)[ ="](bookworm|oldstable|12)(["*,]|\s*$)`)
+	preferencesName = lazy.Compile(`/([\w-]+|[\w.-]+\.pref)$`)
+	namesBookworm   = lazy.Compile(`(?m)[ ="](bookworm|oldstable|12)(["*,]|\s*$)`)
 )
 
 func aptPinFindings(pins, defaultRelease string) []Finding {

@@ -3,10 +3,10 @@ package major
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -17,7 +17,7 @@ var leastVersions = []struct{ name, version string }{
 	{"base-files", "13"}, {"proxmox-ve", "9"}, {"pve-manager", "9"}, {"qemu-server", "9.0.21"}, {backupServer, "4"},
 }
 
-var kernelImage = regexp.MustCompile(`^proxmox-kernel-([0-9.]+-[0-9]+)-pve`)
+var kernelImage = lazy.Compile(`^proxmox-kernel-([0-9.]+-[0-9]+)-pve`)
 
 // JudgeUpgrade objects to the state's upgrade unless it leads to a whole node of 9. options are those that the simulation had.
 func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []string) packages.Objections {

@@ -3,9 +3,10 @@ package rolling
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Settings are the fields of a Situation that each node's drain may set differently. They hold while that node is drained and
@@ -69,7 +70,7 @@ func (m *sim) namedPolicies() Policies {
 	return all
 }
 
-var guestsArgument = regexp.MustCompile(`guests = \{ [^{}]* \}`)
+var guestsArgument = lazy.Compile(`guests = \{ [^{}]* \}`)
 
 // withPolicies completes the argument guests in advice with the policies that other guests already have. Pasted, it
 // replaces the whole map.

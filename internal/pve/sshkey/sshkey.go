@@ -5,14 +5,15 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
-	"regexp"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Key is a line of authorized_keys.
 type Key struct{ Options, Fingerprint, Comment string }
 
-var keyLine = regexp.MustCompile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
+var keyLine = lazy.Compile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
 
 // Parse reads a line of authorized_keys or of a public key file.
 func Parse(line string) (Key, bool) {

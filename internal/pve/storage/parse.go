@@ -2,11 +2,11 @@ package storage
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -35,7 +35,7 @@ func NodesOf(s config.Section, all []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(only, n) })
 }
 
-var idForm = regexp.MustCompile(`(?i)^[a-z][a-z0-9._-]*[a-z0-9]$`)
+var idForm = lazy.Compile(`(?i)^[a-z][a-z0-9._-]*[a-z0-9]$`)
 
 // CheckID says what is wrong with the name of a storage (reference §1.1).
 func CheckID(id string) error {
@@ -68,7 +68,7 @@ func (r Reference) Storage() string {
 func (r Reference) String() string { return fmt.Sprintf("guest %d (%s %s)", r.Guest, r.Key, r.Volume) }
 
 // driveLine is a line of grep over all configs of guests: the file, the option, and the volume.
-var driveLine = regexp.MustCompile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf:\s*([a-z]+\d*)\s*:\s*(?:file=|volume=)?([A-Za-z][A-Za-z0-9._-]*):([^,\s]+)(.*)$`)
+var driveLine = lazy.Compile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf:\s*([a-z]+\d*)\s*:\s*(?:file=|volume=)?([A-Za-z][A-Za-z0-9._-]*):([^,\s]+)(.*)$`)
 
 // ParseReferences reads the drives of all guests' configs, in snapshots too, as grep prints them.
 func ParseReferences(text []byte) []Reference {

@@ -3,11 +3,11 @@ package storage
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -27,7 +27,7 @@ type Job struct {
 // DefaultSchedule is that of a job which names none.
 const DefaultSchedule = "*/15"
 
-var jobForm = regexp.MustCompile(`^([1-9][0-9]{2,8})-([0-9]{1,9})$`)
+var jobForm = lazy.Compile(`^([1-9][0-9]{2,8})-([0-9]{1,9})$`)
 
 // ParseJobs reads replication.cfg.
 func ParseJobs(text []byte) []Job {

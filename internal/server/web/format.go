@@ -5,11 +5,11 @@ import (
 	"html/template"
 	"maps"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/schedule"
@@ -98,7 +98,7 @@ func zone(now time.Time) string {
 	return now.Format("MST (UTC-07:00)")
 }
 
-var scheduleTime = regexp.MustCompile(`\b[A-Z][a-z]{2} \d{4}-\d\d-\d\d \d\d:\d\d (?:[A-Z]+|[+-]\d+)`)
+var scheduleTime = lazy.Compile(`\b[A-Z][a-z]{2} \d{4}-\d\d-\d\d \d\d:\d\d (?:[A-Z]+|[+-]\d+)`)
 
 // localTimes converts the times in a text that a schedule has written in its own zone, perhaps long ago on another controller.
 func localTimes(timezone, text string) string {
@@ -124,7 +124,7 @@ func sentence(text string) string {
 }
 
 // plainStart matches a first word that can take a capital. Any other may be the name of a node, storage or program.
-var plainStart = regexp.MustCompile(`^(the|an?|no|it|its|in|run|guests?|nodes?|locked:) `)
+var plainStart = lazy.Compile(`^(the|an?|no|it|its|in|run|guests?|nodes?|locked:) `)
 
 // finding is what was seen, and where.
 func finding(f pve.Finding) string {

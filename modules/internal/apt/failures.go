@@ -1,9 +1,9 @@
 package apt
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -13,7 +13,7 @@ const (
 )
 
 // dpkgStep is a line with which dpkg turns to a package: what follows it comes from that package's scripts.
-var dpkgStep = regexp.MustCompile(`^(Setting up|Preparing to unpack|Unpacking|Removing|Processing triggers for) \S+ (\(.*\) )?\.\.\.$`)
+var dpkgStep = lazy.Compile(`^(Setting up|Preparing to unpack|Unpacking|Removing|Processing triggers for) \S+ (\(.*\) )?\.\.\.$`)
 
 // Failures are lines to append to an error: for each package that dpkg failed on, the last output of its script and dpkg's reason.
 func Failures(r transport.Result) string {

@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -31,7 +31,7 @@ func (w Worker) migrates() bool { return w.Type == "qmigrate" || w.Type == "vzmi
 
 // cephService matches the ids of service tasks for Ceph: "ceph.target", "osd.3", and those of restart-bulk, "pve1-osd" and "cluster-mon"
 // (pve-manager 9.2.5 and later, PVE/API2/Ceph.pm and PVE/API2/Cluster/Ceph.pm).
-var cephService = regexp.MustCompile(`^(ceph|mon|mgr|mds|osd)(\.|$)|-(mon|mgr|mds|osd)$`)
+var cephService = lazy.Compile(`^(ceph|mon|mgr|mds|osd)(\.|$)|-(mon|mgr|mds|osd)$`)
 
 // disturbsCeph reports whether the task takes daemons of Ceph away. That concerns every node: between two of its steps Ceph looks whole.
 func (w Worker) disturbsCeph() bool {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/detach"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -274,7 +274,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 }
 
 // downtime is how QEMU's migration tells at its end for how long the machine stood still.
-var downtime = regexp.MustCompile(`downtime (\d+) ms`)
+var downtime = lazy.Compile(`downtime (\d+) ms`)
 
 func frozen(lines []string) time.Duration {
 	for _, line := range slices.Backward(lines) {

@@ -1,9 +1,10 @@
 package moves
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Tail keeps the end of what a command printed.
@@ -24,9 +25,9 @@ func (l *Tail) Add(text string) {
 func (l *Tail) Text() []string { return l.kept }
 
 var (
-	logTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d `)
-	aborted  = regexp.MustCompile(`^migration aborted \(duration [0-9:]+\): `)
-	problems = regexp.MustCompile(`^migration finished with problems`)
+	logTime  = lazy.Compile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d `)
+	aborted  = lazy.Compile(`^migration aborted \(duration [0-9:]+\): `)
+	problems = lazy.Compile(`^migration finished with problems`)
 )
 
 // Because finds in the log of a migration why it failed. Lines that only say that it did are left out, and so is what the

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -21,7 +21,7 @@ import (
 // digestTries bounds how often a write gives way to changes of other objects in the same file.
 const digestTries = 5
 
-var blanksAtComma = regexp.MustCompile(` *, *`)
+var blanksAtComma = lazy.Compile(` *, *`)
 
 // write carries a step out, unless the object has changed since. The engine proves it by planning again.
 func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a A, planned Step) error {

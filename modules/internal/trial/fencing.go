@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -19,7 +19,7 @@ import (
 // watchdog's time.
 const slowestLoss = 20 * time.Second
 
-var lossTimes = regexp.MustCompile(`totem\.(?:token|consensus) \(u32\) = (\d+)`)
+var lossTimes = lazy.Compile(`totem\.(?:token|consensus) \(u32\) = (\d+)`)
 
 // FencingProbe is what Fencing reads on every cluster.
 func FencingProbe() transport.Command {

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -41,7 +41,7 @@ type port struct {
 	Flags  []string `json:"flags"`
 }
 
-var guestPort = regexp.MustCompile(`^(tap|veth|fwpr|fwln)\d+[ip]\d+$`)
+var guestPort = lazy.Compile(`^(tap|veth|fwpr|fwln)\d+[ip]\d+$`)
 
 const withCeph = `sh -c 'if [ -e /etc/ceph/ceph.conf ]; then exec ceph --connect-timeout 4 "$@" -f json 2>/dev/null; fi' sh `
 
@@ -72,7 +72,7 @@ func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort)
 	return parseHealth(answers, osds)
 }
 
-var tokenLine = regexp.MustCompile(`totem\.token \(u32\) = (\d+)`)
+var tokenLine = lazy.Compile(`totem\.token \(u32\) = (\d+)`)
 
 func parseHealth(answers map[string]frame.Answer, osds []netip.AddrPort) (health, error) {
 	for _, name := range []string{"quorum", "links"} {

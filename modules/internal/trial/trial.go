@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -76,7 +76,7 @@ func Run(ctx context.Context, t module.Target, trial Trial) error {
 	return r.conclude(ctx, failure)
 }
 
-var word = regexp.MustCompile(`^[a-z]+$`)
+var word = lazy.Compile(`^[a-z]+$`)
 
 func (t Trial) check() error {
 	switch {
