@@ -12,7 +12,7 @@ import (
 // usual, so that a controller of many hosts stays small.
 const (
 	minGarbage  = 8 << 20
-	garbageStep = 256 << 10
+	garbageStep = 64 << 10
 	maxGarbage  = 16 << 20
 	gcPercent   = 25
 )

@@ -14,7 +14,7 @@ func TestGarbageGrowsWithCollectionsAndLargeHeapsStaySmall(t *testing.T) {
 	}{
 		{0, 0, 200},
 		{8 * mib, 0, 100},
-		{8 * mib, 16, 150},
+		{8 * mib, 64, 150},
 		{8 * mib, 1_000_000, 200},
 		{0, 1_000_000, 400},
 		{110 * mib, 1_000_000, gcPercent},

@@ -151,6 +151,10 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.StepDone:
 		t.finished++
 		t.active = slices.DeleteFunc(t.active, func(a *stepState) bool { return a == s })
+		if s != nil { // only this event's report needs the changes
+			kept := *s
+			kept.made, t.steps[e.Step] = nil, &kept
+		}
 	}
 	return s
 }
