@@ -35,10 +35,12 @@ type Runner struct {
 	Random io.Reader
 }
 
-// The pauses between looks at a job: quick at first, then a thirty-second of the time for which it has been followed, up to a quarter of a second
-// while it talks, and up to a second while it does not; of one that is silent for minutes, a sixtieth of that.
+// The pauses between looks at a job. They are short for the five seconds that a small VM takes to migrate, since a drain pays the last
+// pause of each migration. Then they grow to a quarter of a second while the job talks, and to a second while it does not. After
+// minutes of silence they are a sixtieth of that.
 const (
 	firstPause  = 100 * time.Millisecond
+	talkShare   = 50
 	pauseShare  = 32
 	talkPause   = 250 * time.Millisecond
 	longPause   = time.Second

@@ -113,7 +113,7 @@ func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.
 
 // pauseAfter is how long to leave a job alone that has been followed for a while and has said nothing for a part of that.
 func pauseAfter(waited, silent time.Duration) time.Duration {
-	talking := min(waited/pauseShare, talkPause)
+	talking := min(waited/talkShare, talkPause)
 	return max(firstPause, talking, min(silent/pauseShare, longPause), min(silent/silentShare, silentPause))
 }
 

@@ -1,0 +1,19 @@
+package detach
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestPausesStayShortThroughASmallMigration(t *testing.T) {
+	for _, c := range []struct{ waited, silent, want time.Duration }{
+		{5 * time.Second, 3 * time.Second, 100 * time.Millisecond},
+		{time.Minute, 0, 250 * time.Millisecond},
+		{time.Minute, 40 * time.Second, time.Second},
+		{time.Hour, time.Hour, 10 * time.Second},
+	} {
+		require.Equal(t, c.want, pauseAfter(c.waited, c.silent), "%+v", c)
+	}
+}
