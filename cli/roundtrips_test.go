@@ -20,7 +20,7 @@ const (
 )
 
 func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
-	for _, size := range []farSize{{nodes: 3, osds: 6, guests: 9}, {nodes: 32, osds: 200, guests: 1000}} {
+	for _, size := range []farSize{{nodes: 3, osds: 6, guests: 9, updates: true}, {nodes: 32, osds: 200, guests: 1000}} {
 		t.Run(fmt.Sprintf("%d nodes", size.nodes), func(t *testing.T) {
 			if raceDetector() {
 				t.Skip("the race detector's own runtime crashes in large bubbles: make test runs it without it")
@@ -28,7 +28,13 @@ func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
 			if testing.Short() && size.nodes > 3 {
 				t.Skip("32 nodes with 200 OSDs are formed first")
 			}
-			synctest.Test(t, func(t *testing.T) { countTripsOfStatus(t, newFaraway(t, size)) })
+			synctest.Test(t, func(t *testing.T) {
+				f := newFaraway(t, size)
+				countTripsOfStatus(t, f)
+				if size.nodes == 3 {
+					countExchangesOfUpgradePlan(t, f)
+				}
+			})
 		})
 	}
 }
@@ -56,4 +62,15 @@ func countTripsOfStatus(t *testing.T, f *faraway) {
 	_, _, near = f.pxrun(0, 0, status[:2]...)
 	_, _, far = f.pxrun(rtt, 0, status[:2]...)
 	require.Equal(t, (tripsToConnect+tripsToLogIn+tripsToRead)*rtt, far.took("all", "")[0]-near.took("all", "")[0], "from nothing to the report")
+}
+
+// countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.
+func countExchangesOfUpgradePlan(t *testing.T, f *faraway) {
+	t.Helper()
+	_, out, done := f.pxrun(0, 0, "plan", "rolling_upgrade", "-i", f.path("site.hcl"), "--arg", "containers=restart_container")
+	got := map[string]int{}
+	for _, h := range f.lab.Spec().Hosts {
+		got[h.Name] = len(done.took("exchange", h.Name))
+	}
+	require.Equal(t, map[string]int{"pve1": 11, "pve2": 8, "pve3": 8}, got, out)
 }

@@ -2,42 +2,65 @@ package upgrade
 
 import (
 	"context"
-	"slices"
+	"fmt"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
-	"github.com/sourcegraph/conc"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // lookWithLedgers is look for those who choose nodes and targets: it also reads which nodes a drain has left out of service.
 // Without HA only their ledgers tell.
 func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
-	if t.Cluster() == nil {
-		return nil, errNoCluster
-	}
-	nodes := t.Cluster().Nodes
-	ledgers, errs := make([]*ledger, len(nodes)), make([]error, len(nodes))
-	var reads conc.WaitGroup
-	for i, node := range nodes {
-		if !slices.Contains(away, node) {
-			reads.Go(func() { ledgers[i], errs[i] = readLedger(ctx, t, node) })
+	var mu sync.Mutex
+	ledgers, errs := map[string]*ledger{}, map[string]error{}
+	w, err := lookThrough(ctx, t, avoid, away, func(ctx context.Context, node string) (transport.Conn, error) {
+		got := func(l *ledger, err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			if errs[node] = err; l != nil {
+				ledgers[node] = l
+			}
 		}
-	}
-	w, err := look(ctx, t, avoid, away)
-	reads.Wait()
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			got(nil, err)
+		}
+		return withLedger{conn, node, got}, err
+	})
 	if err != nil {
 		return nil, err
 	}
-	w.ledgers = map[string]*ledger{}
-	for i, node := range nodes {
-		if n := w.Nodes[node]; errs[i] != nil && n != nil && n.Err == nil {
-			n.Err = errs[i] // it may be out, so it neither goes nor gets guests
-		}
-		if ledgers[i] != nil {
-			w.ledgers[node] = ledgers[i]
+	w.ledgers = ledgers
+	for node, err := range errs {
+		if n := w.Nodes[node]; n != nil && n.Err == nil {
+			n.Err = err // it may be out, so it neither goes nor gets guests
 		}
 	}
 	return w, nil
+}
+
+// withLedger reads a node's ledger in the round trip of another read. A look uses all four sessions of a connection already.
+type withLedger struct {
+	transport.Conn
+	node string
+	got  func(*ledger, error)
+}
+
+// Run runs c behind the read of the ledger.
+func (w withLedger) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
+	if len(results) == 0 {
+		w.got(nil, fmt.Errorf("%s: read %s: %w", w.node, ledgerFile, err))
+		return transport.Result{}, err
+	}
+	open, _, failed := parseLedgers(w.node, results[0])
+	w.got(open, failed)
+	if err != nil {
+		return transport.Result{}, err
+	}
+	return results[1], nil
 }
 
 // addEarlierDrains tells a proof what earlier drains of these nodes have done to guests.

@@ -116,11 +116,20 @@ func readLedgers(ctx context.Context, t module.Target, node string) (open, close
 	if err != nil {
 		return nil, nil, err
 	}
-	const script = `if [ -e "$1" ]; then cat "$1"; elif [ -e "$2" ]; then echo closed; cat "$2"; fi`
-	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: []string{ledgerFile, ranFile}, Timeout: 20 * time.Second})
+	r, err := conn.Run(ctx, ledgerProbe)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
 	}
+	return parseLedgers(node, r)
+}
+
+var ledgerProbe = transport.Command{
+	Script: `if [ -e "$1" ]; then cat "$1"; elif [ -e "$2" ]; then echo closed; cat "$2"; fi`,
+	Argv:   []string{ledgerFile, ranFile}, Timeout: 20 * time.Second,
+}
+
+// parseLedgers reads the answer to ledgerProbe.
+func parseLedgers(node string, r transport.Result) (open, closed *ledger, err error) {
 	var l ledger
 	if text, ok := bytes.CutPrefix(r.Stdout, []byte("closed\n")); ok {
 		if json.Unmarshal(text, &l) == nil { // a damaged one must not keep the node from being drained

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/sourcegraph/conc"
 	"github.com/sourcegraph/conc/pool"
@@ -35,6 +36,13 @@ type world struct {
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
 // asked at once, of the node that will do for it as long as it is well; should it turn out not to be, another is asked.
 func look(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
+	return lookThrough(ctx, t, avoid, away, t.Conn)
+}
+
+// lookThrough is look that reads each node's state, with one command, through the connection that states gives.
+func lookThrough(
+	ctx context.Context, t module.Target, avoid string, away []string, states func(context.Context, string) (transport.Conn, error),
+) (*world, error) {
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
@@ -47,7 +55,7 @@ func look(ctx context.Context, t module.Target, avoid string, away []string) (*w
 	var told world // what Ceph told
 	settled := false
 	var all conc.WaitGroup
-	all.Go(func() { w.states = pve.ReadCluster(ctx, asked, pve.Options{Brief: true}, t.Conn) })
+	all.Go(func() { w.states = pve.ReadCluster(ctx, asked, pve.Options{Brief: true}, states) })
 	all.Go(func() {
 		all := guest.Site{Nodes: map[string]*guest.Node{}}
 		all.ReadNodes(ctx, asked, t.Conn)
