@@ -39,7 +39,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	look.key = approvedKey{n.task.Path, subject, c.item}
 	r.warm(ctx, n, c, on)
-	changes, err := n.plan(ctx, look, c)
+	changes, err := n.planSettled(ctx, look, c)
 	if err == nil && len(changes) > 0 && len(n.task.Checks) > 0 {
 		if err := n.pass(ctx, look, c, changes); err != nil {
 			return err

@@ -272,10 +272,7 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, subject string, on []
 
 // changes are those of a task with what its hooks do around them, if its checks let them pass.
 func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.plan(ctx, t, c)
-	if err != nil && p.e.settle(ctx, t) {
-		changes, err = n.plan(ctx, t, c)
-	}
+	changes, err := n.planSettled(ctx, t, c)
 	if p.e.cfg.Compare {
 		return changes, err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // settling bounds how long what an earlier process of the run left at work is waited for; looks at it come a moment apart.
@@ -15,6 +16,16 @@ const (
 	settling    = 30 * time.Minute
 	settleEvery = 2 * time.Second
 )
+
+// planSettled is plan, but it does not refuse what an earlier process of the run is still making. Such a job may begin to
+// show between the run's plan and the task's turn.
+func (n *node) planSettled(ctx context.Context, t *target, c *call) ([]module.Change, error) {
+	changes, err := n.plan(ctx, t, c)
+	if err != nil && t.e.settle(ctx, t) {
+		return n.plan(ctx, t, c)
+	}
+	return changes, err
+}
 
 // settle waits for the jobs that an earlier process of the run left at work for a task: they go on by themselves, and what lies half made
 // there is no mistake yet. It reports whether there were any, and the task is to be planned again.

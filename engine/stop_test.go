@@ -301,6 +301,26 @@ func TestResumeWaitsForWhatIsStillAtWorkBeforeItRefuses(t *testing.T) {
 	})
 }
 
+func TestResumeWaitsForAJobThatShowsOnlyAfterThePlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld("a")
+		plans, ended := 0, false
+		rb := w.runbook(task("one", kv{}, on("a"), acts(func(context.Context, module.Target) error {
+			if plans++; plans > 1 && !ended {
+				return errors.New("an OSD is half made")
+			}
+			return nil
+		}, func(context.Context, module.Target) error { return nil })))
+		_, err := w.engine(t, func(c *engine.Config) {
+			osd := module.Change{ID: "a/osd", Host: "a"}
+			c.Past = &event.History{GoesOn: []event.Unfinished{{Step: "site/one", Since: time.Now(), Change: osd}}}
+			c.AtWork = func(context.Context, transport.Conn, string) ([]string, error) { ended = true; return nil, nil }
+		}).apply(t, rb)
+		require.NoError(t, err)
+		require.True(t, ended)
+	})
+}
+
 func TestResumeWithNothingLeftGivesTheLeaseBack(t *testing.T) {
 	w := newWorld("a")
 	w.machines["a"].put("x", "1")
