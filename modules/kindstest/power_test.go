@@ -332,6 +332,21 @@ func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 	})
 }
 
+func TestScenarioAStartWaitsForANodeThatAnswersBeforeItHasJoined(t *testing.T) {
+	onPlant(t, 3, nil, func(p *plant) {
+		p.apply(0, "cluster_stop")
+		p.offBy(time.Now().Add(2 * time.Minute))
+		p.switchOn(p.nodes...)
+		p.pass(2 * time.Minute)
+		id := p.fault(lab.Fault{Kind: "corosync-down", Target: "pve3"})
+		p.pass(20 * time.Second)
+		joins := time.AfterFunc(time.Minute, func() { _ = p.lab.ClearFault(id) })
+		defer joins.Stop()
+		p.apply(0, "cluster_start")
+		p.asBefore()
+	})
+}
+
 func TestScenarioANodeStaysDead(t *testing.T) {
 	onPlant(t, 3, []fitting{withHA}, func(p *plant) {
 		p.apply(0, "cluster_stop")

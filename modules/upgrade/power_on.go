@@ -52,7 +52,7 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 	}
 	v := lookAtCluster(ctx, t, nodes, startPatience)
 	ordered := v.where(func(n powerNode) bool { return n.ordered })
-	if len(ordered) == 0 && v.quorate() && (len(v.away) == 0 || v.record.Since() == "") {
+	if len(ordered) == 0 && v.quorate() && (len(v.away) == 0 && v.joined() || v.record.Since() == "") {
 		return nil, nil
 	}
 	summary := "wait for all nodes and for quorum"
@@ -69,6 +69,11 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 		}
 		return awaitNodes(ctx, t, nodes, args.Within)
 	})}, nil
+}
+
+// joined reports whether the nodes that answer are in the quorum. After a boot, sshd answers before corosync has joined.
+func (v *powerView) joined() bool {
+	return v.quorate() && !slices.ContainsFunc(v.up, func(node string) bool { return !v.site.Online(node) })
 }
 
 // wakeScript wakes those of the nodes that have a MAC address in their options.
@@ -91,7 +96,7 @@ func awaitNodes(ctx context.Context, t module.Target, nodes []string, within tim
 		if len(v.away) > 0 {
 			return fmt.Errorf("no answer from %s: switch on what is off", strings.Join(v.away, ", "))
 		}
-		if !v.quorate() || slices.ContainsFunc(nodes, func(node string) bool { return !v.site.Online(node) }) {
+		if !v.joined() {
 			return errors.New("not all nodes have joined the cluster")
 		}
 		return nil
