@@ -48,7 +48,7 @@ func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 	saw, end := module.ReportWait(ctx, t, "the reinstalled "+r.node+" answers", r.given.Within)
 	defer func() { end(err) }()
 	for began := module.WallTime(t); ; {
-		notYet, err := r.admit(ctx, t)
+		notYet, err := r.admit(ctx, t, saw)
 		if err != nil || notYet == nil {
 			return err
 		}
@@ -62,8 +62,8 @@ func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 	}
 }
 
-// admit looks once. notYet says what is still missing.
-func (r *replacing) admit(ctx context.Context, t module.Target) (notYet, err error) {
+// admit looks once. notYet says what is still missing; saw is told of what it waits for itself.
+func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error)) (notYet, err error) {
 	key, silent := r.shownKey(ctx, t)
 	switch want := r.given.Fingerprint; {
 	case errors.Is(silent, errors.ErrUnsupported):
@@ -76,6 +76,8 @@ func (r *replacing) admit(ctx context.Context, t module.Target) (notYet, err err
 	case want != "":
 		return fmt.Errorf("the machine has the host key %s, not %s: compare it on the console, and resume with the right fingerprint",
 			key.Fingerprint, want), nil
+	default:
+		saw(errors.New("a machine answers, and its host key is not confirmed yet"))
 	}
 	if err := r.trust(ctx, t, key); err != nil {
 		return nil, err

@@ -345,16 +345,17 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		require.Contains(t, s.expect(1, args...), "it is the old system")
 
 		require.NoError(t, s.lab.Reinstall("pve2"))
-		rejected, _ := s.hostKey("pve2")
+		rejected, rejectedKey := s.hostKey("pve2")
 		mistyped := append(slices.Clone(args), "--arg", "fingerprint=SHA256:"+strings.Repeat("A", 43))
 		require.Contains(t, s.expect(1, mistyped...), "resume with the right fingerprint")
 		code, out := s.watched(builtIn, func(text string, _ func()) {
-			if strings.Contains(text, "To confirm") {
+			if strings.Contains(text, `"type":"paused"`) {
 				s.answer("--reject")
 			}
-		}, args...)
+		}, append(slices.Clone(args), "--json")...)
 		require.NotZero(t, code)
-		require.Contains(t, out, "is not confirmed")
+		require.Contains(t, out, "its host key is not confirmed yet")
+		require.Contains(t, out, rejectedKey+" is not confirmed")
 		require.NotContains(t, s.knownHosts(), rejected)
 
 		require.NoError(t, s.lab.Reinstall("pve2"))
