@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -93,26 +94,28 @@ func TestPreflightRefuses(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWorld(t, "pve1", "pve2", "pve3")
-			tt.prepare(w)
-			target := w.target()
-			_, err := testkit.TryPlan(t, preflight(time.Now), target, tt.args)
-			if tt.warns {
-				require.NoError(t, err)
-				require.True(t, slices.ContainsFunc(target.Warnings(), func(s string) bool {
-					return strings.Contains(s, tt.check+": ") && strings.Contains(s, tt.saw)
-				}), "%v", target.Warnings())
-				return
-			}
-			require.ErrorContains(t, err, "refused: preflight "+tt.check)
-			require.ErrorContains(t, err, tt.saw)
+			synctest.Test(t, func(t *testing.T) { // offsets of clocks are told to the millisecond
+				w := newWorld(t, "pve1", "pve2", "pve3")
+				tt.prepare(w)
+				target := w.target()
+				_, err := testkit.TryPlan(t, preflight(time.Now), target, tt.args)
+				if tt.warns {
+					require.NoError(t, err)
+					require.True(t, slices.ContainsFunc(target.Warnings(), func(s string) bool {
+						return strings.Contains(s, tt.check+": ") && strings.Contains(s, tt.saw)
+					}), "%v", target.Warnings())
+					return
+				}
+				require.ErrorContains(t, err, "refused: preflight "+tt.check)
+				require.ErrorContains(t, err, tt.saw)
 
-			w.lines = nil
-			ignoring := w.target()
-			_, err = testkit.TryPlan(t, preflight(time.Now), ignoring, tt.args+fmt.Sprintf("\nignore = [%q]", tt.check))
-			if err != nil {
-				require.NotContains(t, err.Error(), "refused: preflight "+tt.check+"\n", "ignored checks do not refuse")
-			}
+				w.lines = nil
+				ignoring := w.target()
+				_, err = testkit.TryPlan(t, preflight(time.Now), ignoring, tt.args+fmt.Sprintf("\nignore = [%q]", tt.check))
+				if err != nil {
+					require.NotContains(t, err.Error(), "refused: preflight "+tt.check+"\n", "ignored checks do not refuse")
+				}
+			})
 		})
 	}
 }
