@@ -262,9 +262,11 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 		stays  []string
 		code   int
 	}{
-		"Ceph hangs":          {faults: []lab.Fault{{Kind: "hang", Match: `^\S*ceph `, Every: true}}, with: []fitting{withCeph}, says: "Ceph"},
-		"a login hangs":       {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "no order to power off", stays: []string{"pve1"}, code: engine.ExitPartly},
-		"no quorum":           {faults: []lab.Fault{{Kind: "partition", Value: "pve1|pve2|pve3", After: 12 * time.Second}, {Kind: "guest-deaf", Value: "105"}}, with: []fitting{withHA}, says: "no node has quorum"},
+		"Ceph hangs":    {faults: []lab.Fault{{Kind: "hang", Match: `^\S*ceph `, Every: true}}, with: []fitting{withCeph}, says: "Ceph"},
+		"a login hangs": {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "no order to power off", stays: []string{"pve1"}, code: engine.ExitPartly},
+		"no quorum": {faults: []lab.Fault{
+			{Kind: "partition", Value: "pve1|pve2|pve3", After: 12 * time.Second}, {Kind: "guest-deaf", Value: "105"},
+		}, with: []fitting{withHA}, says: "no node has quorum"},
 		"/etc/pve hangs":      {faults: []lab.Fault{{Kind: "pmxcfs-hang", Target: "pve1", After: 23 * time.Second}}},
 		"a full disk":         {faults: []lab.Fault{{Kind: "disk-full", Target: "pve2"}}},
 		"the switch dies":     {faults: []lab.Fault{{Kind: "partition", Value: "pve1|pve2|pve3", After: time.Minute}, {Kind: "guest-deaf", Value: "100"}}, with: []fitting{withHA}},
