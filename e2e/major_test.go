@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/major"
 	debs "github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 )
@@ -120,10 +121,10 @@ type verdict struct {
 // judge runs pxrun's commands with a node's shell, and its parsers and judgement on their output.
 func judge(t *testing.T, sh func(script string) string) verdict {
 	t.Helper()
-	s, err := major.ParseAptState([]byte(sh(major.AptProbe().Script)))
+	s, err := major.ParseAptState(transport.Result{Stdout: []byte(sh(major.AptProbe().Script))})
 	require.NoError(t, err)
 	require.Empty(t, s.Live.Unknown)
-	relations, err := major.ParseRelations([]byte(sh(major.RelationsProbe(s.Live.Upgrade, nil).Script)))
+	relations, err := major.ParseRelations(transport.Result{Stdout: []byte(sh(major.RelationsProbe(s.Live.Upgrade, nil).Script))})
 	require.NoError(t, err)
 	v := verdict{Removals: major.SortRemovals(s.Live, relations), upgrade: s.Live.Upgrade}
 	for _, o := range major.JudgeUpgrade(s.Live, relations, debs.Limits{}, nil) {

@@ -10,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 )
 
@@ -71,7 +72,7 @@ func switched(node string) func(*mix) bool {
 func inStage(want major.Stage) func(*mix) {
 	return func(m *mix) {
 		out, _ := m.w.on("pve1", "sh -c "+shellescape.Quote(major.StageProbe.Script))
-		stage, err := major.ParseStage([]byte(out))
+		stage, err := major.ParseStage(transport.Result{Stdout: []byte(out)})
 		m.equal("reading the stage fails with", nil, err)
 		m.equal("pve1 is in stage", want, stage)
 	}

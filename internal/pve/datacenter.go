@@ -162,15 +162,11 @@ func ProbeDatacenter() transport.Command { return datacenterProbe }
 
 // ReadDatacenter reads datacenter.cfg from one node. A file that is not there has no options.
 func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Datacenter, error) {
-	r, err := conn.Run(ctx, datacenterProbe)
+	answers, err := frame.Ask(ctx, conn, datacenterProbe)
 	if err != nil {
 		return nil, fmt.Errorf("read the datacenter's options from %s: %w", node, err)
 	}
-	answers, err := frame.Parse(r.Stdout)
-	if err != nil {
-		return nil, fmt.Errorf("read the datacenter's options from %s: %w", node, err)
-	}
-	a := answers["datacenter"]
+	a := answers.Get("datacenter")
 	switch {
 	case a.Hung():
 		return nil, fmt.Errorf("%s: /etc/pve does not respond (look: timeout 5 cat /etc/pve/datacenter.cfg)", node)

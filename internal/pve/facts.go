@@ -17,7 +17,7 @@ func Facts(ctx context.Context, conn transport.Conn) (cty.Value, error) {
 	if err != nil {
 		return cty.NilVal, fmt.Errorf("gather facts: %w", err)
 	}
-	s := ParseNode("", result.Stdout)
+	s := ParseNode("", result)
 	if s.Err != nil {
 		return cty.NilVal, fmt.Errorf("gather facts: %w", s.Err)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -87,7 +88,7 @@ func FuzzLinks(f *testing.F) {
 func FuzzSnapshot(f *testing.F) {
 	seed(f, "snapshot-member.txt")
 	f.Fuzz(func(t *testing.T, text []byte) {
-		s := ParseNode("pve1", text)
+		s := ParseNode("pve1", transport.Result{Stdout: text})
 		if s.Err != nil && ClassifyJoin("lab", s, nil).Phase != PhaseUnknown {
 			t.Fatal("a conclusion from a snapshot that could not be read")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // The kinds of what a removed node leaves behind in /etc/pve (reference §3.9).
@@ -59,18 +60,18 @@ var LeftoversScript = frame.Script(
 )
 
 // ParseLeftovers reads the output of LeftoversScript. addrs are the node's addresses, where they are known.
-func ParseLeftovers(node string, addrs []string, out []byte) ([]Leftover, error) {
-	frames, err := frame.Parse(out)
+func ParseLeftovers(node string, addrs []string, result transport.Result) ([]Leftover, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("look for what %s left behind: %w", node, err)
 	}
-	for name, f := range frames {
+	for name, f := range frames.All() {
 		if f.Hung() || f.RC == 126 {
 			return nil, fmt.Errorf("look for what %s left behind: reading %q failed: %s", node, name, firstLine(f.Text))
 		}
 	}
 	text := func(name string) []byte {
-		if f := frames[name]; f.RC == 0 {
+		if f := frames.Get(name); f.RC == 0 {
 			return f.Text
 		}
 		return nil

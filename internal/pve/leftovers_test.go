@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -46,7 +47,7 @@ func TestLeftovers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			left, err := ParseLeftovers("pve4", []string{"10.0.1.4"}, frames(tt.parts))
+			left, err := ParseLeftovers("pve4", []string{"10.0.1.4"}, transport.Result{Stdout: frames(tt.parts)})
 			require.NoError(t, err)
 			var saw []string
 			keep := 0
@@ -63,16 +64,16 @@ func TestLeftovers(t *testing.T) {
 			require.Equal(t, tt.keep, keep)
 		})
 	}
-	_, err := ParseLeftovers("pve4", nil, []byte("@@n begin\n@@n folder\n\n@@n rc 124\n@@n end\n"))
+	_, err := ParseLeftovers("pve4", nil, transport.Result{Stdout: []byte("@@n begin\n@@n folder\n\n@@n rc 124\n@@n end\n")})
 	require.ErrorContains(t, err, `reading "folder" failed`)
-	_, err = ParseLeftovers("pve4", nil, []byte("@@n begin\n@@n folder\n"))
+	_, err = ParseLeftovers("pve4", nil, transport.Result{Stdout: []byte("@@n begin\n@@n folder\n")})
 	require.Error(t, err)
 }
 
 func FuzzLeftovers(f *testing.F) {
 	f.Add("pve4", string(frames(map[string]string{"keys": "ssh-rsa AAAA root@pve4\n", "groups": "group: db\n\tnodes pve1:2,pve4\n", "folder": "there\n100.conf\n"})))
 	f.Fuzz(func(t *testing.T, node, out string) {
-		left, err := ParseLeftovers(node, []string{"10.0.1.4"}, []byte(out))
+		left, err := ParseLeftovers(node, []string{"10.0.1.4"}, transport.Result{Stdout: []byte(out)})
 		if err != nil {
 			return
 		}
@@ -98,7 +99,7 @@ func TestEverySpellingOfAMonitorIsALeftover(t *testing.T) {
 		"[mds.second]\nhost = pve4":                               1,
 		"mon_host = 10.0.1.41 pve41 # 10.0.1.4":                   0,
 	} {
-		left, err := ParseLeftovers("pve4", []string{"10.0.1.4", "fd00::4"}, frames(map[string]string{"ceph": "[global]\n" + conf}))
+		left, err := ParseLeftovers("pve4", []string{"10.0.1.4", "fd00::4"}, transport.Result{Stdout: frames(map[string]string{"ceph": "[global]\n" + conf})})
 		require.NoError(t, err)
 		require.Len(t, left, want, conf)
 	}

@@ -26,7 +26,7 @@ type NodeState struct {
 	Err error
 	// Unread are reads that failed although the thing is there, with the reason, by the name of the read. A gate that
 	// rests on one of them counts as closed.
-	Unread map[string]string
+	frame.Unread
 
 	UID             int
 	FQDN            string
@@ -98,7 +98,7 @@ func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) 
 	if err != nil {
 		return NodeState{Host: host, Err: fmt.Errorf("read the state of %s: %w", host, err)}
 	}
-	return ParseNode(host, result.Stdout)
+	return ParseNode(host, result)
 }
 
 // ReadCluster reads hosts at once. The states stand in the order of the hosts.
@@ -120,8 +120,8 @@ func ReadCluster(ctx context.Context, hosts []string, o Options, connect func(ct
 }
 
 // ParseNode reads the output of the command of ProbeNode.
-func ParseNode(host string, out []byte) NodeState {
-	frames, err := frame.Parse(out)
+func ParseNode(host string, result transport.Result) NodeState {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return NodeState{Host: host, Unread: map[string]string{}, Err: fmt.Errorf("read the state of %s: %w", host, err)}
 	}
@@ -129,7 +129,7 @@ func ParseNode(host string, out []byte) NodeState {
 }
 
 // NodeOf makes a state of the answers to NodeReads.
-func NodeOf(host string, frames map[string]frame.Answer) NodeState {
+func NodeOf(host string, frames frame.Answers) NodeState {
 	s := NodeState{Host: host, Unread: map[string]string{}}
 	p := parser{frames, &s}
 	p.identity()
@@ -142,16 +142,16 @@ func NodeOf(host string, frames map[string]frame.Answer) NodeState {
 
 // parser fills a state from frames.
 type parser struct {
-	frames map[string]frame.Answer
+	frames frame.Answers
 	*NodeState
 }
 
 // text returns the answer of a read that succeeded. It notes why a read failed, unless it failed because there is
 // nothing to read.
 func (p parser) text(name string, okay ...int) ([]byte, bool) {
-	f, asked := p.frames[name]
+	f := p.frames.Get(name)
 	switch {
-	case !asked:
+	case !p.frames.Has(name):
 		return nil, false
 	case f.RC == 0 || slices.Contains(okay, f.RC):
 		return f.Text, true
@@ -311,15 +311,15 @@ func (p parser) pmxcfs() {
 func (p parser) corosync() {
 	shared, hasShared := p.conf("conf")
 	local, hasLocal := shared, hasShared // the same text, on a node that is well
-	if !hasShared || !bytes.Equal(p.frames["conf"].Text, p.frames["localconf"].Text) || p.frames["localconf"].RC != 0 {
+	if !hasShared || !bytes.Equal(p.frames.Get("conf").Text, p.frames.Get("localconf").Text) || p.frames.Get("localconf").RC != 0 {
 		local, hasLocal = p.conf("localconf")
 	}
 	p.Conf, p.LocalConf = shared, local
 	if hasShared {
-		sum := sha256.Sum256(p.frames["conf"].Text)
+		sum := sha256.Sum256(p.frames.Get("conf").Text)
 		p.ConfSum = hex.EncodeToString(sum[:])
 	}
-	p.ConfsEqual = hasShared && hasLocal && bytes.Equal(bytes.TrimSpace(p.frames["conf"].Text), bytes.TrimSpace(p.frames["localconf"].Text))
+	p.ConfsEqual = hasShared && hasLocal && bytes.Equal(bytes.TrimSpace(p.frames.Get("conf").Text), bytes.TrimSpace(p.frames.Get("localconf").Text))
 	text, _ := p.text("here")
 	for line := range strings.Lines(string(text)) {
 		switch strings.TrimSpace(line) {

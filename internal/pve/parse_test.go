@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -218,7 +220,7 @@ func TestSmallReads(t *testing.T) {
 }
 
 func TestSnapshotOfAMember(t *testing.T) {
-	s := ParseNode("one", data(t, "snapshot-member.txt"))
+	s := ParseNode("one", transport.Result{Stdout: data(t, "snapshot-member.txt")})
 	require.NoError(t, s.Err)
 	require.Empty(t, s.Unread)
 	require.Equal(t, "pve1", s.Hostname)
@@ -251,22 +253,22 @@ func TestSnapshotOfAMember(t *testing.T) {
 func TestSnapshotThatIsCut(t *testing.T) {
 	whole := data(t, "snapshot-member.txt")
 	for _, n := range []int{0, 10, 200, len(whole) / 2, len(whole) - 3} {
-		s := ParseNode("pve1", whole[:n])
+		s := ParseNode("pve1", transport.Result{Stdout: whole[:n]})
 		require.ErrorContains(t, s.Err, "read the state of pve1", "%d bytes", n)
 		require.Equal(t, PhaseUnknown, ClassifyJoin("lab", s, nil).Phase)
 	}
 }
 
 func TestSnapshotAfterABanner(t *testing.T) {
-	s := ParseNode("pve1", append([]byte("Welcome!\n@@ not a marker\n"), data(t, "snapshot-member.txt")...))
+	s := ParseNode("pve1", transport.Result{Stdout: append([]byte("Welcome!\n@@ not a marker\n"), data(t, "snapshot-member.txt")...)})
 	require.NoError(t, s.Err)
 	require.Equal(t, "pve1", s.Hostname)
 }
 
 func TestSnapshotOfAHangingPmxcfs(t *testing.T) {
-	s := ParseNode("pve1", []byte("@@n begin\n@@n id\nuid 0\nhostname pve1\n\n@@n rc 0\n@@n pmxcfs\n\n@@n rc 124\n@@n conf\n\n@@n rc 137\n@@n members\ncat: /etc/pve/.members: Transport endpoint is not connected\n\n@@n rc 1\n@@n end\n"))
+	s := ParseNode("pve1", transport.Result{Stdout: []byte("@@n begin\n@@n id\nuid 0\nhostname pve1\n\n@@n rc 0\n@@n pmxcfs\n\n@@n rc 124\n@@n conf\n\n@@n rc 137\n@@n members\ncat: /etc/pve/.members: Transport endpoint is not connected\n\n@@n rc 1\n@@n end\n")})
 	require.NoError(t, s.Err)
-	require.Equal(t, map[string]string{
+	require.Equal(t, frame.Unread{
 		"pmxcfs": "no answer within its time limit", "conf": "no answer within its time limit",
 		"members": "cat: /etc/pve/.members: Transport endpoint is not connected",
 	}, s.Unread)

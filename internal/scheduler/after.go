@@ -193,5 +193,5 @@ func (w *worker) packagesOf(ctx context.Context, h inventory.Host, before []tran
 	if err != nil {
 		return packages.State{}, err
 	}
-	return packages.Read(r.Stdout)
+	return packages.Read(r)
 }

@@ -35,7 +35,7 @@ type Found struct {
 	// CephNodes are what each node says of its disks, by name; only with Ceph.
 	CephNodes map[string]*ceph.Node
 	// Rest is what readRest has read.
-	Rest map[string]frame.Answer
+	Rest frame.Answers
 	// Objects are what the modules have listed.
 	Objects []existing.Listing
 

@@ -47,25 +47,21 @@ var sectionKeys = map[string][]string{
 const fileList = "files"
 
 // readRest reads what is needed to name the configuration that an import leaves out.
-func readRest(ctx context.Context, conn transport.Conn) (map[string]frame.Answer, error) {
+func readRest(ctx context.Context, conn transport.Conn) (frame.Answers, error) {
 	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
 	reads := []frame.Read{{Name: fileList, Seconds: 10, Command: list, Pmxcfs: true}}
 	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron") {
 		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
-	if err != nil {
-		return nil, err
-	}
-	return frame.Parse(r.Stdout)
+	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
 }
 
 // rest notes the configuration that no task stands for.
 func (w *writer) rest() {
 	text := map[string][]byte{}
-	for _, name := range slices.Sorted(maps.Keys(w.Rest)) {
+	for _, name := range slices.Sorted(maps.Keys(maps.Collect(w.Rest.All()))) {
 		var why string
-		if text[name], why = w.Rest[name].Found(); why != "" {
+		if text[name], why = w.Rest.Get(name).Found(); why != "" {
 			w.note("reading %s in /etc/pve failed, so more may be left out than is named here: %s", name, why)
 		}
 	}

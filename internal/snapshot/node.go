@@ -64,7 +64,7 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 			notes = append(notes, fmt.Sprintf("%s: the %s could not be examined (see why: pxrun plan major_upgrade)", name, subject))
 		}
 	}
-	p, err := packages.Read(results[0].Stdout)
+	p, err := packages.Read(results[0])
 	if err != nil {
 		notes = append(notes, fmt.Sprintf("the packages of %s could not be read: %v", name, err))
 	}

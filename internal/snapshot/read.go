@@ -109,16 +109,12 @@ func (r *reader) note(format string, args ...any) {
 
 // shared reads the files of /etc/pve, and returns the configs of the guests.
 func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error) {
-	result, err := conn.Run(ctx, sharedProbe)
-	if err != nil {
-		return nil, fmt.Errorf("read the cluster from %s: %w", r.From, err)
-	}
-	answers, err := frame.Parse(result.Stdout)
+	answers, err := frame.Ask(ctx, conn, sharedProbe)
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster from %s: %w", r.From, err)
 	}
 	for name, file := range files {
-		text, why := answers[name].Found()
+		text, why := answers.Get(name).Found()
 		if why != "" {
 			return nil, fmt.Errorf("%s: the read of /etc/pve/%s failed: %s (look: ls -l /etc/pve; systemctl status pve-cluster)", r.From, file, why)
 		}
@@ -126,21 +122,21 @@ func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error
 			r.Files[file] = kept
 		}
 	}
-	if text, _ := answers["manager"].Found(); len(text) > 0 {
+	if text := answers.Text("manager"); len(text) > 0 {
 		if m, err := ha.ParseManager(text); err == nil {
 			r.Maintenance, r.Master = slices.Sorted(slices.Values(m.Maintenance)), m.Master
 		}
 	}
-	r.rows = storage.ParseRows(answers["rrd"].Text)
-	for id, f := range pve.RRDGuests.Rows(string(answers["rrd"].Text)) {
+	r.rows = storage.ParseRows(answers.Get("rrd").Text)
+	for id, f := range pve.RRDGuests.Rows(string(answers.Get("rrd").Text)) {
 		if n, err := strconv.Atoi(id); err == nil && len(f) > 2 {
 			r.statuses[n] = f[2]
 		}
 	}
-	if a := answers["configs"]; a.RC != 0 {
+	if a := answers.Get("configs"); a.RC != 0 {
 		return nil, fmt.Errorf("%s: the guests' configs could not be read: %s", r.From, strings.TrimSpace(string(a.Text)))
 	}
-	return answers["configs"].Text, nil
+	return answers.Get("configs").Text, nil
 }
 
 // nodes reads all nodes at once.

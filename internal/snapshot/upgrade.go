@@ -70,13 +70,13 @@ func ParseUpgrade(surveys []major.Survey, results []transport.Result) *Upgrade {
 	u := &Upgrade{}
 	answers := map[string]frame.Answer{}
 	for _, r := range results {
-		read, _ := frame.Parse(r.Stdout) // a survey reports that itself; missing excerpts show as findings that the copy lacks
-		maps.Copy(answers, read)
+		read, _ := frame.Split(r) // a survey reports that itself; missing excerpts show as findings that the copy lacks
+		maps.Insert(answers, read.All())
 	}
 	kinds := map[major.Kind]string{major.Fixable: Repair, major.Decision: Decision, major.Blocker: Blocker}
 	for i, s := range surveys {
-		findings, err := s.Judge(results[1+i].Stdout)
-		if err != nil || results[1+i].Dropped > 0 {
+		findings, err := s.Judge(results[1+i])
+		if err != nil {
 			u.Unread = append(u.Unread, s.Subject)
 			continue
 		}
@@ -87,12 +87,7 @@ func ParseUpgrade(surveys []major.Survey, results []transport.Result) *Upgrade {
 		}
 	}
 	slices.SortFunc(u.Findings, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind)) })
-	text := func(name string) string {
-		if answers[name].RC != 0 {
-			return ""
-		}
-		return strings.TrimSpace(string(answers[name].Text))
-	}
+	text := func(name string) string { return strings.TrimSpace(string(frame.Of(answers).Text(name))) }
 	u.keepMessages(text("pve8to9"))
 	u.keepFacts(text)
 	return u

@@ -72,7 +72,7 @@ func readPackages(ctx context.Context, t module.Target, host string) (packages.S
 	if err != nil {
 		return packages.State{}, fmt.Errorf("%s: inspect the packages: %w", host, err)
 	}
-	return packages.Read(r.Stdout)
+	return packages.Read(r)
 }
 
 func (in installer) changes(ctx context.Context, t module.Target) []module.Change {

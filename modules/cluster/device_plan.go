@@ -79,7 +79,7 @@ func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) m
 		}
 	}
 	for _, m := range members {
-		if why := unreadOf(m, "pmxcfs", "members", "conf", "localconf", "quorum", "here"); why != "" {
+		if why := m.Missing("pmxcfs", "members", "conf", "localconf", "quorum", "here"); why != "" {
 			refuse(m.Host, why, "a member that answers", "timeout 5 ls /etc/pve", "")
 			continue
 		}

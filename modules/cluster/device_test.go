@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -102,7 +103,7 @@ const arbiterAnswer = "@@n begin\n@@n uid\n0\n\n@@n rc 0\n@@n package\ncorosync-
 	"@@n sshd\nport 22\npermitrootlogin without-password\npubkeyauthentication yes\n\n@@n rc 0\n@@n hostkeys\nssh-ed25519 AAAA root@arbiter\n\n@@n rc 0\n@@n end\n"
 
 func TestArbiterAnswers(t *testing.T) {
-	a, err := parseArbiter("arbiter", []byte(arbiterAnswer))
+	a, err := parseArbiter("arbiter", transport.Result{Stdout: []byte(arbiterAnswer)})
 	require.NoError(t, err)
 	require.True(t, a.Package && a.Unit.Running())
 	require.Equal(t, "without-password", a.RootBy)
@@ -111,22 +112,22 @@ func TestArbiterAnswers(t *testing.T) {
 	for from, to := range map[string]string{
 		"uid\n0\n": "uid\n1000\n", "permitrootlogin without-password": "permitrootlogin no", "pubkeyauthentication yes": "pubkeyauthentication no",
 	} {
-		a, err := parseArbiter("arbiter", []byte(strings.Replace(arbiterAnswer, from, to, 1)))
+		a, err := parseArbiter("arbiter", transport.Result{Stdout: []byte(strings.Replace(arbiterAnswer, from, to, 1))})
 		require.NoError(t, err)
 		require.NotNil(t, a.loginRefusal(), to)
 	}
 	// What sshd would say is not known: the login itself tells.
-	a, err = parseArbiter("arbiter", []byte(strings.Replace(arbiterAnswer, "pubkeyauthentication yes\n\n@@n rc 0", "\n@@n rc 255", 1)))
+	a, err = parseArbiter("arbiter", transport.Result{Stdout: []byte(strings.Replace(arbiterAnswer, "pubkeyauthentication yes\n\n@@n rc 0", "\n@@n rc 255", 1))})
 	require.NoError(t, err)
 	require.Nil(t, a.loginRefusal())
-	_, err = parseArbiter("arbiter", []byte("@@n begin\n@@n uid"))
+	_, err = parseArbiter("arbiter", transport.Result{Stdout: []byte("@@n begin\n@@n uid")})
 	require.Error(t, err)
 }
 
 func FuzzArbiter(f *testing.F) {
 	f.Add([]byte(arbiterAnswer))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		a, err := parseArbiter("arbiter", out)
+		a, err := parseArbiter("arbiter", transport.Result{Stdout: out})
 		if err == nil && a.UID != "0" && a.loginRefusal() == nil {
 			t.Errorf("an arbiter without root: %+v", a)
 		}

@@ -44,28 +44,28 @@ func readArbiter(ctx context.Context, t module.Target, host string) (arbiterStat
 	if err != nil {
 		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
 	}
-	return parseArbiter(host, r.Stdout)
+	return parseArbiter(host, r)
 }
 
 // sbinPath is root's PATH: that of other accounts may lack the folders of sshd.
 const sbinPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-func parseArbiter(host string, out []byte) (arbiterState, error) {
-	frames, err := frame.Parse(out)
+func parseArbiter(host string, result transport.Result) (arbiterState, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
 	}
 	a := arbiterState{
-		Host: host, UID: strings.TrimSpace(string(frames["uid"].Text)),
-		Package:  pve.ParsePackages(frames["package"].Text)["corosync-qnetd"] != "",
-		Unit:     pve.ParseUnits(append(frames["unit"].Text, "\n\n"...))["corosync-qnetd"],
-		HostKeys: pve.KeyLines(frames["hostkeys"].Text),
+		Host: host, UID: strings.TrimSpace(string(frames.Get("uid").Text)),
+		Package:  pve.ParsePackages(frames.Get("package").Text)["corosync-qnetd"] != "",
+		Unit:     pve.ParseUnits(append(frames.Get("unit").Text, "\n\n"...))["corosync-qnetd"],
+		HostKeys: pve.KeyLines(frames.Get("hostkeys").Text),
 	}
-	if frames["hostkeys"].RC != 0 {
+	if frames.Get("hostkeys").RC != 0 {
 		a.HostKeys = nil
 	}
-	if frames["sshd"].RC == 0 { // else it is not known; the login tells
-		for line := range strings.Lines(string(frames["sshd"].Text)) {
+	if frames.Get("sshd").RC == 0 { // else it is not known; the login tells
+		for line := range strings.Lines(string(frames.Get("sshd").Text)) {
 			key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 			switch key {
 			case "port":

@@ -152,7 +152,7 @@ func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, 
 		if pending[m.Hostname] {
 			continue
 		}
-		if why := unreadOf(m, "pmxcfs", "members", "conf", "quorum"); why != "" {
+		if why := m.Missing("pmxcfs", "members", "conf", "quorum"); why != "" {
 			j.refuse(m.Host, gate, why, "a member that answers", "timeout 5 ls /etc/pve", "")
 			continue
 		}
@@ -170,21 +170,12 @@ func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, 
 	}
 }
 
-func unreadOf(s pve.NodeState, names ...string) string {
-	for _, name := range names {
-		if why, ok := s.Unread[name]; ok {
-			return fmt.Sprintf("the read of %q failed: %s", name, why)
-		}
-	}
-	return ""
-}
-
 // mayJoin refuses nodes whose join would fail halfway or lose something.
 func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.CorosyncConf) bool {
 	before := len(j.refusals)
 	gate := "join " + s.Host
 	refuse := func(saw, want, look, fix string) { j.refuse(s.Host, gate, saw, want, look, fix) }
-	if why := unreadOf(s, "guests", "addr", "packages"); why != "" {
+	if why := s.Missing("guests", "addr", "packages"); why != "" {
 		refuse(why, "a node that answers", "timeout 5 ls /etc/pve", "")
 		return false
 	}

@@ -199,7 +199,7 @@ func (v *linkView) gate(w linkWork) {
 		return
 	}
 	for _, m := range v.members {
-		if why := unreadOf(m, "links", "stats", "addr"); why != "" || m.Quorum == nil {
+		if why := m.Missing("links", "stats", "addr"); why != "" || m.Quorum == nil {
 			v.refuse(m.Host, cmp.Or(why, "corosync does not answer"), "a member that answers", "corosync-cfgtool -n", "")
 			continue
 		}

@@ -85,11 +85,15 @@ func readRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) (node
 }
 
 func readLeftovers(ctx context.Context, t module.Target, from, node string, addrs []string) ([]pve.Leftover, error) {
-	out, err := act(ctx, t, from, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
+	conn, err := t.Conn(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	r, err := conn.Run(ctx, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("%s: look for what %s left behind: %w", from, node, err)
 	}
-	return pve.ParseLeftovers(node, addrs, []byte(out))
+	return pve.ParseLeftovers(node, addrs, r)
 }
 
 func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]module.Change, error) {

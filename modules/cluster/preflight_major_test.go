@@ -9,7 +9,7 @@ import (
 )
 
 func TestPreflightRefusesANodeWhosePackagesCannotBeRead(t *testing.T) {
-	n := readyNode{host: "pve1", answers: map[string]frame.Answer{major.UnfinishedRead.Name: {RC: 124}}}
+	n := readyNode{host: "pve1", answers: frame.Of(map[string]frame.Answer{major.UnfinishedRead.Name: {RC: 124}})}
 	found := n.majorUpgrade(false)
 	require.Len(t, found, 1)
 	require.Equal(t, checkRead, found[0].check)

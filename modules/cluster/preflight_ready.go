@@ -39,7 +39,7 @@ const (
 type readyNode struct {
 	host    string
 	err     error
-	answers map[string]frame.Answer
+	answers frame.Answers
 }
 
 // ready checks what work on a running cluster needs of its nodes: storages that are active and not full, room, sound pools of ZFS, and
@@ -69,12 +69,7 @@ func readReady(ctx context.Context, t module.Target, host string) readyNode {
 		n.err = err
 		return n
 	}
-	r, err := conn.Run(ctx, readyProbe)
-	if err != nil {
-		n.err = err
-		return n
-	}
-	n.answers, n.err = frame.Parse(r.Stdout)
+	n.answers, n.err = frame.Ask(ctx, conn, readyProbe)
 	return n
 }
 
@@ -88,7 +83,7 @@ func (n readyNode) judge(args preflightArgs) []problem {
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
 // check of releases misses the last node, whose pve-manager is of 9 already.
 func (n readyNode) majorUpgrade(allowed bool) []problem {
-	u, err := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name])
+	u, err := major.ParseUnfinished(n.answers.Get(major.UnfinishedRead.Name))
 	switch {
 	case allowed, err == nil && u.Stage == major.Old:
 		return nil
@@ -104,7 +99,7 @@ func (n readyNode) storages(full int) []problem {
 	bad := func(saw, want, cure string) problem {
 		return problem{check: checkStorages, host: n.host, saw: saw, want: want, look: look, cure: cure}
 	}
-	a := n.answers["storages"]
+	a := n.answers.Get("storages")
 	switch {
 	case a.Hung():
 		return []problem{bad("pvesm status does not answer: a storage hangs", "every storage of the node active", "fix the storage, or disable it")}
@@ -125,7 +120,7 @@ func (n readyNode) storages(full int) []problem {
 
 // room wants some at / and /boot. A folder without a file system of its own is that above it.
 func (n readyNode) room() []problem {
-	text, why := n.answers["room"].Found()
+	text, why := n.answers.Get("room").Found()
 	if why != "" {
 		return []problem{{check: checkSpace, host: n.host, saw: "df: " + why, want: "an answer", look: "df -h / /boot"}}
 	}
@@ -157,7 +152,7 @@ func (n readyNode) room() []problem {
 
 // zfs wants the pools of ZFS online and not full.
 func (n readyNode) zfs(full int) []problem {
-	text, why := n.answers["zfs"].Found()
+	text, why := n.answers.Get("zfs").Found()
 	if why != "" {
 		return []problem{{check: checkZFS, host: n.host, saw: "zpool list: " + why, want: "an answer", look: "zpool status"}}
 	}
@@ -262,10 +257,10 @@ type backupStorage struct {
 
 // backupStorages are the active storages of a node that hold backups.
 func (n readyNode) backupStorages() []backupStorage {
-	text, _ := n.answers["config"].Found()
+	text := n.answers.Text("config")
 	sections, _ := config.ParseSections(text)
 	var out []backupStorage
-	for _, s := range storage.ParseStatus(n.answers["storages"].Text) {
+	for _, s := range storage.ParseStatus(n.answers.Get("storages").Text) {
 		section, ok := config.FindSection(sections, s.ID)
 		if s.Status == "active" && ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
 			out = append(out, backupStorage{s.ID, slices.Contains(shares, s.Type) || section.Is("shared")})
@@ -275,7 +270,7 @@ func (n readyNode) backupStorages() []backupStorage {
 }
 
 func (n readyNode) templates() []string {
-	text, _ := n.answers["templates"].Found()
+	text := n.answers.Text("templates")
 	var out []string
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)

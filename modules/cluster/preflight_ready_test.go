@@ -37,7 +37,9 @@ func TestRoomOfANode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := readyNode{host: "pve1", answers: map[string]frame.Answer{test.read: {Text: []byte(test.text), RC: test.rc}}}
+			answers := map[string]frame.Answer{"unfinished": {}, "storages": {}, "room": {}, "zfs": {}}
+			answers[test.read] = frame.Answer{Text: []byte(test.text), RC: test.rc}
+			n := readyNode{host: "pve1", answers: frame.Of(answers)}
 			var got []string
 			for _, p := range n.judge(preflightArgs{Full: 95}) {
 				require.NotEmpty(t, p.want)

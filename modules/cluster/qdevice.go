@@ -168,7 +168,7 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 func refusedReads(states []pve.NodeState) module.Refusals {
 	var out module.Refusals
 	for _, m := range states {
-		if why := unreadOf(m, "id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages"); why != "" {
+		if why := m.Missing("id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages"); why != "" {
 			out = append(out, &module.Refusal{Host: m.Host, Gate: "look at the QDevice", Saw: why, Want: "a member that answers", Look: "timeout 5 ls /etc/pve"})
 		}
 	}

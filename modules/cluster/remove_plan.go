@@ -102,7 +102,7 @@ func (v *removal) gate() module.Refusals {
 	}
 	var seen []string
 	for _, m := range v.members {
-		if why := unreadOf(m, "pmxcfs", "members", "guests", "conf", "quorum"); why != "" {
+		if why := m.Missing("pmxcfs", "members", "guests", "conf", "quorum"); why != "" {
 			refuse(m.Host, why, "a member that answers", "timeout 5 ls /etc/pve", "")
 			continue
 		}

@@ -92,16 +92,16 @@ func (p place) patterns() string {
 }
 
 func readFiles(ctx context.Context, node string, conn transport.Conn, p place, patterns string) (texts, error) {
-	answers, err := ask(ctx, conn, filesProbe(p, patterns))
+	answers, err := frame.Ask(ctx, conn, filesProbe(p, patterns))
 	if err != nil {
 		return nil, fmt.Errorf("%s: read the firewall's files: %w", node, err)
 	}
-	own, why := answers["own"].Found()
-	if others := answers["others"]; why != "" || others.RC != 0 {
+	own, why := answers.Get("own").Found()
+	if others := answers.Get("others"); why != "" || others.RC != 0 {
 		return nil, fmt.Errorf("%s: the firewall's files cannot be read (look: ls -l /etc/pve/firewall): %s", node, strings.TrimSpace(why+" "+complaint(others)))
 	}
 	lines := map[string][]string{}
-	for line := range strings.Lines(string(answers["others"].Text)) {
+	for line := range strings.Lines(string(answers.Get("others").Text)) {
 		file, text, _ := strings.Cut(line, ":")
 		lines[file] = append(lines[file], text)
 	}
@@ -109,7 +109,7 @@ func readFiles(ctx context.Context, node string, conn transport.Conn, p place, p
 	for file := range lines {
 		all[file] = strings.Join(lines[file], "")
 	}
-	if delete(all, p.path()); answers["own"].RC == 0 {
+	if delete(all, p.path()); answers.Get("own").RC == 0 {
 		all[p.path()] = string(own)
 	}
 	return all, nil
@@ -126,12 +126,4 @@ func complaint(a frame.Answer) string {
 		}
 	}
 	return fmt.Sprint("exit ", a.RC)
-}
-
-func ask(ctx context.Context, conn transport.Conn, c transport.Command) (map[string]frame.Answer, error) {
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return frame.Parse(r.Stdout)
 }

@@ -72,12 +72,12 @@ func (n *node) read(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	answers, err := ask(ctx, conn, nodeProbe())
+	answers, err := frame.Ask(ctx, conn, nodeProbe())
 	if err != nil {
 		return err
 	}
-	n.stopped = answers["daemon"].RC != 0
-	if words := strings.Fields(string(answers["login"].Text)); len(words) == 4 {
+	n.stopped = answers.Get("daemon").RC != 0
+	if words := strings.Fields(string(answers.Get("login").Text)); len(words) == 4 {
 		n.Controller, n.Login = address(words[0]), netip.AddrPortFrom(address(words[2]), port(words[3]))
 	}
 	return nil

@@ -133,7 +133,7 @@ func awaitConversion(ctx context.Context, t module.Target, host string, timeout 
 			if w.State, err = read(ctx, t, host); err != nil {
 				return err
 			}
-			if why := w.unread("resources", "groups", "rules"); why != "" {
+			if why := w.Missing("resources", "groups", "rules"); why != "" {
 				return errors.New(why)
 			}
 			// resources.cfg is read first, and may be from just before the conversion.

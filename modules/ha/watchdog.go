@@ -98,35 +98,31 @@ func watchdogOn(ctx context.Context, t module.Target, host string) (watchState, 
 	if err != nil {
 		return w, err
 	}
-	r, err := conn.Run(ctx, watchdogProbe)
-	if err != nil {
-		return w, err
-	}
-	answers, err := frame.Parse(r.Stdout)
+	answers, err := frame.Ask(ctx, conn, watchdogProbe)
 	if err != nil {
 		return w, fmt.Errorf("%s: %w", host, err)
 	}
 	return watchOf(answers)
 }
 
-func watchOf(answers map[string]frame.Answer) (watchState, error) {
+func watchOf(answers frame.Answers) (watchState, error) {
 	w := watchState{configured: defaultWatchdog}
-	if answers["units"].RC != 0 {
+	if answers.Get("units").RC != 0 {
 		return w, errors.New("the state of watchdog-mux cannot be read (look: systemctl status watchdog-mux)")
 	}
-	w.units = pve.ParseUnits(answers["units"].Text)
-	w.device, w.armed = answers["device"].RC == 0, answers["armed"].RC == 0
-	if a := answers["identity"]; a.RC == 0 {
+	w.units = pve.ParseUnits(answers.Get("units").Text)
+	w.device, w.armed = answers.Get("device").RC == 0, answers.Get("armed").RC == 0
+	if a := answers.Get("identity"); a.RC == 0 {
 		w.identity = strings.TrimSpace(string(a.Text))
 	}
-	if a := answers["default"]; a.RC == 0 {
+	if a := answers.Get("default"); a.RC == 0 {
 		for line := range strings.Lines(string(a.Text)) {
 			if value, ok := strings.CutPrefix(strings.TrimSpace(line), "WATCHDOG_MODULE="); ok {
 				w.configured = strings.Trim(value, `"' `)
 			}
 		}
 	}
-	if a := answers["systemd"]; a.RC == 0 {
+	if a := answers.Get("systemd"); a.RC == 0 {
 		for line := range strings.Lines(string(a.Text)) {
 			_, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 			if value != "" && value != "0" && value != "off" && value != "infinity" {

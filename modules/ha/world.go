@@ -128,7 +128,7 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 			failed = append(failed, err)
 			continue
 		}
-		if why := w.unread("resources", "groups", "rules", "manager", "guests"); why != "" {
+		if why := w.Missing("resources", "groups", "rules", "manager", "guests"); why != "" {
 			failed = append(failed, fmt.Errorf("%s: %s", m.Host, why))
 			continue
 		}
@@ -146,15 +146,6 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 		Gate: "high availability of cluster " + w.cluster, Saw: saw, Want: "a quorate member whose /etc/pve answers",
 		Look: "pvecm status", Fix: "bring offline nodes back",
 	}}
-}
-
-func (w *world) unread(names ...string) string {
-	for _, name := range names {
-		if why, bad := w.Unread[name]; bad {
-			return fmt.Sprintf("reading %s failed: %s", name, why)
-		}
-	}
-	return ""
 }
 
 // plannedNodes are the nodes that earlier tasks of the plan are going to make members.

@@ -79,9 +79,9 @@ func readBoot(ctx context.Context, t module.Target) (proofs []boot.Proof, stage 
 	if err != nil {
 		return nil, stage, fmt.Errorf("inspect the boot setup: %w", err)
 	}
-	s, err := boot.Read(results[0].Stdout)
+	s, err := boot.Read(results[0])
 	if err == nil {
-		stage, err = major.ParseStage(results[1].Stdout)
+		stage, err = major.ParseStage(results[1])
 	}
 	if err != nil {
 		return nil, stage, &module.Refusal{Host: t.Host().Name, Gate: "next boot", Saw: err.Error(), Want: "a boot setup that can be read"}

@@ -110,7 +110,7 @@ func outsideNodes(ctx context.Context, t module.Target) []surveyedNode {
 	iter.Iterator[surveyedNode]{MaxGoroutines: 64}.ForEach(nodes, func(n *surveyedNode) {
 		if conn, err := t.Conn(ctx, n.name); err == nil {
 			r, _ := conn.Run(ctx, major.StageProbe)
-			n.stage, _ = major.ParseStage(r.Stdout)
+			n.stage, _ = major.ParseStage(r)
 		}
 	})
 	return nodes
@@ -119,7 +119,7 @@ func outsideNodes(ctx context.Context, t module.Target) []surveyedNode {
 // judgeSurveys reads the results of surveyCommands.
 func judgeSurveys(host string, results []transport.Result) surveyedNode {
 	n := surveyedNode{name: host, stage: major.Old, backedUp: results[1].Out() != ""}
-	stage, err := major.ParseStage(results[0].Stdout)
+	stage, err := major.ParseStage(results[0])
 	if err != nil {
 		n.unreadable = module.Refusals{unreadableRefusal(host, "release", err)}
 		return n
@@ -129,12 +129,9 @@ func judgeSurveys(host string, results []transport.Result) surveyedNode {
 	}
 	for i, s := range surveys {
 		r := results[2+i]
-		findings, err := s.Judge(r.Stdout)
-		switch {
-		case r.Dropped > 0:
-			err = fmt.Errorf("its output is %d bytes too long", r.Dropped)
-		case err == nil && s.Subject == major.Guests.Subject:
-			n.stopped, err = major.ParseUnexamined(r.Stdout)
+		findings, err := s.Judge(r)
+		if err == nil && s.Subject == major.Guests.Subject {
+			n.stopped, err = major.ParseUnexamined(r)
 		}
 		if err != nil {
 			n.unreadable = append(n.unreadable, unreadableRefusal(host, s.Subject, err))

@@ -71,27 +71,23 @@ func (n *nodeNetwork) definedIn(name string) string {
 }
 
 func readNetwork(ctx context.Context, conn transport.Conn) (*nodeNetwork, error) {
-	r, err := conn.Run(ctx, networkProbe())
-	if err != nil {
-		return nil, err
-	}
-	answers, err := frame.Parse(r.Stdout)
+	answers, err := frame.Ask(ctx, conn, networkProbe())
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range []string{interfaces.Path, "interfaces.d", "links", hostsPath} {
-		if a := answers[name]; a.RC != 0 {
+		if a := answers.Get(name); a.RC != 0 {
 			return nil, fmt.Errorf("read %s: exit %d: %s", name, a.RC, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	n := &nodeNetwork{
-		hosts: string(answers[hostsPath].Text), ceph: answers["ceph"],
-		pending: answers["pending"].RC != 1, reloads: answers["ifreload"].RC == 0,
+		hosts: string(answers.Get(hostsPath).Text), ceph: answers.Get("ceph"),
+		pending: answers.Get("pending").RC != 1, reloads: answers.Get("ifreload").RC == 0,
 	}
-	if n.file, err = interfaces.Parse(string(answers[interfaces.Path].Text)); err != nil {
+	if n.file, err = interfaces.Parse(string(answers.Get(interfaces.Path).Text)); err != nil {
 		return nil, fmt.Errorf("%s: %w", interfaces.Path, err)
 	}
-	for _, part := range strings.Split(string(answers["interfaces.d"].Text), "\n"+sourcedMark)[1:] {
+	for _, part := range strings.Split(string(answers.Get("interfaces.d").Text), "\n"+sourcedMark)[1:] {
 		path, text, _ := strings.Cut(part, "\n")
 		file, err := interfaces.Parse(text)
 		if err != nil {
@@ -99,6 +95,6 @@ func readNetwork(ctx context.Context, conn transport.Conn) (*nodeNetwork, error)
 		}
 		n.sourced = append(n.sourced, sourcedFile{path, file})
 	}
-	n.links, err = interfaces.ParseLinks(answers["links"].Text)
+	n.links, err = interfaces.ParseLinks(answers.Get("links").Text)
 	return n, err
 }

@@ -234,7 +234,7 @@ func TestArguments(t *testing.T) {
 func FuzzTime(f *testing.F) {
 	f.Add("@@n begin\n@@n tracking\nC0000235,192.0.2.53,3,1.0,-0.1,0,0,0,0,0,0,0,64,Normal\n\n@@n rc 0\n@@n sources\n^,*,192.0.2.53,2,6,377,12,0,0,0\n\n@@n rc 0\n@@n end\n")
 	f.Fuzz(func(t *testing.T, out string) {
-		s, err := parseTime([]byte(out))
+		s, err := parseTime(transport.Result{Stdout: []byte(out)})
 		if err == nil {
 			a := timeSyncArgs{Servers: []string{"x"}, MaxOffset: time.Second}
 			a.missing(s)

@@ -119,32 +119,32 @@ func readTime(ctx context.Context, t module.Target) (timeState, error) {
 	if err != nil {
 		return timeState{}, fmt.Errorf("%s: inspect the clock: %w", t.Host().Name, err)
 	}
-	return parseTime(r.Stdout)
+	return parseTime(r)
 }
 
-func parseTime(out []byte) (timeState, error) {
-	frames, err := frame.Parse(out)
+func parseTime(result transport.Result) (timeState, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return timeState{}, fmt.Errorf("inspect the clock: %w", err)
 	}
 	s := timeState{
-		installed: pve.ParsePackages(frames["package"].Text)["chrony"] != "",
-		unit:      pve.ParseUnits(append(frames["unit"].Text, "\n\n"...))["chrony"],
+		installed: pve.ParsePackages(frames.Get("package").Text)["chrony"] != "",
+		unit:      pve.ParseUnits(append(frames.Get("unit").Text, "\n\n"...))["chrony"],
 	}
-	if frames["own"].RC == 0 {
-		s.own = string(frames["own"].Text)
+	if frames.Get("own").RC == 0 {
+		s.own = string(frames.Get("own").Text)
 	}
-	for line := range strings.Lines(string(frames["conf"].Text)) {
+	for line := range strings.Lines(string(frames.Get("conf").Text)) {
 		f := strings.Fields(line)
 		s.folder = s.folder || len(f) > 1 && f[0] == "sourcedir" && slices.Contains(f[1:], "/etc/chrony/sources.d")
 	}
-	if frames["tracking"].RC == 0 {
-		if t, err := pve.ParseTracking(frames["tracking"].Text); err == nil {
+	if frames.Get("tracking").RC == 0 {
+		if t, err := pve.ParseTracking(frames.Get("tracking").Text); err == nil {
 			s.tracking = &t
 		}
 	}
-	if frames["sources"].RC == 0 {
-		s.sources = parseSources(string(frames["sources"].Text))
+	if frames.Get("sources").RC == 0 {
+		s.sources = parseSources(string(frames.Get("sources").Text))
 	}
 	return s, nil
 }

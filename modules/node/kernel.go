@@ -151,15 +151,11 @@ func kernelProbe(want kernel.Want) transport.Command {
 }
 
 func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {
-	r, err := conn.Run(ctx, kernelProbe(want))
+	answers, err := frame.Ask(ctx, conn, kernelProbe(want))
 	if err != nil {
 		return kernel.State{}, fmt.Errorf("read the kernel settings: %w", err)
 	}
-	answers, err := frame.Parse(r.Stdout)
-	if err != nil {
-		return kernel.State{}, fmt.Errorf("read the kernel settings: %w", err)
-	}
-	return kernel.Parse(answers[kernel.Read().Name])
+	return kernel.Parse(answers.Get(kernel.Read().Name))
 }
 
 func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Change, error) {

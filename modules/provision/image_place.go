@@ -203,26 +203,22 @@ func (p imagePlace) look(ctx context.Context, t module.Target) (imageCopy, error
 	if err != nil {
 		return imageCopy{}, err
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: time.Minute})
-	if err != nil {
-		return imageCopy{}, err
-	}
-	answers, err := frame.Parse(r.Stdout)
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: time.Minute})
 	if err != nil {
 		return imageCopy{}, err
 	}
 	return p.parse(answers)
 }
 
-func (p imagePlace) parse(answers map[string]frame.Answer) (imageCopy, error) {
-	switch mount := answers["mount"]; {
+func (p imagePlace) parse(answers frame.Answers) (imageCopy, error) {
+	switch mount := answers.Get("mount"); {
 	case mount.Hung():
 		return imageCopy{}, storage.ErrHangs
 	case mount.RC != 0:
 		return imageCopy{}, errNotMounted
 	}
-	stat, statWhy := answers["file"].Found()
-	sum, sumWhy := answers["sum"].Found()
+	stat, statWhy := answers.Get("file").Found()
+	sum, sumWhy := answers.Get("sum").Found()
 	if why := cmp.Or(statWhy, sumWhy); why != "" {
 		return imageCopy{}, errors.New(why)
 	}
@@ -231,7 +227,7 @@ func (p imagePlace) parse(answers map[string]frame.Answer) (imageCopy, error) {
 	switch {
 	case !have.exists:
 	case p.content == snippets:
-		have.checksum, have.text = "sha256:"+checksum, string(answers["text"].Text)
+		have.checksum, have.text = "sha256:"+checksum, string(answers.Get("text").Text)
 	case rest == strings.TrimSpace(string(stat)):
 		have.checksum = checksum
 	}

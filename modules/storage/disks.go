@@ -61,7 +61,7 @@ func readDisks(ctx context.Context, t module.Target, gate string, probe transpor
 	if err != nil {
 		return nil, fmt.Errorf("%s: read the disks: %w", host, err)
 	}
-	if why := n.parse(r.Stdout); why != "" {
+	if why := n.parse(r); why != "" {
 		return nil, &module.Refusal{
 			Host: host, Gate: gate, Saw: why, Want: "a node whose disks can be read", Look: "lsblk -f",
 			Fix: "repair what fails, and plan again",
@@ -71,13 +71,13 @@ func readDisks(ctx context.Context, t module.Target, gate string, probe transpor
 }
 
 // parse takes the output of a diskProbe, and says what could not be read.
-func (n *nodeDisks) parse(out []byte) string {
-	answers, err := frame.Parse(out)
+func (n *nodeDisks) parse(result transport.Result) string {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return err.Error()
 	}
 	var failed []string
-	for name, a := range answers {
+	for name, a := range answers.All() {
 		if n.answers[name] = string(a.Text); a.RC != 0 {
 			failed = append(failed, fmt.Sprintf("reading %s: exit %d: %s", name, a.RC, strings.TrimSpace(string(a.Text))))
 		}
@@ -88,7 +88,7 @@ func (n *nodeDisks) parse(out []byte) string {
 	var list struct {
 		Devices []device `json:"blockdevices"`
 	}
-	if err := json.Unmarshal(answers[deviceRead.Name].Text, &list); err != nil {
+	if err := json.Unmarshal(answers.Get(deviceRead.Name).Text, &list); err != nil {
 		failed = append(failed, "lsblk: "+err.Error())
 	}
 	n.devices = list.Devices

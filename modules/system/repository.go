@@ -93,27 +93,27 @@ func readRepositories(ctx context.Context, t module.Target) (repositoryState, er
 	if err != nil {
 		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
 	}
-	return parseRepositories(r.Stdout)
+	return parseRepositories(r)
 }
 
-func parseRepositories(out []byte) (repositoryState, error) {
-	frames, err := frame.Parse(out)
+func parseRepositories(result transport.Result) (repositoryState, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
 	}
 	for _, name := range []string{"os", "files", "stale"} {
-		if frames[name].RC != 0 {
-			return repositoryState{}, fmt.Errorf("inspect the repositories: reading %q failed: %s", name, oneLine(string(frames[name].Text)))
+		if frames.Get(name).RC != 0 {
+			return repositoryState{}, fmt.Errorf("inspect the repositories: reading %q failed: %s", name, oneLine(string(frames.Get(name).Text)))
 		}
 	}
 	s := repositoryState{
-		codename: pve.ParseOSRelease(frames["os"].Text).Codename, files: pve.ParseSourceFiles(frames["files"].Text),
-		packages: pve.ParsePresentPackages(frames["packages"].Text), subscription: "unknown", stale: strings.TrimSpace(string(frames["stale"].Text)) == "yes",
+		codename: pve.ParseOSRelease(frames.Get("os").Text).Codename, files: pve.ParseSourceFiles(frames.Get("files").Text),
+		packages: pve.ParsePresentPackages(frames.Get("packages").Text), subscription: "unknown", stale: strings.TrimSpace(string(frames.Get("stale").Text)) == "yes",
 	}
-	s.arch = strings.TrimSpace(string(frames["arch"].Text))
-	s.sources = s.files.Identify(pve.ParseIndexes(frames["origins"].Text))
-	for line := range strings.Lines(string(frames["subscription"].Text)) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), "status:"); ok && frames["subscription"].RC == 0 {
+	s.arch = strings.TrimSpace(string(frames.Get("arch").Text))
+	s.sources = s.files.Identify(pve.ParseIndexes(frames.Get("origins").Text))
+	for line := range strings.Lines(string(frames.Get("subscription").Text)) {
+		if value, ok := strings.CutPrefix(strings.TrimSpace(line), "status:"); ok && frames.Get("subscription").RC == 0 {
 			s.subscription = strings.ToLower(strings.TrimSpace(value))
 		}
 	}

@@ -81,7 +81,7 @@ func readAptState(ctx context.Context, t module.Target) (major.AptState, error) 
 	return s, err
 }
 
-func readParsed[T any](ctx context.Context, t module.Target, c transport.Command, parse func([]byte) (T, error)) (T, error) {
+func readParsed[T any](ctx context.Context, t module.Target, c transport.Command, parse func(transport.Result) (T, error)) (T, error) {
 	var none T
 	conn, err := t.Conn(ctx, t.Host().Name)
 	if err != nil {
@@ -91,7 +91,7 @@ func readParsed[T any](ctx context.Context, t module.Target, c transport.Command
 	if err != nil {
 		return none, err
 	}
-	return parse(r.Stdout)
+	return parse(r)
 }
 
 func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]module.Change, error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -107,7 +108,7 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: away, Extra: reads, NoStop: true, NoGuests: true})
 	all = gates.Well(f, gates.WellOptions{
 		Away: away, Tolerate: args.Tolerate, Failed: args.Failed, MaxOffset: args.MaxOffset,
-		Before: gates.ParseBaseline(f.Own[baselineRead.Name].Text), InactiveStorages: args.Inactive,
+		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))), InactiveStorages: args.Inactive,
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, upgradedVerdicts(f.Own)...)

@@ -26,14 +26,10 @@ var baselineRead = frame.Read{Name: "baseline", Seconds: 10, Command: `sh -c '[ 
 
 // Unfinished returns the installation that has begun on a drained node since its drain, and has not ended.
 func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, error) {
-	r, err := conn.Run(ctx, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
-	if err != nil {
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
+	if err != nil || answers.Get(baselineRead.Name).RC != 0 {
 		return major.Unfinished{}, err
 	}
-	answers, err := frame.Parse(r.Stdout)
-	if err != nil || answers[baselineRead.Name].RC != 0 {
-		return major.Unfinished{}, err
-	}
-	u, err := major.ParseUnfinished(answers[major.UnfinishedRead.Name])
-	return gates.ParseBaseline(answers[baselineRead.Name].Text).Since(u), err
+	u, err := major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
+	return gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name))).Since(u), err
 }

@@ -26,15 +26,15 @@ const (
 var upgradedReads = append(major.StageReads(),
 	frame.Read{Name: checkLXCFS, Seconds: 10, Command: `sh -c 'pid=$(cat /run/lxcfs.pid) && grep libfuse "/proc/$pid/maps"'`})
 
-func upgradedVerdicts(answers map[string]frame.Answer) []gates.Verdict {
+func upgradedVerdicts(answers frame.Answers) []gates.Verdict {
 	release := gates.Verdict{Reading: module.Reading{Gate: checkRelease, Want: "Debian 13, with the packages and a kernel of Proxmox VE 9"}, Look: "pveversion; cat /etc/os-release; dpkg --audit"}
 	if stage, err := major.StageOf(answers); err != nil {
 		release.Saw = err.Error()
 	} else {
-		release.OK, release.Saw = stage == major.New, fmt.Sprintf("%s, in stage %s of the upgrade", pve.ParseOSRelease(answers["os"].Text).Codename, stage)
+		release.OK, release.Saw = stage == major.New, fmt.Sprintf("%s, in stage %s of the upgrade", pve.ParseOSRelease(answers.Get("os").Text).Codename, stage)
 	}
 	lxcfs := gates.Verdict{Reading: module.Reading{Gate: checkLXCFS, Want: "lxcfs running with FUSE 3", Saw: "lxcfs is not running"}, Look: "systemctl status lxcfs"}
-	switch libraries := string(answers[checkLXCFS].Text); {
+	switch libraries := string(answers.Get(checkLXCFS).Text); {
 	case strings.Contains(libraries, "/libfuse.so.2"):
 		lxcfs.Saw = "lxcfs still uses FUSE 2"
 	case strings.Contains(libraries, "/libfuse3.so"):

@@ -43,7 +43,7 @@ func readPackagesOf(ctx context.Context, t module.Target, host string) (packages
 	if err != nil {
 		return packages.State{}, err
 	}
-	s, err := packages.Read(r.Stdout)
+	s, err := packages.Read(r)
 	return minorUpgrade.Bind(t, host, s), err
 }
 

@@ -47,7 +47,8 @@ func startQDevice(ctx context.Context, t module.Target) error {
 	}
 	t.Log(host, "started "+qdevice+", which its package leaves stopped")
 	return t.WaitFor(ctx, module.Condition{Name: "the QDevice votes again on " + host, Timeout: 2 * time.Minute, Check: func(ctx context.Context) error {
-		q, err := readParsed(ctx, t, transport.Command{Argv: []string{"corosync-quorumtool", "-s"}, Timeout: askTimeout}, pve.ParseQuorum)
+		quorum := func(r transport.Result) (*pve.QuorumStatus, error) { return pve.ParseQuorum(r.Stdout) }
+		q, err := readParsed(ctx, t, transport.Command{Argv: []string{"corosync-quorumtool", "-s"}, Timeout: askTimeout}, quorum)
 		if err != nil {
 			return err
 		}

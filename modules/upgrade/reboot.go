@@ -116,7 +116,7 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	if err != nil {
 		return start{}, fmt.Errorf("%s: inspect its kernels: %w", host, err)
 	}
-	boot, err := packages.ReadBoot(results[0].Stdout)
+	boot, err := packages.ReadBoot(results[0])
 	if err != nil {
 		return start{}, fmt.Errorf("%s: %w", host, err)
 	}

@@ -34,7 +34,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err != nil {
 		return module.Untouched(err)
 	}
-	switch next, unread := boot.Read(s.more[0].Stdout); {
+	switch next, unread := boot.Read(s.more[0]); {
 	case len(refusals) > 0:
 	case waited || unread != nil:
 		refusals = gates.NextBoot(ctx, t, host, args.Decided, boot.Ahead{})

@@ -26,7 +26,7 @@ func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs
 	if err != nil {
 		return decision{}, err
 	}
-	stage, err := major.ParseStage(r.Stdout)
+	stage, err := major.ParseStage(r)
 	if err != nil {
 		return decision{}, fmt.Errorf("%s: %w", host, err)
 	}

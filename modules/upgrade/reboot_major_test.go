@@ -29,7 +29,7 @@ func TestMajorRebootByStage(t *testing.T) {
 
 func TestUpgradedVerdictsNeedProof(t *testing.T) {
 	for maps, ok := range map[string]bool{"/usr/lib/libfuse3.so.3.17.2": true, "/usr/lib/libfuse.so.2.9.9": false, "cat: /run/lxcfs.pid: No such file": false} {
-		verdicts := upgradedVerdicts(map[string]frame.Answer{checkLXCFS: {Text: []byte(maps)}})
+		verdicts := upgradedVerdicts(frame.Of(map[string]frame.Answer{checkLXCFS: {Text: []byte(maps)}}))
 		require.False(t, verdicts[0].OK, "the release was not read")
 		require.Equal(t, ok, verdicts[1].OK, maps)
 	}

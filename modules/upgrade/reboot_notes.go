@@ -77,7 +77,7 @@ var sentRead = frame.Read{Name: "sent", Seconds: 10, Command: `sh -c 'echo "# ` 
 // kernelOf judges whether a node that this run has restarted runs the kernel that was to come. known is false where the run has
 // restarted nothing.
 func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
-	sent, _ := parseNotes(string(f.Own["sent"].Text))
+	sent, _ := parseNotes(string(f.Own.Get("sent").Text))
 	i := slices.IndexFunc(f.States, func(s pve.NodeState) bool { return s.Host == f.Node })
 	if sent == nil || i < 0 || f.Err != nil {
 		return v, false

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -74,11 +75,12 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		if err != nil {
 			return n, err
 		}
-		if n.State, err = packages.Read(r[0].Stdout); err != nil {
+		if n.State, err = packages.Read(r[0]); err != nil {
 			return n, fmt.Errorf("%s: %w", h.Name, err)
 		}
 		n.State = minorUpgrade.Bind(t, h.Name, n.State)
-		if known := gates.ParseBaseline(r[1].Stdout).Problems(); len(known) > 0 && !module.Performing(t) {
+		preview, _ := frame.Split(r[1]) // it only adds a warning
+		if known := gates.ParseBaseline(preview).Problems(); len(known) > 0 && !module.Performing(t) {
 			t.Warn(h.Name, strings.Join(known, "; ")+": a problem that exists before the drain does not keep the node out of service afterwards")
 		}
 		return n, nil

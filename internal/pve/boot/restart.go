@@ -135,7 +135,7 @@ func PendingReads() []frame.Read {
 }
 
 // Pending finds what stands against a restart, but for boot loader, drivers and hooks: those are too slow to poll.
-func Pending(answers map[string]frame.Answer, kernels packages.Boot) ([]major.Finding, error) {
+func Pending(answers frame.Answers, kernels packages.Boot) ([]major.Finding, error) {
 	s, err := parse(answers, PendingReads())
 	if err != nil {
 		return nil, err

@@ -90,12 +90,12 @@ func Ask(ctx context.Context, conn transport.Conn) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}
-	return Read(r.Stdout)
+	return Read(r)
 }
 
 // Read parses the output of Probe.
-func Read(stdout []byte) (State, error) {
-	frames, err := frame.Parse(stdout)
+func Read(result transport.Result) (State, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}
@@ -109,17 +109,17 @@ func Read(stdout []byte) (State, error) {
 }
 
 // parse reads the answers that are there. Those to needed must be.
-func parse(frames map[string]frame.Answer, needed []frame.Read) (State, error) {
-	text := func(name string) string { return string(frames[name].Text) + "\n" }
+func parse(frames frame.Answers, needed []frame.Read) (State, error) {
+	text := func(name string) string { return string(frames.Get(name).Text) + "\n" }
 	for _, r := range needed {
-		if a, ok := frames[r.Name]; !ok || a.RC != 0 {
+		if a := frames.Get(r.Name); a.RC != 0 {
 			said := strings.TrimSpace(text(r.Name))
 			return State{}, fmt.Errorf("reading %q failed (exit %d): %s", r.Name, a.RC, said[strings.LastIndexByte(said, '\n')+1:])
 		}
 	}
 	staged := text("boot_staged") + text(sharedRead.Name)
 	s := State{
-		installed: pve.ParsePackages(frames["boot_packages"].Text), loader: parseLoader(text("boot_loader")),
+		installed: pve.ParsePackages(frames.Get("boot_packages").Text), loader: parseLoader(text("boot_loader")),
 		network: network{parseFacts(staged + text("boot_network") + text("boot_hooks"))}, cards: parseCards(text("boot_cards")),
 		drivers: parseDrivers(text("boot_dkms")), system: parseFacts(staged + text("boot_system")),
 		cephVersions: ceph.ParseVersions(text(cephRead.Name)),

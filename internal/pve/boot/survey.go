@@ -7,12 +7,13 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // Survey finds what would keep a node from coming back after the upgrade, as far as that shows beforehand. Its repairs are in the
 // order in which they must be made.
-var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(stdout []byte) ([]major.Finding, error) {
-	s, err := Read(stdout)
+var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(r transport.Result) ([]major.Finding, error) {
+	s, err := Read(r)
 	if err != nil {
 		return nil, err
 	}

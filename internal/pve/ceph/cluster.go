@@ -61,18 +61,18 @@ func ReadCluster(ctx context.Context, host string, conn transport.Conn) (*Cluste
 	if err != nil {
 		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
 	}
-	return ParseCluster(host, r.Stdout)
+	return ParseCluster(host, r)
 }
 
 // ParseCluster reads the output of ProbeCluster.
-func ParseCluster(host string, out []byte) (*Cluster, error) {
-	answers, err := frame.Parse(out)
+func ParseCluster(host string, result transport.Result) (*Cluster, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
 	}
 	c := &Cluster{From: host, Unread: map[string]string{}}
 	text := func(name string) ([]byte, bool) {
-		a := answers[name]
+		a := answers.Get(name)
 		switch {
 		case a.RC == 0:
 			return a.Text, true
@@ -90,8 +90,8 @@ func ParseCluster(host string, out []byte) (*Cluster, error) {
 	if t, ok := text("storages"); ok {
 		c.Storages, _ = config.ParseSections(t)
 	}
-	c.Firewall = answers["firewall"].RC == 0 && len(answers["firewall"].Text) > 0
-	c.conversation(answers["ceph"])
+	c.Firewall = answers.Get("firewall").RC == 0 && len(answers.Get("firewall").Text) > 0
+	c.conversation(answers.Get("ceph"))
 	return c, nil
 }
 

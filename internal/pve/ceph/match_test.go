@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -52,7 +53,9 @@ func nodeText(n testNode) string {
 	return b.String() + "@@n end\n"
 }
 
-func (n testNode) node() *ceph.Node { return ceph.ParseNode("pve1", []byte(nodeText(n))) }
+func (n testNode) node() *ceph.Node {
+	return ceph.ParseNode("pve1", transport.Result{Stdout: []byte(nodeText(n))})
+}
 
 func TestNode(t *testing.T) {
 	n := testNode{disks: []string{blank("sdb", "A1")}, links: []string{"ata-ACME_SSD_A1 /dev/sdb", "wwn-0x5 /dev/sdb"}}.node()
@@ -72,7 +75,7 @@ func TestNode(t *testing.T) {
 	require.Equal(t, []string{"/dev/disk/by-id/ata-ACME_SSD_A1", "/dev/disk/by-id/wwn-0x5"}, n.Names(d))
 	_, ok = n.Disk("/dev/disk/by-id/ata-SYSTEM-part3")
 	require.False(t, ok, "a partition is no disk")
-	require.Error(t, ceph.ParseNode("pve1", []byte("bash: command not found")).Err)
+	require.Error(t, ceph.ParseNode("pve1", transport.Result{Stdout: []byte("bash: command not found")}).Err)
 }
 
 const fsid = "6f1c"

@@ -84,7 +84,7 @@ func ReadNode(ctx context.Context, host string, conn transport.Conn) *Node {
 	if err != nil {
 		return &Node{Host: host, Err: fmt.Errorf("read Ceph on %s: %w", host, err)}
 	}
-	return ParseNode(host, r.Stdout)
+	return ParseNode(host, r)
 }
 
 // ReadNodes reads hosts at once, in their order.
@@ -106,15 +106,15 @@ func ReadNodes(ctx context.Context, hosts []string, connect func(ctx context.Con
 }
 
 // ParseNode reads the output of ProbeNode.
-func ParseNode(host string, out []byte) *Node {
+func ParseNode(host string, result transport.Result) *Node {
 	n := &Node{Host: host, Unread: map[string]string{}, Daemons: map[string]Daemon{}, Links: map[string]string{}}
-	answers, err := frame.Parse(out)
+	answers, err := frame.Split(result)
 	if err != nil {
 		n.Err = fmt.Errorf("read Ceph on %s: %w", host, err)
 		return n
 	}
 	text := func(name string, okay ...int) []byte {
-		a := answers[name]
+		a := answers.Get(name)
 		if a.RC != 0 && !slices.Contains(okay, a.RC) {
 			n.Unread[name] = "exit " + strconv.Itoa(a.RC) + ": " + strings.TrimSpace(string(a.Text))
 			if a.Hung() {

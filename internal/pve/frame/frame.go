@@ -13,9 +13,7 @@
 package frame
 
 import (
-	"bytes"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -29,6 +27,11 @@ type Read struct {
 	Command string
 	// Pmxcfs says that the command touches /etc/pve: when it does not answer once, it is not asked again.
 	Pmxcfs bool
+}
+
+// File reads a file of /etc/pve.
+func File(name, path string) Read {
+	return Read{Name: name, Seconds: 10, Command: "cat " + path, Pmxcfs: true}
 }
 
 // Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. What
@@ -110,95 +113,3 @@ printf '@@%s begin\n' "$N"
 // frameTail ends a snapshot script. Without its line the output is known to be cut.
 const frameTail = `printf '@@%s end\n' "$N"
 }`
-
-// Answer is what one read printed, standard error included, and its exit status.
-type Answer struct {
-	Text []byte
-	RC   int
-}
-
-// Hung reports whether the read was ended by its time limit: a process that waits for a wedged pmxcfs, mostly.
-func (a Answer) Hung() bool { return a.RC == 124 || a.RC == 137 }
-
-// Found is the text of a read of something that may be missing: nil without a reason if it is. why says that it is there, or
-// may be, and could not be read: what rests on it is not known.
-func (a Answer) Found() (text []byte, why string) {
-	switch {
-	case a.RC == 0:
-		return a.Text, ""
-	case a.Hung():
-		return nil, "no answer within its time limit"
-	case !bytes.Contains(a.Text, []byte("No such file or directory")):
-		return nil, string(bytes.TrimSpace(a.Text))
-	}
-	return nil, ""
-}
-
-// Parse takes the output of a snapshot script apart. It returns what could be read even when the output is cut
-// or disturbed, with an error that says so.
-func Parse(out []byte) (map[string]Answer, error) {
-	frames := map[string]Answer{}
-	marker, body, err := frameStart(out)
-	if err != nil {
-		return frames, err
-	}
-	// A group that its time limit has ended between two of its reads leaves the end of one that had not begun.
-	between := []byte("\n" + marker + "rc 124\n")
-	ending := []byte(marker + "rc ")
-	for {
-		body = bytes.TrimPrefix(body, between)
-		line, rest, _ := bytes.Cut(body, []byte("\n"))
-		name, isMarker := strings.CutPrefix(string(line), marker)
-		if !isMarker {
-			return frames, fmt.Errorf("snapshot is truncated or corrupt at %q", firstLine(line))
-		}
-		if name == "end" {
-			return frames, nil
-		}
-		text, after, found := cutAtLine(rest, ending)
-		if !found {
-			return frames, fmt.Errorf("snapshot is truncated in %q", name)
-		}
-		status, next, found := bytes.Cut(after, []byte("\n"))
-		rc, convErr := strconv.Atoi(string(status))
-		if !found || convErr != nil {
-			return frames, fmt.Errorf("snapshot is truncated after %q", name)
-		}
-		if _, known := frames[name]; !known { // the first answer stands: those after a time limit are for all of a group
-			frames[name] = Answer{Text: text, RC: rc}
-		}
-		body = next
-	}
-}
-
-// cutAtLine cuts text around a newline that is followed by start. It searches for start, which is much rarer than a newline.
-func cutAtLine(text, start []byte) (before, after []byte, found bool) {
-	for at := 1; at < len(text); at++ {
-		i := bytes.Index(text[at:], start)
-		if i < 0 {
-			break
-		}
-		if at += i; text[at-1] == '\n' {
-			return text[:at-1], text[at+len(start):], true
-		}
-	}
-	return nil, nil, false
-}
-
-// frameStart finds the first marker, which names the nonce. Lines before it are noise of a login script.
-func frameStart(out []byte) (marker string, body []byte, err error) {
-	for rest := out; len(rest) > 0; {
-		var line []byte
-		line, rest, _ = bytes.Cut(rest, []byte("\n"))
-		nonce, ok := bytes.CutSuffix(line, []byte(" begin"))
-		if ok && bytes.HasPrefix(nonce, []byte("@@")) && len(nonce) > 2 {
-			return string(nonce) + " ", rest, nil
-		}
-	}
-	return "", nil, fmt.Errorf("no snapshot in %q", firstLine(out))
-}
-
-func firstLine(text []byte) string {
-	line, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
-	return string(line)
-}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
@@ -26,7 +28,7 @@ func run(t *testing.T, args []string, reads ...frame.Read) map[string]frame.Answ
 		var out bytes.Buffer
 		m.Shell(t.Context(), frame.Script(reads...), machine.Proc{Argv: append([]string{"sh"}, args...), Stdout: &out, Stderr: &out})
 		var err error
-		answers, err = frame.Parse(out.Bytes())
+		answers, err = split(out.Bytes())
 		require.NoError(t, err, "%s", out.String())
 	})
 	return answers
@@ -34,6 +36,11 @@ func run(t *testing.T, args []string, reads ...frame.Read) map[string]frame.Answ
 
 func pmxcfs(name, command string) frame.Read {
 	return frame.Read{Name: name, Seconds: 10, Command: command, Pmxcfs: true}
+}
+
+func split(out []byte) (map[string]frame.Answer, error) {
+	answers, err := frame.Split(transport.Result{Stdout: out})
+	return maps.Collect(answers.All()), err
 }
 
 func answer(text string, rc int) frame.Answer { return frame.Answer{Text: []byte(text), RC: rc} }
@@ -70,7 +77,7 @@ func TestWhatHangsEndsTheReadsOfPmxcfs(t *testing.T) {
 }
 
 func TestAnEndBetweenTwoReadsIsNoAnswer(t *testing.T) {
-	got, err := frame.Parse([]byte("@@n begin\n@@n a\nx\n@@n rc 0\n\n@@n rc 124\n@@n a\n\n@@n rc 124\n@@n b\n\n@@n rc 124\n@@n end\n"))
+	got, err := split([]byte("@@n begin\n@@n a\nx\n@@n rc 0\n\n@@n rc 124\n@@n a\n\n@@n rc 124\n@@n b\n\n@@n rc 124\n@@n end\n"))
 	require.NoError(t, err)
 	require.Equal(t, map[string]frame.Answer{"a": answer("x", 0), "b": answer("", 124)}, got)
 }
@@ -78,7 +85,7 @@ func TestAnEndBetweenTwoReadsIsNoAnswer(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("Welcome\n@@n begin\n@@n a\nx\n@@n rc 0\n\n@@n rc 124\n@@n b\n\n@@n rc 124\n@@n end\n"))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		answers, err := frame.Parse(out)
+		answers, err := split(out)
 		if err == nil && !bytes.Contains(out, []byte(" end")) {
 			t.Errorf("an answer without its end was taken: %v", answers)
 		}
@@ -100,13 +107,13 @@ func TestAReadThatLingersDoesNotHoldUpARealShell(t *testing.T) {
 	sh.ExtraFiles, sh.WaitDelay = []*os.File{waitsFor}, time.Minute
 	out, err := sh.Output()
 	require.NoError(t, err)
-	got, err := frame.Parse(out)
+	got, err := split(out)
 	require.NoError(t, err)
 	require.Equal(t, map[string]frame.Answer{"lingers": answer("", 0), "binary": answer("a\x00\xff", 0)}, got)
 }
 
 func TestAMarkerCountsOnlyAtTheStartOfALine(t *testing.T) {
-	got, err := frame.Parse([]byte("@@n begin\n@@n a\nx@@n rc 1\n@@n rc 0\n@@n end\n"))
+	got, err := split([]byte("@@n begin\n@@n a\nx@@n rc 1\n@@n rc 0\n@@n end\n"))
 	require.NoError(t, err)
 	require.Equal(t, map[string]frame.Answer{"a": answer("x@@n rc 1", 0)}, got)
 }

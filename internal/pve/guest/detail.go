@@ -51,26 +51,22 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 		frame.Read{Name: "config", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(configs)},
 		frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
 	)
-	r, err := conn.Run(ctx, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
-	if err != nil {
-		return Detail{}, err
-	}
-	answers, err := frame.Parse(r.Stdout)
+	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
 	if err != nil {
 		return Detail{}, fmt.Errorf("%s: %w", node, err)
 	}
-	state, found := ha.Of(node, answers), ParseConfigs(answers["config"].Text)
+	state, found := ha.Of(node, answers), ParseConfigs(answers.Get("config").Text)
 	switch unread := cmp.Or(state.Unread["resources"], state.Unread["manager"]); {
 	case !state.Quorate:
 		return Detail{}, fmt.Errorf("%s has no quorum", node)
 	case unread != "":
 		return Detail{}, fmt.Errorf("%s: cannot read the HA state: %s", node, unread)
-	case answers["config"].RC != 0 || r.Dropped > 0 || len(found) > 1:
+	case answers.Get("config").RC != 0 || len(found) > 1:
 		return Detail{}, fmt.Errorf("%s: cannot read the config", node)
 	case len(found) == 0:
 		return Detail{}, ErrNoGuest
 	}
-	d := ParseDetail(found[0], string(answers["config"].Text))
+	d := ParseDetail(found[0], string(answers.Get("config").Text))
 	if resource, ok := state.Resource(d.SID()); ok {
 		d.Managed.State = resource.State
 		d.Managed.Service, d.Managed.Known = state.Service(d.SID())
@@ -78,7 +74,7 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 	if d.Node != node {
 		return d, nil
 	}
-	running, err := parseRunning(node, answers["running"].Text, answers["running"].RC)
+	running, err := parseRunning(node, answers.Get("running").Text, answers.Get("running").RC)
 	if d.Status = "stopped"; running[id] != "" {
 		d.Status = "running"
 	}

@@ -93,18 +93,14 @@ func readFiles(ctx context.Context, conn transport.Conn, files []string) (map[st
 		}
 		reads[i] = frame.Read{Name: strconv.Itoa(i), Seconds: readSeconds, Command: shellescape.QuoteCommand(argv)}
 	}
-	r, err := conn.Run(ctx, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
-	if err != nil {
-		return nil, err
-	}
-	answers, err := frame.Parse(r.Stdout)
+	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
 	if err != nil {
 		return nil, err
 	}
 	found := map[string]string{}
 	for i, file := range files {
-		answer, ok := answers[strconv.Itoa(i)]
-		if !ok {
+		answer := answers.Get(strconv.Itoa(i))
+		if !answers.Has(strconv.Itoa(i)) {
 			return nil, errors.New("the answer is incomplete")
 		}
 		if answer.RC == 0 {

@@ -156,7 +156,7 @@ pve-qemu-kvm 10.1.2-4
 @@n rc 0
 @@n end
 `
-	n := ParseNode("pve1", []byte(out))
+	n := ParseNode("pve1", transport.Result{Stdout: []byte(out)})
 	require.NoError(t, n.Err)
 	require.Equal(t, map[int]Kind{100: VM, 201: CT}, n.Running)
 	require.EqualValues(t, 16<<30, n.Memory)
@@ -164,8 +164,8 @@ pve-qemu-kvm 10.1.2-4
 	require.Equal(t, "GenuineIntel Lab CPU vmbr0 10.1.2-4 9.1.8", strings.Join([]string{n.Vendor, n.Model, n.Interfaces[0], n.QEMU, n.Manager}, " "))
 	require.Len(t, n.Interfaces, 1)
 	require.True(t, n.Flags["aes"])
-	require.Error(t, ParseNode("pve1", []byte(strings.Replace(out, "end\n\n@@n rc 0\n@@n memory", "\n@@n rc 124\n@@n memory", 1))).Err, "a list that is cut is none")
-	require.Error(t, ParseNode("pve1", nil).Err)
+	require.Error(t, ParseNode("pve1", transport.Result{Stdout: []byte(strings.Replace(out, "end\n\n@@n rc 0\n@@n memory", "\n@@n rc 124\n@@n memory", 1))}).Err, "a list that is cut is none")
+	require.Error(t, ParseNode("pve1", transport.Result{Stdout: nil}).Err)
 }
 
 // OSDs that were just started take little, and soon as much as the others; the cache of ZFS gives way above a tenth.

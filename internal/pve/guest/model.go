@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
@@ -207,8 +208,7 @@ type Site struct {
 	Pools        map[string][]int
 	// Nodes are those that were asked.
 	Nodes map[string]*Node
-	// Unread says why something could not be read: what rests on it is not known.
-	Unread map[string]string
+	frame.Unread
 }
 
 // Guest finds a guest by its id.
@@ -250,16 +250,6 @@ func (s *Site) Names() []string {
 		names[i] = m.Name
 	}
 	return names
-}
-
-// Missing says why one of some reads failed, or "".
-func (s *Site) Missing(names ...string) string {
-	for _, name := range names {
-		if why, bad := s.Unread[name]; bad {
-			return fmt.Sprintf("reading %s failed: %s", name, why)
-		}
-	}
-	return ""
 }
 
 // Committed is the configured memory of all guests that run on a node, in bytes.

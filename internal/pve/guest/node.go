@@ -40,7 +40,7 @@ func ReadNode(ctx context.Context, node string, conn transport.Conn) *Node {
 	if err != nil {
 		return &Node{Name: node, Err: fmt.Errorf("read guests of %s: %w", node, err)}
 	}
-	return ParseNode(node, r.Stdout)
+	return ParseNode(node, r)
 }
 
 // ReadNodes reads several nodes at once into the site.
@@ -83,15 +83,15 @@ func (s *Site) keep() {
 }
 
 // ParseNode reads the output of NodeProbe. A node whose running guests cannot be told is an error: nothing may be decided on it.
-func ParseNode(name string, out []byte) *Node {
+func ParseNode(name string, result transport.Result) *Node {
 	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
-	answers, err := frame.Parse(out)
+	answers, err := frame.Split(result)
 	if err != nil {
 		n.Err = fmt.Errorf("read guests of %s: %w", name, err)
 		return n
 	}
-	n.Running, n.Err = parseRunning(name, answers["running"].Text, answers["running"].RC)
-	fields(answers["memory"].Text, ":", func(key, value string) {
+	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
+	fields(answers.Get("memory").Text, ":", func(key, value string) {
 		kib, _ := strconv.ParseInt(strings.TrimSuffix(value, " kB"), 10, 64)
 		switch key {
 		case "MemTotal":
@@ -104,7 +104,7 @@ func ParseNode(name string, out []byte) *Node {
 			n.ARC = kib << 10
 		}
 	})
-	fields(answers["cpu"].Text, ":", func(key, value string) {
+	fields(answers.Get("cpu").Text, ":", func(key, value string) {
 		switch key {
 		case "cpus":
 			n.CPUs = number(value, -1)
@@ -120,18 +120,18 @@ func ParseNode(name string, out []byte) *Node {
 			}
 		}
 	})
-	if answers["cpu"].RC != 0 {
+	if answers.Get("cpu").RC != 0 {
 		n.CPUs = -1
 	}
-	known, _ := answers["qemu_flags"].Found()
+	known := answers.Text("qemu_flags")
 	n.qemuFlags = flagSet(string(known))
-	fields(answers["interfaces"].Text, ":", func(key, _ string) {
+	fields(answers.Get("interfaces").Text, ":", func(key, _ string) {
 		if !strings.Contains(key, " ") && key != "lo" {
 			n.Interfaces = append(n.Interfaces, key)
 		}
 	})
-	links, _ := pve.ParseInterfaces(answers["addresses"].Text) // without them, speeds and MTUs are not known
-	n.Speeds, n.MTUs = speeds(answers["speeds"].Text, links), map[string]int{}
+	links, _ := pve.ParseInterfaces(answers.Get("addresses").Text) // without them, speeds and MTUs are not known
+	n.Speeds, n.MTUs = speeds(answers.Get("speeds").Text, links), map[string]int{}
 	for _, link := range links {
 		n.MTUs[link.Name] = link.MTU
 		for _, a := range link.Addrs {
@@ -140,7 +140,7 @@ func ParseNode(name string, out []byte) *Node {
 			}
 		}
 	}
-	fields(answers["versions"].Text, " ", func(key, value string) {
+	fields(answers.Get("versions").Text, " ", func(key, value string) {
 		switch key {
 		case "pve-qemu-kvm":
 			n.QEMU = value

@@ -21,17 +21,13 @@ const (
 	probeTimeout = 60 * time.Second
 )
 
-func file(name, path string) frame.Read {
-	return frame.Read{Name: name, Seconds: readSeconds, Command: "cat " + path, Pmxcfs: true}
-}
-
 // reads are beside those of the HA manager, which bring the resources, the manager's status, .vmlist and .rrd.
 var reads = append(ha.Reads(),
-	file("members", "/etc/pve/.members"),
-	file("storages", "/etc/pve/storage.cfg"),
-	file("datacenter", "/etc/pve/datacenter.cfg"),
-	file("replication", "/etc/pve/replication.cfg"),
-	file("users", "/etc/pve/user.cfg"),
+	frame.File("members", "/etc/pve/.members"),
+	frame.File("storages", "/etc/pve/storage.cfg"),
+	frame.File("datacenter", "/etc/pve/datacenter.cfg"),
+	frame.File("replication", "/etc/pve/replication.cfg"),
+	frame.File("users", "/etc/pve/user.cfg"),
 	frame.Read{Name: "mappings", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'for k in pci usb directory; do echo "#$k"; cat "/etc/pve/mapping/$k.cfg" 2>/dev/null; echo; done'`},
 	frame.Read{Name: "configs", Seconds: 3 * readSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
 )
@@ -47,42 +43,36 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
-	return ParseSite(node, r.Stdout)
+	return ParseSite(node, r)
 }
 
 // ParseSite reads the output of Probe.
-func ParseSite(node string, out []byte) (*Site, error) {
-	answers, err := frame.Parse(out)
+func ParseSite(node string, result transport.Result) (*Site, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
 	return siteOf(node, answers), nil
 }
 
-func siteOf(node string, answers map[string]frame.Answer) *Site {
-	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}, Unread: map[string]string{}}
+func siteOf(node string, answers frame.Answers) *Site {
+	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}}
+	s.Unread = answers.Unread("members", "storages", "datacenter", "users", "mappings", "configs", "replication")
 	s.Now, s.Quorate = s.HA.Now, s.HA.Quorate
 	for name, why := range s.HA.Unread {
 		s.Unread["ha "+name] = why
 	}
-	text := func(name string) []byte {
-		found, why := answers[name].Found()
-		if why != "" {
-			s.Unread[name] = why
-		}
-		return found
-	}
 	var err error
-	if s.Members, err = pve.ParseMembers(text("members")); err != nil {
+	if s.Members, err = pve.ParseMembers(answers.Text("members")); err != nil {
 		s.Unread["members"] = err.Error()
 	}
-	s.Storages = storage.ParseStorages(text("storages"))
-	s.datacenter(string(text("datacenter")))
-	s.Pools = parsePools(string(text("users")))
-	s.Mappings, s.LiveMappings = parseMappings(string(text("mappings")))
-	s.Guests = ParseConfigs(text("configs"))
-	s.Space = parseSpace(string(answers["ha_rrd"].Text))
-	s.join(parseJobs(text("replication")), parseUptimes(string(answers["ha_rrd"].Text)))
+	s.Storages = storage.ParseStorages(answers.Text("storages"))
+	s.datacenter(string(answers.Text("datacenter")))
+	s.Pools = parsePools(string(answers.Text("users")))
+	s.Mappings, s.LiveMappings = parseMappings(string(answers.Text("mappings")))
+	s.Guests = ParseConfigs(answers.Text("configs"))
+	s.Space = parseSpace(string(answers.Get("ha_rrd").Text))
+	s.join(parseJobs(answers.Text("replication")), parseUptimes(string(answers.Get("ha_rrd").Text)))
 	return s
 }
 

@@ -18,16 +18,12 @@ const configsLimit = 64 << 20
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
-	r, err := conn.Run(ctx, WholeProbe(ids...))
+	answers, err := frame.Ask(ctx, conn, WholeProbe(ids...))
 	if err != nil {
 		return nil, nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
-	answers, err := frame.Parse(r.Stdout)
-	if err != nil || r.Dropped > 0 {
-		return nil, nil, fmt.Errorf("read guests from %s: the answer is incomplete", node)
-	}
-	s, texts := siteOf(node, answers), splitConfigs(answers["configs"].Text)
-	listed := answers["listed"]
+	s, texts := siteOf(node, answers), splitConfigs(answers.Get("configs").Text)
+	listed := answers.Get("listed")
 	if listed.RC > 1 { // 1 is grep without a match
 		s.Unread["configs"] = "the list of guests cannot be read: " + string(bytes.TrimSpace(listed.Text))
 	}

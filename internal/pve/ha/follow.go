@@ -41,8 +41,8 @@ func (f *Follower) Read(ctx context.Context, from string, conn transport.Conn, n
 	if known != "" && string(r.Stdout) == "same\n" {
 		return f.state, nil
 	}
-	digest, frames, _ := bytes.Cut(r.Stdout, []byte("\n\n"))
+	digest, _, _ := bytes.Cut(r.Stdout, []byte("\n\n"))
 	f.digest, f.read = string(digest), time.Now()
-	f.state, err = Parse(from, frames)
+	f.state, err = Parse(from, r)
 	return f.state, err
 }

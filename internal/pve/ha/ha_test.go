@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -83,7 +84,7 @@ pve-vm-9.0/200:0:tpl:stopped:1:1732292100:4:0.031:8589934592
 `
 
 func TestASnapshotIsRead(t *testing.T) {
-	s, err := ha.Parse("pve1", []byte(snapshot))
+	s, err := ha.Parse("pve1", transport.Result{Stdout: []byte(snapshot)})
 	require.NoError(t, err)
 	require.Empty(t, s.Unread)
 	require.True(t, s.Quorate)
@@ -115,14 +116,14 @@ func TestASnapshotIsRead(t *testing.T) {
 
 func TestWhatCannotBeReadIsSaid(t *testing.T) {
 	broken := strings.Replace(snapshot, `{"master_node"`, `{"master_node`, 1)
-	s, err := ha.Parse("pve1", []byte(broken))
+	s, err := ha.Parse("pve1", transport.Result{Stdout: []byte(broken)})
 	require.NoError(t, err)
 	require.Contains(t, s.Unread, "manager")
 	hung := strings.Replace(snapshot, "@@n rc 0\n@@n ha_groups", "@@n rc 124\n@@n ha_groups", 1)
-	s, err = ha.Parse("pve1", []byte(hung))
+	s, err = ha.Parse("pve1", transport.Result{Stdout: []byte(hung)})
 	require.NoError(t, err)
 	require.Contains(t, s.Unread, "resources")
-	_, err = ha.Parse("pve1", []byte(snapshot[:400]))
+	_, err = ha.Parse("pve1", transport.Result{Stdout: []byte(snapshot[:400])})
 	require.Error(t, err)
 }
 
@@ -130,7 +131,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(snapshot))
 	f.Add([]byte("@@n begin\n@@n ha_manager\n{}\n@@n rc 0\n@@n end\n"))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		if s, err := ha.Parse("pve1", out); err == nil && s == nil {
+		if s, err := ha.Parse("pve1", transport.Result{Stdout: out}); err == nil && s == nil {
 			t.Error("neither a state nor an error")
 		}
 	})

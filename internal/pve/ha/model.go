@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 // Resource is a guest under HA, as resources.cfg has it with the defaults filled in.
@@ -148,8 +150,7 @@ type State struct {
 	GuestUsage map[int]Usage
 	// Pending are commands that no CRM has taken yet.
 	Pending []string
-	// Unread are files that are there and could not be read, with the reason.
-	Unread map[string]string
+	frame.Unread
 }
 
 // Resource returns a resource by its id.

@@ -18,22 +18,18 @@ const (
 	probeTimeout = 40 * time.Second
 )
 
-func file(name, path string) frame.Read {
-	return frame.Read{Name: name, Seconds: readSeconds, Command: "cat " + path, Pmxcfs: true}
-}
-
 // reads are named apart from those of a node's own state, so that one script can hold both.
 var reads = []frame.Read{
 	frame.Read{Name: "ha_time", Seconds: readSeconds, Command: "date +%s"},
 	frame.Read{Name: "ha_quorate", Seconds: readSeconds, Command: "stat -c %a /etc/pve/local", Pmxcfs: true},
-	file("ha_resources", "/etc/pve/ha/resources.cfg"),
-	file("ha_groups", "/etc/pve/ha/groups.cfg"),
-	file("ha_rules", "/etc/pve/ha/rules.cfg"),
-	file("ha_manager", "/etc/pve/ha/manager_status"),
-	file("ha_commands", "/etc/pve/ha/crm_commands"),
+	frame.File("ha_resources", "/etc/pve/ha/resources.cfg"),
+	frame.File("ha_groups", "/etc/pve/ha/groups.cfg"),
+	frame.File("ha_rules", "/etc/pve/ha/rules.cfg"),
+	frame.File("ha_manager", "/etc/pve/ha/manager_status"),
+	frame.File("ha_commands", "/etc/pve/ha/crm_commands"),
 	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'for d in /etc/pve/nodes/*/; do echo "#$d"; cat "$d/lrm_status" 2>/dev/null; echo; done'`},
-	file("ha_guests", "/etc/pve/.vmlist"),
-	file("ha_rrd", "/etc/pve/.rrd"),
+	frame.File("ha_guests", "/etc/pve/.vmlist"),
+	frame.File("ha_rrd", "/etc/pve/.rrd"),
 }
 
 // Reads are the reads whose answers Of understands, for scripts that read more.
@@ -51,12 +47,12 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*State, error)
 	if err != nil {
 		return nil, fmt.Errorf("read HA from %s: %w", node, err)
 	}
-	return Parse(node, r.Stdout)
+	return Parse(node, r)
 }
 
 // Parse reads the output of Probe.
-func Parse(node string, out []byte) (*State, error) {
-	answers, err := frame.Parse(out)
+func Parse(node string, result transport.Result) (*State, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("read HA from %s: %w", node, err)
 	}
@@ -65,11 +61,11 @@ func Parse(node string, out []byte) (*State, error) {
 
 // Of makes a state of answers. A file that is there and makes no sense is an entry of Unread: a gate that rests on it
 // counts as closed.
-func Of(node string, answers map[string]frame.Answer) *State {
+func Of(node string, answers frame.Answers) *State {
 	s := &State{From: node, LRMs: map[string]LRM{}, Unread: map[string]string{}}
 	var err error
 	text := func(name string) []byte {
-		found, why := answers["ha_"+name].Found()
+		found, why := answers.Get("ha_" + name).Found()
 		if why != "" {
 			s.Unread[name] = why
 		}

@@ -97,7 +97,7 @@ func backupJobs(n Node) ([]backupJob, error) {
 	}
 	files := map[string][]byte{}
 	for _, r := range backupJobReads {
-		text, why := n.answers[r.Name].Found()
+		text, why := n.answers.Get(r.Name).Found()
 		if why != "" {
 			return nil, errors.New(why)
 		}

@@ -91,8 +91,8 @@ func monitors(n Node) []string {
 
 // osds counts the OSDs that a node has. known is false where it did not say.
 func osds(n Node) (count int, known bool) {
-	a, asked := n.answers["h_osds"]
-	if !asked || a.Hung() {
+	a := n.answers.Get("h_osds")
+	if !n.answers.Has("h_osds") || a.Hung() {
 		return 0, false
 	}
 	for name := range strings.FieldsSeq(string(a.Text)) {

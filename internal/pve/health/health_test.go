@@ -57,7 +57,8 @@ nodelist {
 		"ha_manager": fmt.Sprintf(`{"master_node":"pve1","timestamp":%d,"node_status":{"pve1":"online","pve2":"online"},"service_status":{"vm:100":{"node":"pve1","state":"started"}}}`, now-5),
 		"ha_lrm":     fmt.Sprintf("#/etc/pve/nodes/pve1/\n{\"mode\":\"active\",\"state\":\"active\",\"timestamp\":%d}\n#/etc/pve/nodes/pve2/\n{\"mode\":\"active\",\"state\":\"wait_for_agent_lock\",\"timestamp\":%d}\n", now-3, now-4),
 		"ha_guests":  `{"version":1,"ids":{"100":{"node":"pve1","type":"qemu","version":1}}}`,
-		"ha_rrd":     "pve-vm-9.0/100:10:web:running:0:1:4:0.1:4294967296:1\n",
+		"ha_groups":  "", "ha_rules": "", "ha_commands": "",
+		"ha_rrd": "pve-vm-9.0/100:10:web:running:0:1:4:0.1:4294967296:1\n",
 	}
 }
 
@@ -248,7 +249,7 @@ func FuzzParseNode(f *testing.F) {
 	f.Add(printed(answers("pve1")))
 	f.Add([]byte("@@n begin\n@@n h_df\nx\n@@n rc 0\n@@n end\n"))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		n := health.ParseNode("pve1", out)
+		n := health.ParseNode("pve1", transport.Result{Stdout: out})
 		r := health.Judge(health.Snapshot{Nodes: []health.Node{n}}, pve.Wanted{Cluster: "lab"})
 		if n.Err != nil && len(r.Findings) == 0 {
 			t.Error("a node that cannot be read is not found")

@@ -100,7 +100,7 @@ func Probe(i int) transport.Command {
 // Node is what one node says.
 type Node struct {
 	pve.NodeState
-	answers map[string]frame.Answer
+	answers frame.Answers
 }
 
 // Snapshot is what the nodes of a cluster said at one time.
@@ -179,12 +179,12 @@ func readNode(ctx context.Context, host string, command transport.Command, conne
 	if err != nil {
 		return failed(fmt.Errorf("read the state of %s: %w", host, err))
 	}
-	return ParseNode(host, r.Stdout)
+	return ParseNode(host, r)
 }
 
 // ParseNode reads the output of a probe.
-func ParseNode(host string, out []byte) Node {
-	answers, err := frame.Parse(out)
+func ParseNode(host string, result transport.Result) Node {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return Node{NodeState: pve.NodeState{Host: host, Err: fmt.Errorf("read the state of %s: %w", host, err)}}
 	}
@@ -196,7 +196,7 @@ func ParseNode(host string, out []byte) Node {
 func (s *Snapshot) choose() {
 	s.shared = -1
 	for i, n := range s.Nodes {
-		if _, asked := n.answers["h_storage"]; !asked || n.Err != nil {
+		if !n.answers.Has("h_storage") || n.Err != nil {
 			continue
 		}
 		if n.Writable {
@@ -226,9 +226,9 @@ var errAbsent = errors.New("not there")
 
 // text is the answer to a read. A read of something that is not there gives errAbsent.
 func (n Node) text(name string, okay ...int) (string, error) {
-	a, asked := n.answers[name]
+	a := n.answers.Get(name)
 	switch {
-	case !asked:
+	case !n.answers.Has(name):
 		return "", errAbsent
 	case a.RC == 0 || slices.Contains(okay, a.RC):
 		return string(a.Text), nil

@@ -14,7 +14,7 @@ func (s Snapshot) justStarted() map[string]bool {
 	young := map[string]bool{}
 	for _, n := range s.Nodes {
 		var started int64
-		if _, err := fmt.Sscanf(string(n.answers["h_started"].Text), `"starttime": %d`, &started); err == nil {
+		if _, err := fmt.Sscanf(string(n.answers.Get("h_started").Text), `"starttime": %d`, &started); err == nil {
 			young[n.Hostname] = n.Time.Sub(time.Unix(started, 0)).Abs() < firstReport
 		}
 	}

@@ -125,6 +125,6 @@ func (u *Upkeep) nextBoot(n Node, kernels packages.Boot) {
 
 // unfinished is empty unless it was read with the upkeep. A dpkg that cannot be read shows in the pending updates.
 func (n Node) unfinished() major.Unfinished {
-	u, _ := major.ParseUnfinished(n.answers[major.UnfinishedRead.Name])
+	u, _ := major.ParseUnfinished(n.answers.Get(major.UnfinishedRead.Name))
 	return u
 }

@@ -32,6 +32,7 @@ func upkeep(t *testing.T, pve1, pve2 map[string]string) *health.Upkeep {
 			"boot_kernel": "6.17.2-1-pve id", "boot_files": "/boot/vmlinuz-6.17.2-1-pve\n/boot/initrd.img-6.17.2-1-pve", "boot_pins": "", "boot_since": "", "boot_maps": "", "boot_flag": "",
 			"boot_settings": "", "boot_staged": "unit enabled", "boot_shared": "", "boot_network": "", "boot_cards": "", "u_backup_tasks": "",
 			"u_updates": "60\nf\n" + lists + "Listing...\n", "u_subscription": "", "u_root_cert": ca, "u_backups": "", "u_jobs": "vzdump: j\n\tall 1\n\tschedule 02:30\n",
+			"u_cron": "", "u_pools": "rc1|",
 		})
 		if host == "pve1" {
 			a["u_backups"] = backupLog(1, "INFO")

@@ -2,6 +2,7 @@ package major
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -60,9 +61,9 @@ func AptProbe() transport.Command {
 }
 
 // ParseAptState reads the output of AptProbe.
-func ParseAptState(stdout []byte) (AptState, error) {
+func ParseAptState(result transport.Result) (AptState, error) {
 	var s AptState
-	answers, err := frame.Parse(stdout)
+	answers, err := frame.Split(result)
 	if err != nil {
 		return s, fmt.Errorf("inspect the packages: %w", err)
 	}
@@ -75,8 +76,8 @@ func ParseAptState(stdout []byte) (AptState, error) {
 	if s.Live, err = packages.Parse(answers); err != nil {
 		return s, err
 	}
-	s.LostFilters = lostFilters(string(answers["lvm_before"].Text), string(answers["lvm"].Text))
-	words := strings.Fields(string(answers["staging"].Text))
+	s.LostFilters = lostFilters(string(answers.Get("lvm_before").Text), string(answers.Get("lvm").Text))
+	words := strings.Fields(string(answers.Get("staging").Text))
 	s.Staging = len(words) > 0
 	if len(words) != 3 {
 		return s, nil
@@ -85,10 +86,11 @@ func ParseAptState(stdout []byte) (AptState, error) {
 	if s.FetchedAge, err = time.ParseDuration(words[2]); err != nil {
 		return s, fmt.Errorf("inspect the packages: age of the staged lists: %w", err)
 	}
+	staged := maps.Collect(answers.All())
 	for _, name := range solverReads {
-		answers[name] = answers["staged_"+name]
+		staged[name] = answers.Get("staged_" + name)
 	}
-	s.Staged, err = packages.Parse(answers)
+	s.Staged, err = packages.Parse(frame.Of(staged))
 	return s, err
 }
 

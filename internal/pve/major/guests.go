@@ -142,9 +142,9 @@ type Unexamined struct {
 }
 
 // ParseUnexamined reads the output of the command of Guests.
-func ParseUnexamined(stdout []byte) (Unexamined, error) {
+func ParseUnexamined(r transport.Result) (Unexamined, error) {
 	var u Unexamined
-	node, err := guestReads.parse(stdout)
+	node, err := guestReads.parse(r)
 	inits := containerInits(node["inits"])
 	for id, options := range guestOptions(node["containers"]) {
 		u.Among++

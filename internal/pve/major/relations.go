@@ -45,13 +45,13 @@ func RelationsProbe(s packages.Simulation, options []string) transport.Command {
 }
 
 // ParseRelations reads the output of RelationsProbe.
-func ParseRelations(stdout []byte) (Relations, error) {
-	answers, err := frame.Parse(stdout)
+func ParseRelations(result transport.Result) (Relations, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return Relations{}, fmt.Errorf("inspect the packages: %w", err)
 	}
-	r := relationsOf(string(answers["automatic"].Text), string(answers["candidates"].Text))
-	if keep := answers["keep"]; keep.RC != 0 && !keep.Hung() {
+	r := relationsOf(string(answers.Get("automatic").Text), string(answers.Get("candidates").Text))
+	if keep := answers.Get("keep"); answers.Has("keep") && keep.RC != 0 && !keep.Hung() {
 		r.unmet = packages.Complaint(keep.Text)
 	}
 	return r, requireAnswers(answers, relationReads(packages.Simulation{}, nil))

@@ -51,8 +51,8 @@ var stageReads = append(packages.Select("os", "files", "installed", "interrupted
 var StageProbe = transport.Command{Script: frame.Script(stageReads...), Timeout: 2 * time.Minute}
 
 // ParseStage reads the output of StageProbe.
-func ParseStage(stdout []byte) (Stage, error) {
-	answers, err := frame.Parse(stdout)
+func ParseStage(result transport.Result) (Stage, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return Old, fmt.Errorf("read the stage of the upgrade: %w", err)
 	}
@@ -60,21 +60,21 @@ func ParseStage(stdout []byte) (Stage, error) {
 }
 
 // requireAnswers returns an error unless all of the reads have succeeded.
-func requireAnswers(answers map[string]frame.Answer, reads []frame.Read) error {
+func requireAnswers(answers frame.Answers, reads []frame.Read) error {
 	for _, r := range reads {
-		if a, ok := answers[r.Name]; !ok || a.RC != 0 {
+		if a := answers.Get(r.Name); a.RC != 0 {
 			return fmt.Errorf("inspect the packages: reading %q failed: %q", r.Name, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	return nil
 }
 
-func stageOf(answers map[string]frame.Answer) (Stage, error) {
+func stageOf(answers frame.Answers) (Stage, error) {
 	if err := requireAnswers(answers, stageReads); err != nil {
 		return Old, err
 	}
-	versions := pve.ParsePresentPackages(answers["installed"].Text)
-	codename := pve.ParseOSRelease(answers["os"].Text).Codename
+	versions := pve.ParsePresentPackages(answers.Get("installed").Text)
+	codename := pve.ParseOSRelease(answers.Get("os").Text).Codename
 	// The C library is among the first packages that dpkg replaces; bookworm has 2.36.
 	has8, has9 := codename == oldSuite, codename == newSuite || packages.AtLeast(versions["libc6"], "2.37")
 	if versions["pve-manager"] == "" {
@@ -86,9 +86,9 @@ func stageOf(answers map[string]frame.Answer) (Stage, error) {
 	for _, name := range releasePackages {
 		has8, has9 = has8 || pve.Major(versions[name]) == 8, has9 || pve.Major(versions[name]) == 9
 	}
-	unfinished := len(versions) != len(pve.ParsePackages(answers["installed"].Text)) || strings.TrimSpace(string(answers["interrupted"].Text)) != ""
-	_, running := packages.State{Jobs: detach.ParseList(string(answers["jobs"].Text))}.Running(packages.UpgradeJob)
-	switched := slices.ContainsFunc(pve.ParseSourceFiles(answers["files"].Text).Sources(), func(s pve.Source) bool {
+	unfinished := len(versions) != len(pve.ParsePackages(answers.Get("installed").Text)) || strings.TrimSpace(string(answers.Get("interrupted").Text)) != ""
+	_, running := packages.State{Jobs: detach.ParseList(string(answers.Get("jobs").Text))}.Running(packages.UpgradeJob)
+	switched := slices.ContainsFunc(pve.ParseSourceFiles(answers.Get("files").Text).Sources(), func(s pve.Source) bool {
 		return s.Enabled && s.Product() != "" && slices.Contains(s.Suites, newSuite)
 	})
 	switch {
@@ -98,7 +98,7 @@ func stageOf(answers map[string]frame.Answer) (Stage, error) {
 		return Torn, nil
 	case !has9:
 		return Switched, nil
-	case kernelOf8(string(answers[kernelBuildRead.Name].Text)):
+	case kernelOf8(string(answers.Get(kernelBuildRead.Name).Text)):
 		return Installed, nil
 	}
 	return New, nil
@@ -115,4 +115,4 @@ func kernelOf8(build string) bool {
 func StageReads() []frame.Read { return slices.Clone(stageReads) }
 
 // StageOf takes the answers to StageReads.
-func StageOf(answers map[string]frame.Answer) (Stage, error) { return stageOf(answers) }
+func StageOf(answers frame.Answers) (Stage, error) { return stageOf(answers) }

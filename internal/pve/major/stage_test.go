@@ -8,7 +8,7 @@ import (
 )
 
 // answersOf8 are the answers of a healthy node of 8, with some replaced: name, text, name, text…
-func answersOf8(replaced ...string) map[string]frame.Answer {
+func answersOf8(replaced ...string) frame.Answers {
 	pairs := append([]string{
 		"os", "VERSION_CODENAME=bookworm", "installed", packagesOf8, "interrupted", "", "jobs", "", "kernel_build", "6.8.12-15-pve\n",
 		"files", "/etc/apt/sources.list:deb http://download.proxmox.com/debian/pve bookworm pve-no-subscription",
@@ -17,7 +17,7 @@ func answersOf8(replaced ...string) map[string]frame.Answer {
 	for i := 0; i < len(pairs); i += 2 {
 		out[pairs[i]] = frame.Answer{Text: []byte(pairs[i+1])}
 	}
-	return out
+	return frame.Of(out)
 }
 
 const packagesOf8 = "pve-manager 8.4.21 installed\nqemu-server 8.4.5 installed\nlibc6 2.36-9+deb12u13 installed\nopenssh-server 1:9.2p1-2+deb12u10 installed\n"
@@ -49,6 +49,6 @@ func TestStages(t *testing.T) {
 	}
 	_, err := stageOf(answersOf8("installed", "pve-manager 7.4-3 installed\n"))
 	require.ErrorContains(t, err, "neither Proxmox VE 8 nor 9")
-	_, err = stageOf(nil)
+	_, err = stageOf(frame.Answers{})
 	require.Error(t, err)
 }

@@ -26,8 +26,8 @@ var packageSurveyReads = append(packages.Select("files", "installed", "interrupt
 var Packages = Survey{
 	Subject: "packages",
 	Command: transport.Command{Script: frame.Script(packageSurveyReads...), Timeout: 5 * time.Minute},
-	Judge: func(stdout []byte) ([]Finding, error) {
-		answers, err := frame.Parse(stdout)
+	Judge: func(result transport.Result) ([]Finding, error) {
+		answers, err := frame.Split(result)
 		if err != nil {
 			return nil, err
 		}
@@ -35,14 +35,14 @@ var Packages = Survey{
 	},
 }
 
-func packageFindings(answers map[string]frame.Answer) ([]Finding, error) {
+func packageFindings(answers frame.Answers) ([]Finding, error) {
 	if err := requireAnswers(answers, packageSurveyReads); err != nil {
 		return nil, err
 	}
-	text := func(name string) string { return strings.TrimSpace(string(answers[name].Text)) }
+	text := func(name string) string { return strings.TrimSpace(string(answers.Get(name).Text)) }
 	s := packages.State{
-		Versions: pve.ParsePresentPackages(answers["installed"].Text), Configured: pve.ParsePackages(answers["installed"].Text),
-		Files: pve.ParseSourceFiles(answers["files"].Text), Indexes: pve.ParseIndexes(answers["origins"].Text),
+		Versions: pve.ParsePresentPackages(answers.Get("installed").Text), Configured: pve.ParsePackages(answers.Get("installed").Text),
+		Files: pve.ParseSourceFiles(answers.Get("files").Text), Indexes: pve.ParseIndexes(answers.Get("origins").Text),
 		Held: strings.Fields(text("held")), Interrupted: text("interrupted") != "",
 	}
 	space, err := rootSpaceFindings(text("free"))

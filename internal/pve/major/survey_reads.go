@@ -29,16 +29,16 @@ func grepRead(name, flags, pattern, files string) frame.Read {
 	return r
 }
 
-func (rs surveyReads) parse(stdout []byte) (nodeTexts, error) {
-	answers, err := frame.Parse(stdout)
+func (rs surveyReads) parse(result transport.Result) (nodeTexts, error) {
+	answers, err := frame.Split(result)
 	if err != nil {
 		return nil, err
 	}
 	texts := nodeTexts{}
 	for _, r := range rs {
-		a, found := answers[r.Name]
+		a := answers.Get(r.Name)
 		switch {
-		case !found || a.Hung():
+		case !answers.Has(r.Name) || a.Hung():
 			return nil, fmt.Errorf("%s: no answer within %d s", r.Name, r.Seconds)
 		case a.RC != 0:
 			return nil, fmt.Errorf("%s: exit %d: %s", r.Name, a.RC, humanize.Shorten(strings.TrimSpace(string(a.Text)), 300))
@@ -53,8 +53,8 @@ func (rs surveyReads) survey(subject string, judge func(nodeTexts) ([]Finding, e
 	for _, r := range rs {
 		limit += time.Duration(r.Seconds) * time.Second
 	}
-	return Survey{Subject: subject, Command: transport.Command{Script: frame.Script(rs...), Timeout: limit}, Judge: func(stdout []byte) ([]Finding, error) {
-		texts, err := rs.parse(stdout)
+	return Survey{Subject: subject, Command: transport.Command{Script: frame.Script(rs...), Timeout: limit}, Judge: func(result transport.Result) ([]Finding, error) {
+		texts, err := rs.parse(result)
 		if err != nil {
 			return nil, err
 		}

@@ -81,8 +81,8 @@ func BootProbe() transport.Command {
 }
 
 // ReadBoot reads the output of BootProbe.
-func ReadBoot(out []byte) (Boot, error) {
-	frames, err := frame.Parse(out)
+func ReadBoot(result transport.Result) (Boot, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return Boot{}, fmt.Errorf("inspect the kernels: %w", err)
 	}
@@ -90,18 +90,18 @@ func ReadBoot(out []byte) (Boot, error) {
 }
 
 // ParseBoot takes what BootReads brought. What could not be read is an error: it must not pass for "no restart needed".
-func ParseBoot(frames map[string]frame.Answer) (Boot, error) {
+func ParseBoot(frames frame.Answers) (Boot, error) {
 	b := Boot{}
 	for _, r := range BootReads() {
-		a, there := frames[r.Name]
+		a := frames.Get(r.Name)
 		if r.Name == "boot_needrestart" {
 			continue // an extra
 		}
-		if !there || a.RC != 0 {
+		if a.RC != 0 {
 			return b, fmt.Errorf("inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
 		}
 	}
-	text := func(name string) string { return string(frames[name].Text) }
+	text := func(name string) string { return string(frames.Get(name).Text) }
 	id := strings.Fields(text("boot_kernel"))
 	if len(id) != 2 {
 		return b, fmt.Errorf("inspect the kernels: cannot parse the running version: %q", strings.TrimSpace(text("boot_kernel")))
@@ -121,10 +121,10 @@ func ParseBoot(frames map[string]frame.Answer) (Boot, error) {
 	if lines := strings.Fields(text("boot_flag")); len(lines) > 0 {
 		b.Flag, b.FlaggedBy = true, slices.Compact(slices.Sorted(slices.Values(lines[1:])))
 	}
-	if a := frames["boot_needrestart"]; a.RC == 0 {
+	if a := frames.Get("boot_needrestart"); a.RC == 0 {
 		b.Needrestart = ParseNeedrestart(string(a.Text))
 	}
-	settings, err := kernel.Parse(frames[kernel.NotedRead().Name])
+	settings, err := kernel.Parse(frames.Get(kernel.NotedRead().Name))
 	b.Settings, b.SettingsUnfinished = settings.Differences(), settings.Unfinished()
 	return b, err
 }

@@ -10,6 +10,6 @@ import (
 func ESPReads() []frame.Read { return []frame.Read{espRead, kernelSizeRead} }
 
 // ParseESPSpace returns the partitions of proxmox-boot-tool, and the size of the largest kernel with its initramfs.
-func ParseESPSpace(frames map[string]frame.Answer) (list []ESP, kernelSize int64) {
-	return parseESPs(string(frames[espRead.Name].Text)), cmp.Or(parseKernelSize(string(frames[kernelSizeRead.Name].Text)), usualKernelSize)
+func ParseESPSpace(frames frame.Answers) (list []ESP, kernelSize int64) {
+	return parseESPs(string(frames.Get(espRead.Name).Text)), cmp.Or(parseKernelSize(string(frames.Get(kernelSizeRead.Name).Text)), usualKernelSize)
 }

@@ -217,7 +217,7 @@ func TestWhatAnUpgradeTouches(t *testing.T) {
 }
 
 // answers are what a node says, as Read gets it.
-func answers(change map[string]frame.Answer) map[string]frame.Answer {
+func answers(change map[string]frame.Answer) frame.Answers {
 	ok := func(text string) frame.Answer { return frame.Answer{Text: []byte(text)} }
 	frames := map[string]frame.Answer{
 		"os": ok("VERSION_CODENAME=trixie\n"), "files": ok("/etc/apt/sources.list:deb http://deb.debian.org/debian trixie main\n"),
@@ -235,7 +235,7 @@ func answers(change map[string]frame.Answer) map[string]frame.Answer {
 	for k, v := range change {
 		frames[k] = v
 	}
-	return frames
+	return frame.Of(frames)
 }
 
 func TestStateOfANode(t *testing.T) {

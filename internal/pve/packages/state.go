@@ -129,8 +129,8 @@ func Probe() transport.Command {
 var probeScript = sync.OnceValue(func() string { return frame.Script(Reads()...) })
 
 // Read reads the output of Probe.
-func Read(out []byte) (State, error) {
-	frames, err := frame.Parse(out)
+func Read(result transport.Result) (State, error) {
+	frames, err := frame.Split(result)
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the packages: %w", err)
 	}
@@ -138,16 +138,16 @@ func Read(out []byte) (State, error) {
 }
 
 // Parse takes what Reads brought. A read that decides and failed is an error; a simulation that apt refuses is Unknown.
-func Parse(frames map[string]frame.Answer) (State, error) {
+func Parse(frames frame.Answers) (State, error) {
 	s := State{}
-	text := func(name string) string { return string(frames[name].Text) }
+	text := func(name string) string { return string(frames.Get(name).Text) }
 	for _, r := range Reads() {
-		a, there := frames[r.Name]
+		a := frames.Get(r.Name)
 		switch r.Name {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary", "stock":
 			continue // judged below, or an extra
 		}
-		if !there || a.RC != 0 {
+		if a.RC != 0 {
 			return s, fmt.Errorf("inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))
 		}
 	}
@@ -155,11 +155,11 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	if s.Boot, err = ParseBoot(frames); err != nil {
 		return s, err
 	}
-	s.OS, s.Files = pve.ParseOSRelease(frames["os"].Text), pve.ParseSourceFiles(frames["files"].Text)
-	s.Versions, s.Configured = pve.ParsePresentPackages(frames["installed"].Text), pve.ParsePackages(frames["installed"].Text)
+	s.OS, s.Files = pve.ParseOSRelease(frames.Get("os").Text), pve.ParseSourceFiles(frames.Get("files").Text)
+	s.Versions, s.Configured = pve.ParsePresentPackages(frames.Get("installed").Text), pve.ParsePackages(frames.Get("installed").Text)
 	s.Installed, s.Policies = maps.Clone(s.Versions), ParsePolicy(text("policy"))
 	maps.DeleteFunc(s.Installed, func(name, _ string) bool { return !slices.Contains(tracked, name) })
-	s.Indexes, s.ESPs = pve.ParseIndexes(frames["origins"].Text), parseESPs(text("esps"))
+	s.Indexes, s.ESPs = pve.ParseIndexes(frames.Get("origins").Text), parseESPs(text("esps"))
 	s.KernelSize = parseKernelSize(text("kernel_sizes"))
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)
@@ -170,14 +170,14 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	if s.listsMissing() {
 		s.ListAge = neverFetched
 	}
-	s.simulation(frames["simulation"])
+	s.simulation(frames.Get("simulation"))
 	s.Loose = nicsOf(text("nics"))
-	if frames["uris"].RC == 0 {
+	if frames.Get("uris").RC == 0 {
 		s.Missing = ParseURIs(text("uris"))
 	}
 	// dpkg --audit says by its exit status, in some versions, that there is something to tell.
 	s.Unfinished = ParseAudit(text("audit"))
-	if a := frames["audit"]; a.RC != 0 && len(s.Unfinished) == 0 {
+	if a := frames.Get("audit"); a.RC != 0 && len(s.Unfinished) == 0 {
 		return s, fmt.Errorf("inspect the packages: dpkg --audit failed: %s", lastLine(string(a.Text)))
 	}
 	s.Interrupted = strings.TrimSpace(text("interrupted")) == "yes"
@@ -194,8 +194,8 @@ func Parse(frames map[string]frame.Answer) (State, error) {
 	s.Unattended = strings.Contains(u, `"1"`) && strings.Contains(u, "\ninstalled")
 	s.Offered = strings.Fields(text("offered"))
 	slices.Sort(s.Offered)
-	s.Summary, _ = frames["summary"].Found()
-	stock, _ := frames["stock"].Found()
+	s.Summary = frames.Text("summary")
+	stock := frames.Text("stock")
 	s.Stock = strings.TrimSpace(string(stock))
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil

@@ -36,23 +36,18 @@ type Site struct {
 	Changed time.Time
 	// Pools are the members of resource pools by name.
 	Pools map[string][]int
-	// Unread says why something could not be read: what rests on it is not known.
-	Unread map[string]string
-}
-
-func file(name, path string) frame.Read {
-	return frame.Read{Name: name, Seconds: readSeconds, Command: "cat " + path, Pmxcfs: true}
+	frame.Unread
 }
 
 var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 	frame.Read{Name: "time", Seconds: readSeconds, Command: "date +%s"},
-	file("storages", "/etc/pve/storage.cfg"),
+	frame.File("storages", "/etc/pve/storage.cfg"),
 	frame.Read{Name: "changed", Seconds: readSeconds, Command: "stat -c %Y /etc/pve/storage.cfg", Pmxcfs: true},
-	file("replication", "/etc/pve/replication.cfg"),
-	file("jobs", "/etc/pve/jobs.cfg"),
-	file("rrd", "/etc/pve/.rrd"),
-	file("guests", "/etc/pve/.vmlist"),
-	file("users", "/etc/pve/user.cfg"),
+	frame.File("replication", "/etc/pve/replication.cfg"),
+	frame.File("jobs", "/etc/pve/jobs.cfg"),
+	frame.File("rrd", "/etc/pve/.rrd"),
+	frame.File("guests", "/etc/pve/.vmlist"),
+	frame.File("users", "/etc/pve/user.cfg"),
 	frame.Read{Name: "drives", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'grep -HE "^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:" /etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf 2>/dev/null; :'`},
 )}
 
@@ -65,60 +60,36 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read storages from %s: %w", node, err)
 	}
-	return Parse(node, r.Stdout)
-}
-
-// answers are the reads of a script, with what could not be read.
-type answers struct {
-	all    map[string]frame.Answer
-	unread map[string]string
-}
-
-func (a answers) text(name string) []byte {
-	found, why := a.all[name].Found()
-	if why != "" {
-		a.unread[name] = why
-	}
-	return found
+	return Parse(node, r)
 }
 
 // Parse reads the output of Probe.
-func Parse(node string, out []byte) (*Site, error) {
-	all, err := frame.Parse(out)
+func Parse(node string, result transport.Result) (*Site, error) {
+	a, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("read storages from %s: %w", node, err)
 	}
-	s := &Site{From: node, Unread: map[string]string{}}
-	a := answers{all, s.Unread}
-	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.text("time"))), 10, 64); err == nil {
+	s := &Site{From: node}
+	s.Unread = a.Unread("time", "changed", "storages", "replication", "rrd", "jobs", "drives", "users", "guests")
+	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.Text("time"))), 10, 64); err == nil {
 		s.Now = time.Unix(seconds, 0)
 	}
-	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.text("changed"))), 10, 64); err == nil {
+	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.Text("changed"))), 10, 64); err == nil {
 		s.Changed = time.Unix(seconds, 0)
 	}
-	cfg := a.text("storages")
+	cfg := a.Text("storages")
 	if cfg != nil {
 		s.Digest = fmt.Sprintf("%x", sha1.Sum(cfg)) //nolint:gosec // Proxmox's digests are SHA-1
 	}
-	s.Storages, s.Jobs, s.Rows = ParseStorages(cfg), ParseJobs(a.text("replication")), ParseRows(a.text("rrd"))
-	s.Backups = ParseBackupJobs(a.text("jobs"))
-	s.Drives, s.Pools = ParseReferences(a.text("drives")), ParsePools(a.text("users"))
-	if text := a.text("guests"); len(text) > 0 {
+	s.Storages, s.Jobs, s.Rows = ParseStorages(cfg), ParseJobs(a.Text("replication")), ParseRows(a.Text("rrd"))
+	s.Backups = ParseBackupJobs(a.Text("jobs"))
+	s.Drives, s.Pools = ParseReferences(a.Text("drives")), ParsePools(a.Text("users"))
+	if text := a.Text("guests"); len(text) > 0 {
 		if s.Guests, err = pve.ParseGuests(text); err != nil {
 			s.Unread["guests"] = err.Error()
 		}
 	}
 	return s, nil
-}
-
-// Missing says why one of some reads failed, or "".
-func (s *Site) Missing(names ...string) string {
-	for _, name := range names {
-		if why, bad := s.Unread[name]; bad {
-			return fmt.Sprintf("reading %s failed: %s", name, why)
-		}
-	}
-	return ""
 }
 
 // Storage returns a storage by its name.
@@ -147,7 +118,7 @@ type Local struct {
 	Syncs map[int]map[string]Sync
 	// JobsSince is, by a backup job's name, when it was made or its schedule was last changed.
 	JobsSince map[string]time.Time
-	Unread    map[string]string
+	frame.Unread
 }
 
 var local = transport.Command{Timeout: probeTimeout, Script: frame.Script(
@@ -164,22 +135,21 @@ func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, e
 	if err != nil {
 		return nil, fmt.Errorf("read the jobs' states from %s: %w", node, err)
 	}
-	return ParseLocal(node, r.Stdout)
+	return ParseLocal(node, r)
 }
 
 // ParseLocal reads the output of LocalProbe.
-func ParseLocal(node string, out []byte) (*Local, error) {
-	all, err := frame.Parse(out)
+func ParseLocal(node string, result transport.Result) (*Local, error) {
+	a, err := frame.Split(result)
 	if err != nil {
 		return nil, fmt.Errorf("read the jobs' states from %s: %w", node, err)
 	}
-	l := &Local{Unread: map[string]string{}, JobsSince: map[string]time.Time{}}
-	a := answers{all, l.Unread}
-	if l.Syncs, err = ParseSyncs(a.text("syncs")); err != nil {
+	l := &Local{Unread: a.Unread("syncs", "jobs"), JobsSince: map[string]time.Time{}}
+	if l.Syncs, err = ParseSyncs(a.Text("syncs")); err != nil {
 		l.Unread["syncs"] = err.Error()
 	}
 	const prefix = "#/var/lib/pve-manager/jobs/vzdump-"
-	for part := range strings.SplitSeq("\n"+string(a.text("jobs")), "\n"+prefix) {
+	for part := range strings.SplitSeq("\n"+string(a.Text("jobs")), "\n"+prefix) {
 		name, body, ok := strings.Cut(part, ".json\n")
 		if !ok {
 			continue

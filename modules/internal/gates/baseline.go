@@ -36,27 +36,22 @@ var PreviewProbe = probe(slices.DeleteFunc(WellReads(), func(r frame.Read) bool 
 // optionalServices are those without which a node still votes and runs guests. Whether HA needs its daemons is for the gate HA.
 var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"}
 
-// ParseBaseline reads the output of BaselineScript or PreviewProbe.
-func ParseBaseline(out []byte) Baseline {
-	answers, _ := frame.Parse(out) // the reads before a cut are good
-	found := func(name string) []byte {
-		text, _ := answers[name].Found()
-		return text
-	}
-	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(found("well_failed"), nil)}}
-	_, b.items[WellNetwork], _ = interfacesOf(found("well_network"))
-	b.unfinished, _ = major.ParseUnfinished(answers[major.UnfinishedRead.Name])
+// ParseBaseline reads the answers to BaselineScript or PreviewProbe.
+func ParseBaseline(answers frame.Answers) Baseline {
+	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"), nil)}}
+	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))
+	b.unfinished, _ = major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
 	for _, name := range optionalServices {
 		if stopped(b.state.Units[name]) {
 			b.items[WellServices] = append(b.items[WellServices], name)
 		}
 	}
-	for _, s := range storage.ParseStatus(found("well_storages")) {
+	for _, s := range storage.ParseStatus(answers.Text("well_storages")) {
 		if s.Status == "inactive" {
 			b.items[WellStorages] = append(b.items[WellStorages], s.ID)
 		}
 	}
-	if m, err := ceph.ParseDump(bytes.TrimSpace(found("osds"))); err == nil {
+	if m, err := ceph.ParseDump(bytes.TrimSpace(answers.Text("osds"))); err == nil {
 		b.osds = m
 	}
 	return b

@@ -9,10 +9,10 @@ import (
 
 func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 	const storages = "Name Type Status Total Used Available %\nnas nfs inactive 0 0 0 0.00%\n"
-	before := ParseBaseline([]byte("@@n begin\n@@n well_storages\n" + storages + "\n@@n rc 0\n@@n osds\n" +
-		`{"epoch":7,"fsid":"x","osds":[{"osd":0,"up":0,"in":0},{"osd":1,"up":0,"in":1}]}` + "\n@@n rc 0\n@@n cut\n"))
+	before := ParseBaseline(frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n well_storages\n" + storages + "\n@@n rc 0\n@@n osds\n" +
+		`{"epoch":7,"fsid":"x","osds":[{"osd":0,"up":0,"in":0},{"osd":1,"up":0,"in":1}]}` + "\n@@n rc 0\n@@n cut\n")}))
 	w := well{Facts{
-		Own:  map[string]frame.Answer{"well_storages": {Text: []byte(storages + "pbs pbs inactive 0 0 0 0.00%\n")}},
+		Own:  frame.Of(map[string]frame.Answer{"well_storages": {Text: []byte(storages + "pbs pbs inactive 0 0 0 0.00%\n")}}),
 		Ceph: &CephFacts{Map: before.osds}, OSDs: []int{0, 1},
 	}, WellOptions{Before: before}}
 	require.Equal(t, "nas is inactive, pbs is inactive", w.storages().Saw)
@@ -24,8 +24,8 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 func TestBaselineOfUnfinishedPackages(t *testing.T) {
 	const old = "half-configured agent 1\nexit 0\n"
 	verdict := func(now string) Verdict {
-		before := ParseBaseline([]byte("@@n begin\n@@n unfinished\n" + old + "\n@@n rc 0\n@@n end\n"))
-		return well{Facts{Own: map[string]frame.Answer{"unfinished": {Text: []byte(now)}}}, WellOptions{Before: before}}.packages()
+		before := ParseBaseline(frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n unfinished\n" + old + "\n@@n rc 0\n@@n end\n")}))
+		return well{Facts{Own: frame.Of(map[string]frame.Answer{"unfinished": {Text: []byte(now)}})}, WellOptions{Before: before}}.packages()
 	}
 	require.True(t, verdict(old).OK)
 	require.Equal(t, "dpkg has not finished with lxcfs", verdict("unpacked lxcfs 6\n"+old).Saw)

@@ -104,7 +104,10 @@ func (r *reader) askCeph(ctx context.Context) {
 	configured, from := false, []string{}
 	why := ""
 	for _, s := range r.f.States {
-		if text, silent := r.said[s.Host]["ceph_conf"].Found(); silent != "" {
+		if !r.said[s.Host].Has("ceph_conf") {
+			continue // a node that does not answer is for another gate
+		}
+		if text, silent := r.said[s.Host].Get("ceph_conf").Found(); silent != "" {
 			why = "whether Ceph is configured cannot be read: " + silent
 		} else if strings.TrimSpace(string(text)) == "yes" {
 			configured = true
@@ -176,7 +179,7 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 
 // daemons are the ids of the OSDs and monitors that have a folder on the node.
 func (r *reader) daemons() (osds []int, mons []string) {
-	for line := range strings.Lines(string(r.said[r.node]["ceph_dirs"].Text)) {
+	for line := range strings.Lines(string(r.said[r.node].Get("ceph_dirs").Text)) {
 		kind, id, _ := strings.Cut(strings.TrimSpace(line), "/ceph-")
 		switch number, err := strconv.Atoi(id); {
 		case kind == "osd" && err == nil:

@@ -21,7 +21,7 @@ func TestCephTasksOfOtherNodes(t *testing.T) {
 		running := "UPID:pve1:0003A1B2:00000063:6740ADF3:" + task + ":root@pam: S 1 1 1 0 -1 4194304 0 0 0 0 0 0 0 0 20 0 1 0 99 0 0\n"
 		r := reader{
 			node: "pve2", f: cluster(3, 0, func(f *Facts) { f.Ceph = &flagged }),
-			said: map[string]map[string]frame.Answer{"pve1": {"workers": {Text: []byte(running)}}},
+			said: map[string]frame.Answers{"pve1": frame.Of(map[string]frame.Answer{"workers": {Text: []byte(running)}, "replicating": {}})},
 		}
 		r.tasks()
 		assert.Equal(t, !disturbs, r.f.tasks().OK, task)

@@ -40,7 +40,7 @@ type Facts struct {
 	// Ceph is nil where no Ceph is configured.
 	Ceph *CephFacts
 	// Own are the node's answers to all reads, those of ReadOptions.Extra included.
-	Own map[string]frame.Answer
+	Own frame.Answers
 	// Mons and OSDs are the monitors and OSDs that have a folder on the node, in use or not.
 	Mons []string
 	OSDs []int
@@ -94,14 +94,14 @@ type reader struct {
 	node string
 	mu   sync.Mutex
 	f    Facts
-	said map[string]map[string]frame.Answer
+	said map[string]frame.Answers
 	// began is when the reading began. Only what passes from then on is measured by the clock of this machine.
 	began time.Time
 }
 
 // Read reads everything that the gates rest on: each node in one round trip, then Ceph.
 func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Facts {
-	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]Span{}}, said: map[string]map[string]frame.Answer{}, began: time.Now()}
+	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]Span{}}, said: map[string]frame.Answers{}, began: time.Now()}
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
 	all := pool.New().WithMaxGoroutines(64)
@@ -155,12 +155,8 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 		return failed(err)
 	}
 	asked := time.Since(r.began)
-	result, err := conn.Run(ctx, command)
+	answers, err := frame.Ask(ctx, conn, command)
 	answered := time.Since(r.began)
-	if err != nil {
-		return failed(err)
-	}
-	answers, err := frame.Parse(result.Stdout)
 	if err != nil {
 		return failed(err)
 	}
@@ -192,7 +188,7 @@ func (r *reader) own() {
 	}
 	answers := r.said[r.node]
 	r.f.Own = answers
-	text, why := answers["version"].Found()
+	text, why := answers.Get("version").Found()
 	r.f.Proxmox = r.f.Err != nil || why != "" || strings.TrimSpace(string(text)) == "pve"
 	r.tasks()
 }
@@ -201,7 +197,7 @@ func (r *reader) own() {
 func (r *reader) clocks() {
 	r.f.Clocks = map[string]time.Time{}
 	for _, s := range r.f.States {
-		text, _ := r.said[s.Host]["clock"].Found()
+		text := r.said[s.Host].Text("clock")
 		if seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
 			r.f.Clocks[nameOf(s)] = time.Unix(seconds, 0)
 		}
@@ -215,7 +211,7 @@ func (r *reader) elsewhere(ctx context.Context) {
 			if s.Host == r.node || s.Err != nil || !s.Writable || slices.Contains(r.o.Away, s.Host) {
 				continue
 			}
-			if _, told := r.said[s.Host]["ha_time"]; !told {
+			if !r.said[s.Host].Has("ha_time") {
 				if pass == 0 {
 					continue
 				}

@@ -73,8 +73,8 @@ func (r *reader) tasks() {
 		if !asked {
 			continue
 		}
-		list, err := parseWorkers(s.Host, answers["workers"])
-		more, failed := parseReplication(s.Host, answers["replicating"])
+		list, err := parseWorkers(s.Host, answers.Get("workers"))
+		more, failed := parseReplication(s.Host, answers.Get("replicating"))
 		if err = errors.Join(err, failed); err != nil && r.f.WorkersErr == nil {
 			r.f.WorkersErr = err
 		}

@@ -263,7 +263,7 @@ func (w well) lrm() Verdict {
 // network looks for interfaces that the configuration brings up and that are not there: a card that got another name.
 func (w well) network() Verdict {
 	const want, look = "every interface of /etc/network/interfaces present", "ip link; cat /etc/network/interfaces"
-	text, why := w.f.Own["well_network"].Found()
+	text, why := w.f.Own.Get("well_network").Found()
 	if why != "" {
 		return closed(WellNetwork, "the interfaces cannot be read: "+why, want, look, "")
 	}
@@ -297,7 +297,7 @@ func interfacesOf(text []byte) (wanted, missing []string, there map[string]bool)
 
 func (w well) storages() Verdict {
 	const want, look = "every storage of the node active", "pvesm status"
-	a := w.f.Own["well_storages"]
+	a := w.f.Own.Get("well_storages")
 	if a.Hung() {
 		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "fix the storage, or disable it")
 	}
@@ -346,7 +346,7 @@ func (w well) clock() Verdict {
 
 func (w well) units() Verdict {
 	const want = "no failed units except the allowed ones"
-	text, why := w.f.Own["well_failed"].Found()
+	text, why := w.f.Own.Get("well_failed").Found()
 	if why != "" {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
@@ -359,7 +359,7 @@ func (w well) units() Verdict {
 
 func (w well) packages() Verdict {
 	const want, look = "no unfinished installation", major.UnfinishedLook
-	u, err := major.ParseUnfinished(w.f.Own[major.UnfinishedRead.Name])
+	u, err := major.ParseUnfinished(w.f.Own.Get(major.UnfinishedRead.Name))
 	if err != nil {
 		return closed(WellPackages, err.Error(), want, look, "")
 	}

@@ -36,19 +36,15 @@ func Fencing(ctx context.Context, t module.Target, node string, everywhere bool)
 	if err != nil {
 		return nil, err
 	}
-	out, err := output(ctx, conn, FencingProbe())
+	answers, err := frame.Ask(ctx, conn, FencingProbe())
 	if err != nil {
 		return nil, err
 	}
-	answers, err := frame.Parse(out)
-	if err != nil {
-		return nil, err
-	}
-	if answers["totem"].Hung() {
+	if answers.Get("totem").Hung() {
 		return nil, fmt.Errorf("%s: corosync does not answer (look: systemctl status corosync)", node)
 	}
 	var loss time.Duration // stays 0 without corosync
-	for _, m := range lossTimes.FindAllSubmatch(answers["totem"].Text, -1) {
+	for _, m := range lossTimes.FindAllSubmatch(answers.Get("totem").Text, -1) {
 		d, _ := time.ParseDuration(string(m[1]) + "ms") // digits
 		loss += d
 	}
@@ -60,7 +56,7 @@ func Fencing(ctx context.Context, t module.Target, node string, everywhere bool)
 		return nil, err
 	}
 	exposed := []string{node}
-	if everywhere || !spare(answers["quorum"].Text) {
+	if everywhere || !spare(answers.Get("quorum").Text) {
 		exposed = append(exposed, slices.Sorted(maps.Keys(state.LRMs))...)
 	}
 	return armedAmong(state, exposed, loss), nil

@@ -61,11 +61,7 @@ func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort)
 	for _, osd := range osds {
 		reads = append(reads, frame.Read{Name: "osd_" + osd.String(), Seconds: 2, Command: fmt.Sprintf("nc -z -w 1 %s %d", osd.Addr(), osd.Port())})
 	}
-	out, err := output(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
-	if err != nil {
-		return health{}, err
-	}
-	answers, err := frame.Parse(out)
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
 	if err != nil {
 		return health{}, err
 	}
@@ -74,33 +70,33 @@ func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort)
 
 var tokenLine = lazy.Compile(`totem\.token \(u32\) = (\d+)`)
 
-func parseHealth(answers map[string]frame.Answer, osds []netip.AddrPort) (health, error) {
+func parseHealth(answers frame.Answers, osds []netip.AddrPort) (health, error) {
 	for _, name := range []string{"quorum", "links"} {
-		if answers[name].Hung() {
+		if answers.Get(name).Hung() {
 			return health{}, errors.New("corosync does not answer")
 		}
 	}
-	h := health{links: pve.ParseLinks(answers["links"].Text), osds: osdAddresses(answers["osds"].Text)}
-	seconds, _, _ := strings.Cut(string(answers["uptime"].Text), " ")
+	h := health{links: pve.ParseLinks(answers.Get("links").Text), osds: osdAddresses(answers.Get("osds").Text)}
+	seconds, _, _ := strings.Cut(string(answers.Get("uptime").Text), " ")
 	var err error
 	if h.uptime, err = time.ParseDuration(seconds + "s"); err != nil {
 		return h, fmt.Errorf("/proc/uptime: %w", err)
 	}
-	if err := json.Unmarshal(answers["ports"].Text, &h.ports); err != nil {
+	if err := json.Unmarshal(answers.Get("ports").Text, &h.ports); err != nil {
 		return h, fmt.Errorf("ip -j link: %w", err)
 	}
-	if m := tokenLine.FindSubmatch(answers["token"].Text); m != nil {
+	if m := tokenLine.FindSubmatch(answers.Get("token").Text); m != nil {
 		ms, _ := strconv.Atoi(string(m[1])) // digits
 		h.token = time.Duration(ms) * time.Millisecond
 	}
-	if q, err := pve.ParseQuorum(answers["quorum"].Text); err == nil {
+	if q, err := pve.ParseQuorum(answers.Get("quorum").Text); err == nil {
 		h.quorum = q
 	}
-	if s, err := ceph.StatusOf(answers["ceph"].Text); err == nil {
+	if s, err := ceph.StatusOf(answers.Get("ceph").Text); err == nil {
 		h.ceph = s
 	}
 	for _, osd := range osds {
-		if answers["osd_"+osd.String()].RC == 0 {
+		if answers.Get("osd_"+osd.String()).RC == 0 {
 			h.reached = append(h.reached, osd)
 		}
 	}

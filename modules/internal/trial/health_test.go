@@ -24,8 +24,11 @@ func TestCephAndUplinksAreComparedWithWhatWorked(t *testing.T) {
 			"uptime": {Text: []byte("12.50 3.00\n")}, "ceph": status(`"a","b"`, "2"),
 			"ports": {Text: []byte(`[{"ifname":"eno2","master":"vmbr1","flags":["LOWER_UP"]},` + tap + `]`)},
 		}
+		for _, osd := range osds {
+			answers["osd_"+osd.String()] = frame.Answer{}
+		}
 		answers[name] = answer
-		h, err := parseHealth(answers, osds)
+		h, err := parseHealth(frame.Of(answers), osds)
 		require.NoError(t, err)
 		return h
 	}

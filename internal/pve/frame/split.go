@@ -1,0 +1,108 @@
+package frame
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// Ask runs a command whose script is made by Script, and returns its answers.
+func Ask(ctx context.Context, conn transport.Conn, c transport.Command) (Answers, error) {
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return Answers{}, err
+	}
+	return Split(r)
+}
+
+// Split is Ask for a command that has run already, as in a batch. An output that is not whole gives no answers.
+func Split(r transport.Result) (Answers, error) {
+	if r.Dropped > 0 {
+		return Answers{}, fmt.Errorf("the answer is cut: %d bytes of it are missing", r.Dropped)
+	}
+	all, err := parse(r.Stdout)
+	if err != nil {
+		return Answers{}, err
+	}
+	return Answers{all}, nil
+}
+
+// Stored splits a file into which an Unbuffered script has printed. If the script was killed, the reads that it had
+// finished count, and the others are unread.
+func Stored(file Answer) Answers {
+	all, _ := parse(file.Text)
+	return Answers{all}
+}
+
+// parse takes the output of a snapshot script apart. It returns what could be read even when the output is cut
+// or disturbed, with an error that says so.
+func parse(out []byte) (map[string]Answer, error) {
+	frames := map[string]Answer{}
+	marker, body, err := frameStart(out)
+	if err != nil {
+		return frames, err
+	}
+	// A group that its time limit has ended between two of its reads leaves the end of one that had not begun.
+	between := []byte("\n" + marker + "rc 124\n")
+	ending := []byte(marker + "rc ")
+	for {
+		body = bytes.TrimPrefix(body, between)
+		line, rest, _ := bytes.Cut(body, []byte("\n"))
+		name, isMarker := strings.CutPrefix(string(line), marker)
+		if !isMarker {
+			return frames, fmt.Errorf("snapshot is truncated or corrupt at %q", firstLine(line))
+		}
+		if name == "end" {
+			return frames, nil
+		}
+		text, after, found := cutAtLine(rest, ending)
+		if !found {
+			return frames, fmt.Errorf("snapshot is truncated in %q", name)
+		}
+		status, next, found := bytes.Cut(after, []byte("\n"))
+		rc, convErr := strconv.Atoi(string(status))
+		if !found || convErr != nil {
+			return frames, fmt.Errorf("snapshot is truncated after %q", name)
+		}
+		if _, known := frames[name]; !known { // the first answer stands: those after a time limit are for all of a group
+			frames[name] = Answer{Text: text, RC: rc}
+		}
+		body = next
+	}
+}
+
+// cutAtLine cuts text around a newline that is followed by start. It searches for start, which is much rarer than a newline.
+func cutAtLine(text, start []byte) (before, after []byte, found bool) {
+	for at := 1; at < len(text); at++ {
+		i := bytes.Index(text[at:], start)
+		if i < 0 {
+			break
+		}
+		if at += i; text[at-1] == '\n' {
+			return text[:at-1], text[at+len(start):], true
+		}
+	}
+	return nil, nil, false
+}
+
+// frameStart finds the first marker, which names the nonce. Lines before it are noise of a login script.
+func frameStart(out []byte) (marker string, body []byte, err error) {
+	for rest := out; len(rest) > 0; {
+		var line []byte
+		line, rest, _ = bytes.Cut(rest, []byte("\n"))
+		nonce, ok := bytes.CutSuffix(line, []byte(" begin"))
+		if ok && bytes.HasPrefix(nonce, []byte("@@")) && len(nonce) > 2 {
+			return string(nonce) + " ", rest, nil
+		}
+	}
+	return "", nil, fmt.Errorf("no snapshot in %q", firstLine(out))
+}
+
+func firstLine(text []byte) string {
+	line, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	return string(line)
+}
