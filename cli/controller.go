@@ -34,7 +34,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	}
 	c.Supervised = a.command == "serve" && a.underSystemd()
 	if a.InTerminal {
-		c.AskSecret = func(_ context.Context, question string) (string, error) { return a.askSecret(question) }
+		c.AskSecret, c.ExpectKeys = a.askSecret, a.logins.ExpectKeys
 		if !a.global.json {
 			c.Prompter = prompter{a, a.ask}
 		}

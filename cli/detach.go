@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/background"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/scheduler"
 	"github.com/spf13/cobra"
@@ -48,7 +49,7 @@ func (a *app) startDetached(cmd *cobra.Command, order background.Order) error {
 	}
 	ctx, stop := interruptible(cmd.Context(), a.Streams)
 	defer stop()
-	launcher := background.Launcher{Flags: workerFlags(cmd.Flags()), Environ: a.Environ, In: a.In, Out: a.Out, Err: a.Err}
+	launcher := background.Launcher{Flags: workerFlags(cmd.Flags()), Environ: a.Environ, In: a.In, Out: output.Bare(a.Out), Err: output.Bare(a.Err)}
 	outcome, err := launcher.Start(ctx, order)
 	switch {
 	case err != nil:

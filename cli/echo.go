@@ -1,11 +1,16 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
-	"golang.org/x/term"
 )
 
 // readHidden reads a line from a terminal without echo. The echo is off before the prompt shows: an answer may come at once.
@@ -15,7 +20,8 @@ func readHidden(fd int, prompt func() error) (line string, err error) {
 		return "", fmt.Errorf("read the terminal's settings: %w", err)
 	}
 	hidden := *before
-	hidden.Lflag &^= unix.ECHO
+	hidden.Lflag = hidden.Lflag&^unix.ECHO | unix.ICANON | unix.ISIG
+	hidden.Iflag |= unix.ICRNL
 	if err := unix.IoctlSetTermios(fd, setTermios, &hidden); err != nil {
 		return "", fmt.Errorf("turn the echo off: %w", err)
 	}
@@ -23,8 +29,30 @@ func readHidden(fd int, prompt func() error) (line string, err error) {
 	if err := prompt(); err != nil {
 		return "", err
 	}
-	typed, err := term.ReadPassword(fd)
-	return string(typed), err
+	typed := make([]byte, maxLine)
+	n, err := unix.Read(fd, typed) // one read, so that it never waits after awaitLine
+	if n <= 0 {
+		return "", cmp.Or(err, errors.New("the input ended without an answer"))
+	}
+	return strings.TrimRight(string(typed[:n]), "\r\n"), nil
+}
+
+// maxLine is the longest line that a terminal passes on.
+const maxLine = 4096
+
+// awaitLine waits until a terminal has a line to read, or ctx ends: unlike a read, it can be given up. For other readers
+// it returns at once.
+func awaitLine(ctx context.Context, in io.Reader) error {
+	tty, ok := in.(*os.File)
+	for ok && ctx.Err() == nil {
+		var readable unix.FdSet
+		fd, tick := int(tty.Fd()), unix.NsecToTimeval(int64(50*time.Millisecond))
+		readable.Set(fd)
+		if n, err := unix.Select(fd+1, &readable, nil, nil, &tick); n != 0 && !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // discardTyped drops the input of a terminal that nobody has read yet.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/controller"
@@ -27,34 +29,20 @@ var errInterrupted = engine.ErrInterrupted
 
 // interruptible returns a context that the first SIGINT, SIGTERM or SIGHUP ends: for commands that change nothing.
 func interruptible(ctx context.Context, s Streams) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	signals := make(chan os.Signal, 1)
-	stop := s.Signals(signals)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	return listen(ctx, s, func(ctx context.Context, signals <-chan os.Signal) {
 		select {
 		case <-signals:
-			cancel(errInterrupted)
 		case <-ctx.Done():
 		}
-	}()
-	return ctx, func() {
-		stop()
-		cancel(nil)
-		<-done
-	}
+	})
 }
 
-// twoStage starts to listen for interrupts. A third one ends the context, for whatever does not listen to the engine.
+// twoStage starts to listen for interrupts. One that the engine does not take ends the context: a third one, or one that
+// comes while the run is closed.
 func twoStage(ctx context.Context, s Streams) (context.Context, *controller.Interrupts, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	signals := make(chan os.Signal, 3)
-	stop := s.Signals(signals)
 	i := controller.NewInterrupts()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	ctx, stop := listen(ctx, s, func(ctx context.Context, signals <-chan os.Signal) {
+		var taken <-chan time.Time
 		for n := 0; ; {
 			select {
 			case sig := <-signals:
@@ -67,20 +55,66 @@ func twoStage(ctx context.Context, s Streams) (context.Context, *controller.Inte
 					i.HandOver()
 				}
 				if n++; n > 2 || !i.Working() {
-					cancel(errInterrupted)
 					return
 				}
 				if !handsOver {
 					i.C <- struct{}{}
+					taken = time.After(reactWithin)
+				}
+			case <-taken:
+				if len(i.C) > 0 {
+					return
 				}
 			case <-ctx.Done():
 				return
 			}
 		}
-	}()
-	return ctx, i, func() {
+	})
+	return ctx, i, stop
+}
+
+// reactWithin is how long an interrupt may go without an effect.
+const reactWithin = time.Second
+
+// listen returns a context that ends when await has heard enough signals.
+func listen(parent context.Context, s Streams, await func(context.Context, <-chan os.Signal)) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	signals, over := make(chan os.Signal, 3), make(chan struct{})
+	stop := s.Signals(signals)
+	var listening sync.WaitGroup
+	listening.Go(func() {
+		if await(ctx, signals); ctx.Err() == nil {
+			cancel(errInterrupted)
+			s.offerToQuit(signals, over)
+		}
+	})
+	return ctx, sync.OnceFunc(func() {
 		stop()
 		cancel(nil)
-		<-done
+		close(over)
+		listening.Wait()
+	})
+}
+
+// offerToQuit answers a person whose interrupt has not ended the command yet. Whatever it waits for, the next Ctrl-C ends
+// it. Those that came before the offer do not count.
+func (s Streams) offerToQuit(signals <-chan os.Signal, over <-chan struct{}) {
+	if s.quit == nil || s.remark == nil {
+		return
+	}
+	var telling sync.WaitGroup
+	defer telling.Wait()
+	for offer := time.After(reactWithin); ; {
+		select {
+		case <-offer:
+			offer = nil
+			telling.Go(func() { s.remark("Interrupted: cleaning up. Interrupt again to quit at once.") }) // the output may be stalled
+		case sig := <-signals:
+			if offer == nil && sig == os.Interrupt {
+				s.quit()
+			}
+		case <-over:
+			return
+		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -412,7 +413,7 @@ func (a *app) ssh(ctx context.Context, access lab.Access, args []string) error {
 		return fmt.Errorf("OpenSSH's client is not installed; use any other with %s", access.SSHConfig)
 	}
 	child := exec.CommandContext(ctx, client, append([]string{"-F", access.SSHConfig}, args...)...)
-	child.Stdin, child.Stdout, child.Stderr, child.Env = a.In, a.Out, a.Err, a.Environ
+	child.Stdin, child.Stdout, child.Stderr, child.Env = a.In, output.Bare(a.Out), output.Bare(a.Err), a.Environ
 	err = child.Run()
 	if ended, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exitWith(ended.ExitCode())

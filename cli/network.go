@@ -71,8 +71,9 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 	}
 	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial}
 	if a.InTerminal {
-		cfg.Prompt = func(_ context.Context, question string) (secret.String, error) {
-			line, err := a.askSecret(question)
+		cfg.Logins = &a.logins
+		cfg.Prompt = func(ctx context.Context, question string) (secret.String, error) {
+			line, err := a.askSecret(ctx, question)
 			return secret.New(line), err
 		}
 	}
@@ -126,6 +127,9 @@ func (n *network) DialAnew(ctx context.Context, h inventory.Host, address string
 
 // Reconnect implements engine.Redialer.
 func (n *network) Reconnect(host, address string) { n.dialer.Reconnect(host, address) }
+
+// LoggedInByKey is for engine.Config.
+func (n *network) LoggedInByKey(host string) bool { return n.dialer.LoggedInByKey(host) }
 
 // HostKey implements engine.HostKeys.
 func (n *network) HostKey(ctx context.Context, h inventory.Host) (transport.HostKey, error) {

@@ -24,15 +24,7 @@ func (p prompter) Confirm(ctx context.Context, question string) (bool, error) {
 }
 
 func (p prompter) ConfirmShown(ctx context.Context, question string) (bool, error) {
-	if p.InTerminal && p.DiscardTyped != nil {
-		if err := p.DiscardTyped(); err != nil {
-			return false, err
-		}
-		if len(p.typed) > 0 { // the read for a question that was answered elsewhere has taken a line
-			p.typed = nil
-		}
-	}
-	return p.confirm(ctx, question)
+	return isYes(p.askAfter(ctx, p.discard, question+" [y/N]"))
 }
 
 // WorkDone takes a whole word, so that a stray Enter or a second "y" for the plan does not return the node.

@@ -176,6 +176,7 @@ func (r *repl) explain(name string) {
 
 // run runs what was written, and shows its values.
 func (r *repl) run(text string) error {
+	r.app.console.interrupted.Store(false)
 	line, over := r.hear()
 	defer over()
 	values, err := r.Eval(line, text)

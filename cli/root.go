@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2"
@@ -17,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/sshx"
 	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules"
@@ -33,8 +33,9 @@ type app struct {
 	command string           // as it is written: "lab up"
 	still   bool             // the report has no live part: the terminal is a prompt's
 	typed   <-chan typedLine // a read of the terminal that is under way; those who ask take turns
-	asking  sync.Mutex       // one secret at a time: sites load concurrently
-	helpErr error            // why no help was shown: cobra takes no error from there
+	console console
+	logins  sshx.Logins // of all networks, if a person can be asked
+	helpErr error       // why no help was shown: cobra takes no error from there
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
 }
@@ -55,7 +56,9 @@ func Main(args []string, s Streams) int {
 	if len(s.Modules.Names()) == 0 {
 		s.Modules = module.NewRegistry(modules.All()...)
 	}
-	return (&app{Streams: s}).main(context.Background(), args)
+	a := &app{Streams: s}
+	a.openConsole()
+	return a.main(context.Background(), args)
 }
 
 func (a *app) main(ctx context.Context, args []string) int {

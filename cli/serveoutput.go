@@ -7,13 +7,14 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/output"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 )
 
 // writesToSystemLog reports whether systemd may be collecting the output, where a sign-in link must not appear.
 func (a *app) writesToSystemLog() bool {
-	file, ok := a.Out.(*os.File)
+	file, ok := output.Bare(a.Out).(*os.File)
 	if !ok || a.Env("JOURNAL_STREAM") == "" {
 		return false
 	}

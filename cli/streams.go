@@ -56,6 +56,9 @@ type Streams struct {
 	Hostname string
 	// SurviveBrokenPipe makes writes to a closed Out or Err fail instead of ending the process; may be nil.
 	SurviveBrokenPipe func()
+
+	quit   func()            // ends the process without cleaning up; may be nil
+	remark func(text string) // tells a person something past the report; may be nil
 }
 
 // SystemStreams are those of the process, for a program with the modules of these registries. Of two modules with
@@ -95,6 +98,7 @@ func SystemStreams(registries ...module.Registry) Streams {
 			before, err := term.MakeRaw(fd)
 			return func() error { return term.Restore(fd, before) }, err
 		},
+		quit:    func() { os.Exit(exitInterrupted) },
 		Signals: notifySignals, Spawn: spawnSelf, Boot: service.Systemd{},
 		// Not signal.Ignore, which child processes would inherit.
 		SurviveBrokenPipe: func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) },

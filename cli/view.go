@@ -36,6 +36,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
 	}
 	sink, v.terminal = v.sink(o)
+	v.console.live.Store(v.terminal)
 	// A pager or a stalled pipe must not hold up a run. The live view and JSON have queues of their own.
 	if run != nil && v.SurviveBrokenPipe != nil && v.terminal == nil && !v.global.json && !v.still && v.practice == nil {
 		v.queue = event.Buffered(sink, readerBacklog)

@@ -66,6 +66,8 @@ type Config struct {
 	Approve func(ctx context.Context, question string) error
 	// Consent waits until somebody lets a rolling block go on, and tells who. A no is a *RejectedError. nil means that nobody can.
 	Consent func(ctx context.Context, p PausePoint) (by string, err error)
+	// LoggedInByKey reports whether the latest login to a host needed only a key. It may be nil.
+	LoggedInByKey func(host string) bool
 	// Interrupts receives once for each interrupt of the user. The first one stops the run after the changes under way,
 	// the second one at once.
 	Interrupts <-chan struct{}

@@ -22,7 +22,7 @@ type Engine struct {
 	censuses censusLog
 	packages packageTerms
 
-	asking sync.Mutex // one question at a time
+	asking chan struct{} // one question at a time: see attend
 
 	questions atomic.Int32 // approvals asked for
 	book      *book        // what Plan made of the runbook
@@ -40,7 +40,7 @@ type Engine struct {
 // New makes an engine. It connects to nothing yet.
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
-	e := &Engine{cfg: cfg, forks: make(chan struct{}, cfg.Parallelism)}
+	e := &Engine{cfg: cfg, forks: make(chan struct{}, cfg.Parallelism), asking: make(chan struct{}, 1)}
 	if cfg.Saved != nil {
 		e.saved = approve(cfg.Saved)
 	}

@@ -22,8 +22,6 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	if t.block != nil {
 		paused.Block = t.block.Name
 	}
-	t.e.asking.Lock()
-	defer t.e.asking.Unlock()
 	switch earlier := t.e.earlierTerms().Of(paused.Block, h.Host).Attempt; {
 	case earlier.WorkDone:
 		return nil
@@ -32,12 +30,14 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	}
 	defer t.e.links.anew() // hours may have passed
 
-	waiting, stop := t.run.stopper.untilStopped(ctx)
-	var reminders conc.WaitGroup
-	defer reminders.Wait()
-	defer stop()
-	reminders.Go(func() { t.e.remind(waiting, h, paused.Block, since) })
-	return t.e.ask(waiting, h.Host, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
+	return t.run.attend(ctx, workDays, func(waiting context.Context) error {
+		waiting, stop := context.WithCancel(waiting)
+		var reminders conc.WaitGroup
+		defer reminders.Wait()
+		defer stop()
+		reminders.Go(func() { t.e.remind(waiting, h, paused.Block, since) })
+		return t.e.ask(waiting, h.Host, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
+	})
 }
 
 // remind reports a handover as overdue until ctx ends. The reminders count from when it was first asked for.

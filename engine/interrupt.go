@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -86,6 +87,31 @@ func (s *stopper) untilStopped(ctx context.Context) (context.Context, func()) {
 		cancel(nil)
 		waiter.Wait()
 	}
+}
+
+// How many days a run waits for a person.
+const (
+	answerDays = 1
+	workDays   = 30 // manual work may need a spare part
+)
+
+// attend lets ask put a question, one at a time. The first interrupt ends it, and so does the limit.
+func (r *run) attend(ctx context.Context, days int, ask func(waiting context.Context) error) error {
+	waiting, stop := r.untilStopped(ctx)
+	defer stop()
+	select {
+	case r.e.asking <- struct{}{}:
+		defer func() { <-r.e.asking }()
+	case <-waiting.Done():
+		return context.Cause(waiting)
+	}
+	expired := errors.New("no approval within a day")
+	if days > 1 {
+		expired = fmt.Errorf("no approval within %d days", days)
+	}
+	waiting, cancel := context.WithTimeoutCause(waiting, time.Duration(days)*24*time.Hour, expired)
+	defer cancel()
+	return ask(waiting)
 }
 
 // watch listens for interrupts until ctx ends. cancel ends the work at once.

@@ -163,6 +163,7 @@ func (k *link) dial(ctx context.Context) error {
 		return context.Cause(ctx) // nothing was learned about the host
 	}
 	told := event.HostConnected{Address: k.host.Place(), Duration: e.cfg.Clock.Now().Sub(start)}
+	told.Key = err == nil && e.cfg.LoggedInByKey != nil && e.cfg.LoggedInByKey(k.host.Name)
 	k.mu.Lock()
 	k.tries++
 	if !k.excluded {

@@ -66,10 +66,8 @@ func (r *run) question(ctx context.Context, host, text string) error {
 	case e.cfg.Consent == nil:
 		return module.ErrUnattended
 	}
-	e.asking.Lock()
-	defer e.asking.Unlock()
 	defer e.links.anew() // hours may have passed
-	waiting, stop := r.untilStopped(ctx)
-	defer stop()
-	return e.ask(waiting, host, event.Paused{Reason: text, Confirm: true}, func(body event.Body) { e.tell(ctx, "", host, body) })
+	return r.attend(ctx, answerDays, func(waiting context.Context) error {
+		return e.ask(waiting, host, event.Paused{Reason: text, Confirm: true}, func(body event.Body) { e.tell(ctx, "", host, body) })
+	})
 }

@@ -186,11 +186,7 @@ func (t *target) Approve(ctx context.Context, question string) error {
 	if !t.acts || t.e.cfg.Approve == nil {
 		return fmt.Errorf("no terminal to ask this question: %s", question)
 	}
-	t.e.asking.Lock()
-	defer t.e.asking.Unlock()
-	ctx, stop := t.waiting(ctx)
-	defer stop()
-	return t.e.cfg.Approve(ctx, question)
+	return t.run.attend(ctx, answerDays, func(waiting context.Context) error { return t.e.cfg.Approve(waiting, question) })
 }
 
 // waiting bounds something that changes nothing: it ends some time after the first interrupt.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -172,6 +173,19 @@ func TestWhatATargetOffers(t *testing.T) {
 			require.Empty(t, w.notes())
 		})
 	}
+}
+
+func TestAQuestionThatNobodyAnswersExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld("a")
+		silent := func(c *engine.Config) {
+			c.Approve = func(ctx context.Context, _ string) error { <-ctx.Done(); return context.Cause(ctx) }
+		}
+		ask := func(ctx context.Context, t module.Target) error { return t.Approve(ctx, "Really?") }
+		s, err := w.engine(t, silent).apply(t, w.runbook(task("one", kv{}, acts(nil, ask))))
+		require.Error(t, err)
+		require.Contains(t, s.Steps[0].Hosts[0].Error, "no approval within a day")
+	})
 }
 
 func TestACrashLeavesItsStackInTheLog(t *testing.T) {

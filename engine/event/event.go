@@ -41,11 +41,12 @@ type (
 		// Urgent says that the run powers a cluster off under a deadline. Nobody is to be told to resume it.
 		Urgent bool `json:"urgent,omitempty"`
 	}
-	// HostConnected is a host that was dialled; Error says why it could not be.
+	// HostConnected is a host that was dialled; Error says why it could not be. Key says that a key was enough to log in.
 	HostConnected struct {
 		Address  string        `json:"address"`
 		Duration time.Duration `json:"duration_ns"`
 		Error    string        `json:"error,omitempty"`
+		Key      bool          `json:"key,omitempty"`
 	}
 	// StepStarted is a task that begins on its hosts. Index counts from 1 to RunStarted.Tasks.
 	StepStarted struct {

@@ -92,6 +92,8 @@ type History struct {
 	Terms    Terms
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string
+	// KeyLogins are the hosts whose latest login needed only a key.
+	KeyLogins []string
 	// HandedOver is set if the latest process left the run to another.
 	HandedOver *HandedOver
 	// BeforeRestart are the imperative changes that were completed before the run restarted its own machine. It is empty
@@ -133,6 +135,7 @@ type Folding struct {
 	owed    map[Owed]bool
 	hooks   map[Owed]HookState
 	stages  map[string]any
+	byKey   map[string]bool
 
 	imperative []Completed // since the run last ended
 }
@@ -141,7 +144,7 @@ type Folding struct {
 func (f *Folding) Add(e Event) {
 	if f.open == nil {
 		f.open, f.pending, f.takings, f.owed = map[changeKey]Unfinished{}, map[undoKey]Pending{}, map[changeKey]Taking{}, map[Owed]bool{}
-		f.stages = map[string]any{}
+		f.stages, f.byKey = map[string]any{}, map[string]bool{}
 	}
 	h := &f.h
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
@@ -156,6 +159,10 @@ func (f *Folding) Add(e Event) {
 		h.Ended, h.Status, h.HandedOver = false, "", nil
 		clear(f.open) // what the attempt before left unknown was told when this one began
 		h.GoesOn = nil
+	case HostConnected:
+		if b.Error == "" {
+			f.byKey[e.Host] = b.Key
+		}
 	case Note:
 		if b.Address != "" {
 			moved := map[string]string{}
@@ -264,6 +271,12 @@ func (f *Folding) History() History {
 	h := f.h
 	h.Hooks, h.Terms = f.hookStates(), h.Terms.Clone()
 	h.Undone, h.GoesOn, h.Stages = slices.Clone(h.Undone), slices.Clone(h.GoesOn), maps.Clone(f.stages)
+	for host, key := range f.byKey {
+		if key {
+			h.KeyLogins = append(h.KeyLogins, host)
+		}
+	}
+	slices.Sort(h.KeyLogins)
 	for _, u := range f.open {
 		h.Unknown = append(h.Unknown, u)
 	}

@@ -39,6 +39,8 @@ type Controller struct {
 
 	// Connect prepares the connections to a site's hosts.
 	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
+	// ExpectKeys tells all networks of hosts that a key has opened before: they ask for no password there. It may be nil.
+	ExpectKeys func(hosts []string)
 	// LabRuns reports whether the lab of a site is still there.
 	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
 

@@ -82,6 +82,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if c.finishedElsewhere(info) {
 		return nil
 	}
+	c.expectKeys(store, id)
 	if r, err = c.complete(ctx, r, info.Meta); err != nil {
 		return err
 	}
@@ -103,6 +104,18 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 		return closing(s, err)
 	}
 	return closing(s, s.takeOver(ctx, store, info, script, signals))
+}
+
+// expectKeys precedes the first login for runs that go on here: a node of theirs may be booting, and refuse keys for now.
+func (c *Controller) expectKeys(store *journal.Store, runs ...string) {
+	if c.ExpectKeys == nil {
+		return
+	}
+	for _, id := range runs {
+		if record, err := store.Load(id); err == nil { // the caller reads it again, and reports the error
+			c.ExpectKeys(record.History.KeyLogins)
+		}
+	}
 }
 
 // finishedElsewhere reports, also to the user, that another controller has brought the run to a good end.

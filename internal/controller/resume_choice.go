@@ -28,6 +28,7 @@ func (c *Controller) findRun(ctx context.Context, store *journal.Store, word str
 		if shareFiles(open[0].Files, r.Files) || len(r.Files) > 0 && !c.hasHosts(ctx, r) {
 			site = r.resuming(open[0].Meta)
 			site.Cluster = r.Cluster
+			c.expectKeys(store, open[0].ID)
 		}
 	}
 	if len(site.Files) == 0 && r.Schedule != "" {

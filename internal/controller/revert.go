@@ -70,7 +70,9 @@ func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*j
 	if err != nil {
 		return nil, err
 	}
-	for _, word := range slices.Concat(o.Words, runsOf(choosePending(store, pending, o))) {
+	runs := runsOf(choosePending(store, pending, o))
+	c.expectKeys(store, runs...)
+	for _, word := range slices.Concat(o.Words, runs) {
 		r.Lab = r.Lab || isLabRun(store, word)
 	}
 	return c.Runs(ctx, r, "")

@@ -157,6 +157,9 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.restarter = &restarter{s: s}
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.HostKeys, _ = s.net.(engine.HostKeys)
+	if net, ok := s.net.(interface{ LoggedInByKey(host string) bool }); ok {
+		cfg.LoggedInByKey = net.LoggedInByKey
+	}
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Tested = s.req.Tested
 	if s.req.Saved != nil {

@@ -33,6 +33,7 @@ type Terminal struct {
 	w       io.Writer
 	bar     *bar
 	drawn   int // lines of the live part that are on the screen
+	holds   int // calls of Suspend that have not returned
 	err     error
 }
 
@@ -49,10 +50,11 @@ func (t *Terminal) loop() {
 	for {
 		select {
 		case <-tick.C:
-			if t.drawing.TryLock() { // else somebody asks a question; the next tick comes soon
+			t.drawing.Lock()
+			if t.holds == 0 {
 				t.draw(true)
-				t.drawing.Unlock()
 			}
+			t.drawing.Unlock()
 		case <-t.stop:
 			return
 		}
@@ -76,11 +78,18 @@ func (t *Terminal) Handle(_ context.Context, e event.Event) error {
 	return nil
 }
 
-// Suspend takes the live part off the screen while f uses the terminal, such as for a question.
+// Suspend takes the live part off the screen while f uses the terminal, such as for a question. Calls may overlap and
+// nest, and neither they nor Close wait for f.
 func (t *Terminal) Suspend(f func() error) error {
 	t.drawing.Lock()
-	defer t.drawing.Unlock()
+	t.holds++
 	t.draw(false)
+	t.drawing.Unlock()
+	defer func() {
+		t.drawing.Lock()
+		defer t.drawing.Unlock()
+		t.holds--
+	}()
 	return f()
 }
 

@@ -20,6 +20,8 @@ type agents struct {
 
 	mu    sync.Mutex
 	conns []net.Conn
+
+	signing sync.WaitGroup
 }
 
 type agentList struct {
@@ -60,7 +62,25 @@ func (a *agents) list(ctx context.Context, socket string) ([]ssh.Signer, error) 
 	return keys, conn.SetDeadline(time.Time{}) // a signature may wait for a person
 }
 
+// sign gives up on a signature when ctx ends. The request itself ends with its answer, or with close.
+func (a *agents) sign(ctx context.Context, request func() (*ssh.Signature, error)) (*ssh.Signature, error) {
+	var signature *ssh.Signature
+	done := make(chan error, 1)
+	a.signing.Go(func() {
+		var err error
+		signature, err = request()
+		done <- err
+	})
+	select {
+	case err := <-done:
+		return signature, err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
 func (a *agents) close() {
+	defer a.signing.Wait()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, conn := range a.conns {

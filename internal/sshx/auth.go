@@ -2,24 +2,33 @@ package sshx
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"golang.org/x/crypto/ssh"
 )
 
 // login is one attempt to log in: the methods, and what was tried for the message of its failure.
 type login struct {
-	ctx    context.Context
-	ep     endpoint
-	offers []offer
-	ask    ask
+	*handshake
+	ctx     context.Context
+	hostKey *hostKeyCheck
+	offers  []offer
+	ask     ask
 
-	mu    sync.Mutex
-	last  *offer // the key that signed last: if the login succeeds, it was this one
-	asked bool
+	unlock   func() // of remoteAccount.first; nil unless it is held
+	typed    proof
+	answered bool // the server got more than keys
+	withheld bool // the server wanted an answer, and nobody was asked
+	asked    bool // the configured password has answered a question
+
+	mu   sync.Mutex
+	last *offer // the key that signed last: if the login succeeds, it was this one
 }
 
 // methods lists the ways to prove who we are, silent ones first.
@@ -33,27 +42,29 @@ func (l *login) methods() []ssh.AuthMethod {
 		list = append(list, ssh.PublicKeys(signers...))
 	}
 	if !l.ep.password.Empty() {
-		list = append(list, ssh.Password(l.ep.password.Reveal()))
+		list = append(list, ssh.PasswordCallback(func() (string, error) {
+			l.answered = true
+			return l.ep.password.Reveal(), nil
+		}))
 	}
 	if !l.ep.password.Empty() || l.ask != nil {
 		list = append(list, ssh.KeyboardInteractive(l.challenge))
 	}
 	if l.ep.password.Empty() && l.ask != nil {
 		list = append(list, ssh.PasswordCallback(func() (string, error) {
-			word, err := l.ask(l.ctx, fmt.Sprintf("Password for %s@%s: ", l.ep.user, l.ep.name))
-			return word.Reveal(), err
+			return l.answer(fmt.Sprintf("Password for %s@%s: ", l.ep.user, l.ep.name), "Password:")
 		}))
 	}
 	return list
 }
 
 // challenge answers keyboard-interactive questions: the first hidden one with the password if there is one, everything
-// else by asking the user.
-func (l *login) challenge(_, instruction string, questions []string, echos []bool) ([]string, error) {
-	answers := make([]string, len(questions))
+// else as answer does.
+func (l *login) challenge(_, instruction string, questions []string, echos []bool) (answers []string, err error) {
+	answers = make([]string, len(questions))
 	for i, q := range questions {
 		if !echos[i] && !l.ep.password.Empty() && !l.asked {
-			l.asked = true
+			l.asked, l.answered = true, true
 			answers[i] = l.ep.password.Reveal()
 			continue
 		}
@@ -64,27 +75,65 @@ func (l *login) challenge(_, instruction string, questions []string, echos []boo
 		if instruction != "" {
 			prompt = instruction + "\n" + prompt
 		}
-		word, err := l.ask(l.ctx, prompt)
-		if err != nil {
+		if answers[i], err = l.answer(prompt, q); err != nil {
 			return nil, err
 		}
-		answers[i] = word.Reveal()
 	}
 	return answers, nil
 }
 
-// watched notes when a key signs.
+// passwordQuestion matches what PAM asks for an account's password, but not for a new or a one-time one.
+var passwordQuestion = lazy.Compile(`(?i)^\s*(\S+'s |ldap |unix )?passw`)
+
+// errWithheld ends a login that would need a question which the first one did not.
+var errWithheld = errors.New("only the first login asks for a password")
+
+// answer asks the person during the first login to an account. Later ones repeat the password that worked, and ask only
+// for the one-time codes that the first needed too.
+func (l *login) answer(prompt, question string) (string, error) {
+	defer l.pause()()
+	logins, password := l.dialer.logins, passwordQuestion.MatchString(question)
+	account := logins.account(l)
+	if logins.known(account, l) == nil && l.unlock == nil {
+		var err error
+		if l.unlock, err = take(l.ctx, account.first); err != nil { // another connection may be asking already
+			return "", err
+		}
+	}
+	l.answered = true
+	switch known := logins.known(account, l); {
+	case known == nil || slices.Contains(known.codes, question):
+	case password && !known.password.Empty():
+		return known.password.Reveal(), nil
+	default:
+		l.withheld = true
+		return "", errWithheld
+	}
+	word, err := l.ask(l.ctx, prompt)
+	if password {
+		l.typed.password = word
+	} else {
+		l.typed.codes = append(l.typed.codes, question)
+	}
+	return word.Reveal(), err
+}
+
+// watched notes when a key signs. It does not wait for the signature beyond the attempt: an agent may wait for a person.
 func (l *login) watched(o *offer) ssh.Signer {
-	note := func() {
+	sign := func(with ssh.AlgorithmSigner, random io.Reader, data []byte, algorithm string) (*ssh.Signature, error) {
 		l.mu.Lock()
-		defer l.mu.Unlock()
 		l.last = o
+		l.mu.Unlock()
+		if !o.inAgent {
+			return with.SignWithAlgorithm(random, data, algorithm)
+		}
+		return l.dialer.agents.sign(l.ctx, func() (*ssh.Signature, error) { return with.SignWithAlgorithm(random, data, algorithm) })
 	}
 	switch s := o.Signer.(type) {
 	case ssh.MultiAlgorithmSigner:
-		return &watchedMulti{MultiAlgorithmSigner: s, note: note}
+		return &watchedMulti{MultiAlgorithmSigner: s, sign: sign}
 	case ssh.AlgorithmSigner:
-		return &watchedSigner{AlgorithmSigner: s, note: note}
+		return &watchedSigner{AlgorithmSigner: s, sign: sign}
 	default:
 		return s
 	}
@@ -103,7 +152,7 @@ func (l *login) tried() string {
 	for _, o := range l.offers {
 		parts = append(parts, o.fingerprint()+" ("+o.source+")")
 	}
-	if !l.ep.password.Empty() {
+	if !l.ep.password.Empty() || l.answered && !l.withheld {
 		parts = append(parts, "a password")
 	}
 	if len(parts) == 0 {
@@ -112,24 +161,24 @@ func (l *login) tried() string {
 	return strings.Join(parts, ", ")
 }
 
+type signing func(with ssh.AlgorithmSigner, random io.Reader, data []byte, algorithm string) (*ssh.Signature, error)
+
 type watchedSigner struct {
 	ssh.AlgorithmSigner
-	note func()
+	sign signing
 }
 
 // SignWithAlgorithm notes the use of the key.
 func (w *watchedSigner) SignWithAlgorithm(random io.Reader, data []byte, algorithm string) (*ssh.Signature, error) {
-	w.note()
-	return w.AlgorithmSigner.SignWithAlgorithm(random, data, algorithm)
+	return w.sign(w.AlgorithmSigner, random, data, algorithm)
 }
 
 type watchedMulti struct {
 	ssh.MultiAlgorithmSigner
-	note func()
+	sign signing
 }
 
 // SignWithAlgorithm notes the use of the key.
 func (w *watchedMulti) SignWithAlgorithm(random io.Reader, data []byte, algorithm string) (*ssh.Signature, error) {
-	w.note()
-	return w.MultiAlgorithmSigner.SignWithAlgorithm(random, data, algorithm)
+	return w.sign(w.MultiAlgorithmSigner, random, data, algorithm)
 }

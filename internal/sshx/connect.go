@@ -41,16 +41,15 @@ func (d *Dialer) attempt(ctx context.Context, ep endpoint) (*link, error) {
 	if raw == nil && ep.proxy != "" {
 		places = d.proxies
 	}
-	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
-	case <-ctx.Done():
+	leave, err := take(ctx, places)
+	if err != nil {
 		if raw != nil {
 			_ = raw.Close()
 		}
 		return nil, ctx.Err()
 	}
-	h := &handshake{dialer: d, ep: ep}
+	h := &handshake{dialer: d, ep: ep, leave: sync.OnceFunc(leave)}
+	defer h.leave()
 	ctx, stop := h.bound(ctx)
 	defer stop()
 	if raw == nil {
@@ -88,6 +87,8 @@ type handshake struct {
 	dialer  *Dialer
 	ep      endpoint
 	timer   *time.Timer
+	cancel  context.CancelCauseFunc
+	leave   func()      // frees its place among the connections that are being made
 	trusted atomic.Bool // the host key was accepted
 
 	mu     sync.Mutex
@@ -100,22 +101,38 @@ var errSlow = errors.New("no answer in time")
 // errTurnedAway is a server that hangs up before it says anything.
 var errTurnedAway = errors.New("the server closed the connection before the key exchange")
 
-// bound limits the whole attempt, except the time that the user takes to answer.
+// answerWithin is how long a login waits for a person. By then sshd has hung up (LoginGraceTime).
+const answerWithin = 2 * time.Minute
+
+// unansweredError ends an attempt whose question got no answer.
+type unansweredError struct{ error }
+
+// bound limits the whole attempt. The time that the user takes to answer has a limit of its own.
 func (h *handshake) bound(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
-	h.timer = time.AfterFunc(h.ep.timeout, func() { cancel(errSlow) })
+	h.cancel = cancel
+	h.timer = time.AfterFunc(h.ep.timeout, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.pauses > 0 {
+			cancel(&unansweredError{errors.New("none came within two minutes")})
+		}
+		cancel(errSlow)
+	})
 	return ctx, func() {
 		h.timer.Stop() // no pause can begin any more
 		cancel(nil)
 	}
 }
 
-// pause stops the clock while the user is asked something, or a key is opened. Pauses may nest.
+// pause sets the clock to answerWithin while the user is asked something, or a key is opened. Other hosts do not wait for
+// that. Pauses may nest.
 func (h *handshake) pause() (resume func()) {
+	h.leave()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pauses++
-	h.timer.Stop()
+	h.timer.Reset(answerWithin)
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -125,17 +142,21 @@ func (h *handshake) pause() (resume func()) {
 	}
 }
 
-// question asks the user, one question at a time over all hosts. It is nil when nobody can be asked.
+// question asks the user during a pause; it is nil when nobody can be asked. Without an answer the attempt ends, or the
+// next method would ask again.
 func (h *handshake) question() ask {
-	d := h.dialer
-	if d.cfg.Prompt == nil {
+	if h.dialer.cfg.Prompt == nil {
 		return nil
 	}
 	return func(ctx context.Context, prompt string) (secret.String, error) {
-		defer h.pause()()
-		d.prompting.Lock()
-		defer d.prompting.Unlock()
-		return d.cfg.Prompt(ctx, prompt)
+		if ctx.Err() != nil {
+			return secret.String{}, context.Cause(ctx)
+		}
+		word, err := h.dialer.cfg.Prompt(ctx, prompt)
+		if err != nil {
+			h.cancel(&unansweredError{err})
+		}
+		return word, err
 	}
 }
 
@@ -152,7 +173,12 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 	if err != nil {
 		return nil, h.unreachable(phaseAuthenticate, err, "correct identity_file in the inventory")
 	}
-	try := &login{ctx: ctx, ep: h.ep, offers: offers, ask: h.question()}
+	try := &login{handshake: h, ctx: ctx, hostKey: keys, offers: offers, ask: h.question()}
+	defer func() {
+		if try.unlock != nil {
+			try.unlock()
+		}
+	}()
 	cut := context.AfterFunc(ctx, func() { _ = wire.Close() })
 	conn, channels, requests, err := ssh.NewClientConn(wire, h.ep.target(), h.clientConfig(ctx, keys, try))
 	if !cut() && err == nil {
@@ -165,10 +191,11 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 	if err != nil {
 		return nil, h.explain(ctx, err, keys, try)
 	}
+	h.dialer.logins.welcome(try)
 	key := "none"
 	if o := try.accepted(); o != nil {
 		key = o.fingerprint()
-		h.dialer.keys.prefer(key)
+		h.dialer.logins.keys.prefer(key)
 	}
 	return &peer{conn: conn, channels: channels, requests: requests, key: key}, nil
 }
@@ -247,6 +274,10 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 		phase = phaseAuthenticate
 	}
 	if ctx.Err() != nil {
+		if none, ok := errors.AsType[*unansweredError](context.Cause(ctx)); ok {
+			return h.unreachable(phaseAuthenticate, fmt.Errorf("the login as %s needs an answer at the terminal: %w", h.ep.user, none.error),
+				"run the command again, or log in with a key that the agent holds")
+		}
 		if errors.Is(context.Cause(ctx), errSlow) {
 			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, h.ep.timeout), "the host accepts connections but its SSH server does not answer: check its load and its sshd")
 		}
@@ -263,6 +294,10 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	}
 	text := strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")
 	switch {
+	case phase == phaseAuthenticate && try.withheld:
+		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
+			"this login has worked before, so pxrun asks for no password. A node refuses keys until pve-cluster runs: "+
+				"check that on its console, or set password in the host's ssh block")
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),

@@ -41,9 +41,11 @@ type Config struct {
 	ExtraIdentities, ExtraKnownHosts []string
 	// Agent is the socket of an SSH agent; empty means none.
 	Agent string
-	// Prompt asks the user for a passphrase, a password or an answer, hidden. One question is asked at a time. nil means
-	// that nobody can be asked.
+	// Prompt asks the user for a passphrase, a password or an answer, hidden. Several hosts may call it at once, and it
+	// must return when ctx ends. nil means that nobody can be asked.
 	Prompt func(ctx context.Context, prompt string) (secret.String, error)
+	// Logins is shared by the dialers that ask the same person; may be nil.
+	Logins *Logins
 	// Note receives, once each, things that the user should know: an ssh_config line without effect, a new host key.
 	Note func(text string)
 	// Trace receives the steps of connecting, and every exchange with a connected host, with the time they took.
@@ -65,7 +67,7 @@ type Dialer struct {
 	cfg      Config
 	client   *clientConfig
 	agents   agents
-	keys     keyring
+	logins   *Logins
 	known    knownFiles
 	refusals refusals
 	sudo     sudoGates
@@ -73,7 +75,6 @@ type Dialer struct {
 	proxies  chan struct{} // places, for logins through a ProxyCommand
 
 	accepting sync.Mutex // writes to known_hosts
-	prompting sync.Mutex // questions to the user
 
 	mu       sync.Mutex
 	noted    []string
@@ -98,7 +99,7 @@ func New(cfg Config) *Dialer {
 		cfg.KeepaliveCount = 3
 	}
 	d := &Dialer{
-		cfg: cfg, agents: agents{patience: agentPatience}, bastions: map[string]*bastion{},
+		cfg: cfg, logins: cmp.Or(cfg.Logins, &Logins{}), agents: agents{patience: agentPatience}, bastions: map[string]*bastion{},
 		conns: map[*conn]bool{}, moved: map[string]string{},
 		places: make(chan struct{}, cfg.Parallel), proxies: make(chan struct{}, min(cfg.Parallel, proxyLogins)),
 	}

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// keyring holds the keys of one dialer: each file is read and decrypted once.
+// keyring holds the keys of dialers: each file is read and decrypted once.
 type keyring struct {
 	mu    sync.Mutex
 	files map[string]*keyFile
@@ -32,6 +32,8 @@ type keyFile struct {
 	public ssh.PublicKey // nil for an encrypted key in an old format without a .pub beside it
 	mu     sync.Mutex
 	signer ssh.Signer
+
+	opening chan struct{} // held by the login that asks for the passphrase
 }
 
 // load reads a key file.
@@ -45,7 +47,7 @@ func (k *keyring) load(path string) (*keyFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &keyFile{path: path, raw: raw}
+	f := &keyFile{path: path, raw: raw, opening: make(chan struct{}, 1)}
 	signer, err := ssh.ParsePrivateKey(raw)
 	if locked, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
 		f.public = locked.PublicKey
@@ -129,17 +131,19 @@ func (l *lockedKey) SignWithAlgorithm(random io.Reader, data []byte, algorithm s
 
 func (l *lockedKey) open() (ssh.Signer, error) {
 	defer l.pause()() // another host may be asking for the same passphrase
-	l.file.mu.Lock()
-	defer l.file.mu.Unlock()
-	if l.file.signer != nil {
-		return l.file.signer, nil
+	unlock, err := take(l.ctx, l.file.opening)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if _, signer := l.file.state(); signer != nil {
+		return signer, nil
 	}
 	phrase := l.passphrase
 	if phrase.Empty() {
 		if l.ask == nil {
 			return nil, fmt.Errorf("%s is encrypted; load it into the agent or set passphrase", l.file.path)
 		}
-		var err error
 		if phrase, err = l.ask(l.ctx, "Passphrase for "+l.file.path+": "); err != nil {
 			return nil, fmt.Errorf("passphrase for %s: %w", l.file.path, err)
 		}
@@ -148,6 +152,8 @@ func (l *lockedKey) open() (ssh.Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", l.file.path, err)
 	}
+	l.file.mu.Lock()
+	defer l.file.mu.Unlock()
 	l.file.signer = signer
 	l.file.public = signer.PublicKey()
 	return signer, nil
@@ -163,7 +169,8 @@ func (f *keyFile) state() (public ssh.PublicKey, signer ssh.Signer) {
 // offer is a key with its name for messages.
 type offer struct {
 	ssh.Signer
-	source string
+	source  string
+	inAgent bool
 }
 
 func (o offer) fingerprint() string { return ssh.FingerprintSHA256(o.PublicKey()) }
@@ -174,13 +181,16 @@ func (d *Dialer) offers(ctx context.Context, ep endpoint, question ask, pause fu
 	if err != nil {
 		d.note(fmt.Sprintf("the SSH agent cannot be used: %v", err))
 	}
+	if d.logins.keysSuffice(ep) {
+		question = nil
+	}
 	var list, locked []offer
 	used := map[string]bool{}
-	add := func(s ssh.Signer, source string) {
+	add := func(s, key ssh.Signer, source string) {
 		id := string(s.PublicKey().Marshal())
 		if !used[id] {
 			used[id] = true
-			list = append(list, offer{s, source})
+			list = append(list, offer{s, source, slices.Contains(inAgent, key)})
 		}
 	}
 	for _, path := range d.identityPaths(ep) {
@@ -193,26 +203,26 @@ func (d *Dialer) offers(ctx context.Context, ep endpoint, question ask, pause fu
 			continue
 		}
 		for _, cert := range certificates(append([]string{strings.TrimSuffix(path, ".pub") + "-cert.pub"}, ep.certificates...), signer) {
-			add(cert, path+" with its certificate")
+			add(cert, signer, path+" with its certificate")
 		}
 		if _, encrypted := signer.(*lockedKey); encrypted && question == nil && ep.passphrase.Empty() && !ep.named {
-			locked = append(locked, offer{signer, path})
+			locked = append(locked, offer{Signer: signer, source: path})
 			continue
 		}
-		add(signer, path)
+		add(signer, signer, path)
 	}
 	if !ep.identitiesOnly {
 		for _, s := range inAgent {
 			for _, cert := range certificates(ep.certificates, s) {
-				add(cert, "agent, with a certificate")
+				add(cert, s, "agent, with a certificate")
 			}
-			add(s, "agent")
+			add(s, s, "agent")
 		}
 	}
 	for _, o := range locked { // last: a key that the server accepts and that cannot be opened ends the login
-		add(o.Signer, o.source)
+		add(o.Signer, o.Signer, o.source)
 	}
-	if best := d.keys.preferred(); best != "" && !ep.named {
+	if best := d.logins.keys.preferred(); best != "" && !ep.named {
 		slices.SortStableFunc(list, func(a, b offer) int { return rank(a, best) - rank(b, best) })
 	}
 	return list, nil
@@ -241,7 +251,7 @@ func (d *Dialer) identityPaths(ep endpoint) []string {
 
 // fileSigner gives the signer of a key file: the agent's if it holds the same key, since that asks nobody.
 func (d *Dialer) fileSigner(key *lockedKey, path string, inAgent []ssh.Signer) (ssh.Signer, error) {
-	file, err := d.keys.load(path)
+	file, err := d.logins.keys.load(path)
 	var public ssh.PublicKey
 	var signer ssh.Signer
 	if err == nil {

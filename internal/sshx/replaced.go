@@ -67,6 +67,7 @@ func (d *Dialer) TrustHostKey(ctx context.Context, h inventory.Host, shown trans
 	if err != nil {
 		return err
 	}
+	d.logins.forget(c.ep)
 	files := slices.DeleteFunc(slices.Concat(d.cfg.ExtraKnownHosts, c.ep.knownHosts), func(f string) bool { return f == os.DevNull })
 	switch {
 	case c.pinned != nil && ssh.FingerprintSHA256(c.pinned) == shown.Fingerprint:
