@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"strings"
@@ -24,7 +25,7 @@ const (
 )
 
 // The units that finish a trial after a reboot. Local files are put back before the network starts. Those of /etc/pve need
-// quorum, so the guard is started again, once there is a firewall for Rescue to stop.
+// quorum, so the guard is started again, once there is a firewall for Rescue to stop. So it is for what Make has changed.
 const (
 	localBoot = `DefaultDependencies=no
 After=local-fs.target pvenetcommit.service
@@ -47,7 +48,7 @@ WantedBy=multi-user.target
 // stage returns the commands that fill the trial's folder on a node. They change nothing else.
 func (t Trial) stage(id, run, node string) []transport.Command {
 	order := localBoot
-	if t.shared() {
+	if t.shared() || t.Make != nil {
 		order = sharedBoot
 	}
 	var commands []transport.Command
@@ -63,6 +64,9 @@ func (t Trial) stage(id, run, node string) []transport.Command {
 	add("activate", []byte(t.Activate+"\n"))
 	add("rescue", []byte(t.Rescue+"\n"))
 	add("restore", []byte(t.Restore+"\n"))
+	if t.Make != nil {
+		add("save", []byte(t.Save+"\n"))
+	}
 	for i, f := range t.Files {
 		if f.Old != nil {
 			add(fmt.Sprint("old.", i), f.Old)
@@ -83,7 +87,7 @@ func (t Trial) settings(id, run, node string) string {
 	}
 	return fmt.Sprintf("id=%s name=%s run=%s node=%s\nshared=%s first=%s\nwithin=%d patience=%d ha_patience=%d\neach() { %s; }\n",
 		id, t.Name, shellescape.Quote(run), shellescape.Quote(node), flag[t.shared()], flag[node == t.Nodes[0]],
-		t.Within/time.Second, patience/time.Second, haPatience/time.Second, strings.Join(calls, " && "))
+		t.Within/time.Second, patience/time.Second, haPatience/time.Second, cmp.Or(strings.Join(calls, " && "), ":"))
 }
 
 // verb is a call of a trial's guard.

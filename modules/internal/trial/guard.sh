@@ -167,6 +167,7 @@ end() {
 	say "$1"
 	sync state .
 	echo "$name, run $run: $1"
+	[ "$1" = failed ] || rm -rf saved
 	rm -f "$units/multi-user.target.wants/$unit" "$units/$unit"
 	ls -td "$root"/*-* | tail -n +6 | while read -r old; do [ "$old" = "$dir" ] || rm -rf "$old"; done
 	mv -fT "$root/open" "$root/last"
@@ -200,7 +201,7 @@ start() {
 
 boot() {
 	because "the node restarted"
-	if [ -n "$shared" ] || systemctl -q is-active networking; then start; else booting=1 && finish; fi
+	if [ -n "$shared" ] || [ -e save ] || systemctl -q is-active networking; then start; else booting=1 && finish; fi
 }
 
 confirm() {
@@ -222,6 +223,8 @@ status() {
 	if [ -s log ]; then tail -n 5 log | sed 's/^/log /'; fi
 }
 
+# begin precedes a change that pxrun makes itself.
+begin() { [ "$state" = armed ] && [ ! -s why ] && mkdir saved && hook 20 save && touch written && sync written .; }
 go() { touch go; }
 seen() { touch seen; }
 

@@ -113,6 +113,11 @@ func (r *run) try(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.Make != nil {
+		if err := r.make(ctx); err != nil {
+			return err
+		}
+	}
 	r.begun = true
 	if _, err := r.nodes[0].send(ctx, verb(r.id, "go")); err != nil { // the change itself may cut the answer off
 		r.t.Log(r.nodes[0].name, "no answer to the start of the change: "+err.Error())
@@ -136,6 +141,21 @@ func (r *run) try(ctx context.Context) error {
 	}
 	r.confirmed = true
 	return nil
+}
+
+// make lets the guard save the old state, and makes the change. It ends well before the guard would revert.
+func (r *run) make(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Within/2)
+	defer cancel()
+	conn, err := r.t.Conn(ctx, r.Nodes[0])
+	if err == nil {
+		_, err = output(ctx, conn, verb(r.id, "begin"))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: save the old state: %w", r.Nodes[0], err)
+	}
+	r.begun = true
+	return r.Make(ctx)
 }
 
 func (r *run) confirmation() transport.Command {

@@ -39,6 +39,10 @@ type Trial struct {
 	Nodes []string
 	// Files are all in /etc/pve, or all outside.
 	Files []File
+	// Make, in place of Files, is a change of one node that pxrun makes over its own connection while the guard waits. Save runs
+	// on the node before it, and keeps in the folder "saved" what Restore needs to undo it.
+	Make func(ctx context.Context) error
+	Save string
 	// Activate runs on each node once the files are new, with sh -e. The change must be in effect when it returns.
 	Activate string
 	// Rescue lets the cluster form again without the old files. For files of /etc/pve it runs only where votes are missing or
@@ -80,10 +84,10 @@ var word = lazy.Compile(`^[a-z]+$`)
 
 func (t Trial) check() error {
 	switch {
-	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || len(t.Files) == 0:
-		return errors.New("a guarded change needs a name, a node and a file")
+	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || (len(t.Files) == 0) == (t.Make == nil):
+		return errors.New("a guarded change needs a name, a node, and either files or a function")
 	case !t.shared() && len(t.Nodes) > 1:
-		return fmt.Errorf("%s: nodes that do not share a file are changed one at a time", t.Files[0].Path)
+		return fmt.Errorf("%s: nodes that do not share a file are changed one at a time", t.Name)
 	}
 	for _, f := range t.Files {
 		if !path.IsAbs(f.Path) || inPmxcfs(f.Path) != t.shared() {
@@ -93,6 +97,6 @@ func (t Trial) check() error {
 	return nil
 }
 
-func (t Trial) shared() bool { return inPmxcfs(t.Files[0].Path) }
+func (t Trial) shared() bool { return len(t.Files) > 0 && inPmxcfs(t.Files[0].Path) }
 
 func inPmxcfs(file string) bool { return strings.HasPrefix(file, "/etc/pve/") }
