@@ -1,7 +1,5 @@
 package machine
 
-import "context"
-
 // installUnits adds the units of the base system, running.
 func (m *Machine) installUnits() {
 	for _, u := range []Unit{
@@ -13,7 +11,7 @@ func (m *Machine) installUnits() {
 		{Name: "chrony.service", Description: "chrony, an NTP client/server", Enabled: true, Command: "/usr/sbin/chronyd -F 1"},
 		{
 			Name: "ssh.service", Description: "OpenBSD Secure Shell server", Enabled: true, Command: "sshd: /usr/sbin/sshd -D [listener] 0 of 10-100 startups",
-			OnReload: func(context.Context) error { return nil },
+			OnStart: m.checkSSHD, OnReload: m.checkSSHD,
 		},
 		{Name: "multi-user.target", Description: "Multi-User System", Static: true, Oneshot: true},
 	} {

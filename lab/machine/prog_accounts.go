@@ -22,7 +22,7 @@ func runID(_ context.Context, p *Proc) int {
 		}
 		uid = u.UID
 	}
-	groups := p.Machine.groupsOf(uid)
+	groups := p.Machine.listedGroups(uid)
 	user, group := strconv.Itoa, strconv.Itoa
 	if opts.has("n") {
 		user, group = p.Machine.userName, p.Machine.groupName

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,7 +43,8 @@ func runSSHCopyID(ctx context.Context, p *Proc) int {
 	m, _, _, _ := p.Machine.reach(c.host)
 	u, found := m.User(c.user)
 	key, _, _, _, err := ssh.ParseAuthorizedKey(public)
-	if err == nil && found && m.admitsByKey(u) && m.accepts(u, key) && !opts.has("f") {
+	from, _ := c.addresses()
+	if err == nil && found && m.Admits(u, from, true) && m.accepts(u, key) && !opts.has("f") {
 		fmt.Fprintf(p.Stderr, "\n/usr/bin/ssh-copy-id: WARNING: All keys were skipped because they already exist on the remote system.\n\t\t(if you think this is a mistake, you may want to use -f option)\n\n")
 		return 0
 	}
@@ -86,17 +86,6 @@ func (c *sshClient) preflight(ctx context.Context, p *Proc) int {
 func runSSHAdd(_ context.Context, p *Proc) int {
 	io.WriteString(p.Stderr, "Could not open a connection to your authentication agent.\n")
 	return 2
-}
-
-// runSshd is sshd -t and -T.
-func runSshd(_ context.Context, p *Proc) int {
-	if slices.Contains(p.Args(), "-T") {
-		c := p.Machine.SSHDConfig()
-		root := map[string]string{"": "without-password", "prohibit-password": "without-password"}
-		p.Printf("port 22\npermitrootlogin %s\npubkeyauthentication %s\npasswordauthentication %s\nkbdinteractiveauthentication no\nmaxsessions 10\nmaxauthtries 6\n",
-			cmp.Or(root[c["permitrootlogin"]], c["permitrootlogin"]), cmp.Or(c["pubkeyauthentication"], "yes"), cmp.Or(c["passwordauthentication"], "yes"))
-	}
-	return 0
 }
 
 func runSSHKeyscan(ctx context.Context, p *Proc) int {

@@ -208,6 +208,21 @@ func (m *Machine) groupsOf(uid int) []int {
 	if uid == 0 {
 		return rootGroups
 	}
+	return m.listedGroups(uid)
+}
+
+// groupNames are those of all groups of a user.
+func (m *Machine) groupNames(user string) (names []string) {
+	if u, ok := m.User(user); ok {
+		for _, gid := range m.listedGroups(u.UID) {
+			names = append(names, m.groupName(gid))
+		}
+	}
+	return names
+}
+
+// listedGroups looks a user up in /etc/group.
+func (m *Machine) listedGroups(uid int) []int {
 	u, ok := m.UserByID(uid)
 	if !ok {
 		return []int{uid}

@@ -36,7 +36,7 @@ func (s *Server) authConfig(ctx context.Context, remote net.Addr) (*ssh.ServerCo
 	}
 	if c.yes("passwordauthentication", true) {
 		out.PasswordCallback = func(meta ssh.ConnMetadata, password []byte) (*ssh.Permissions, error) {
-			return s.checkPassword(ctx, c, meta, string(password), "password")
+			return s.checkPassword(ctx, meta, string(password), "password")
 		}
 	}
 	if c.yes("kbdinteractiveauthentication", false) {
@@ -45,7 +45,7 @@ func (s *Server) authConfig(ctx context.Context, remote net.Addr) (*ssh.ServerCo
 			if err != nil || len(answers) != 1 {
 				return nil, errDenied
 			}
-			return s.checkPassword(ctx, c, meta, answers[0], "keyboard-interactive/pam")
+			return s.checkPassword(ctx, meta, answers[0], "keyboard-interactive/pam")
 		}
 	}
 	out.AuthLogCallback = func(meta ssh.ConnMetadata, method string, err error) { s.logAuth(meta, method, remote, err) }
@@ -77,26 +77,17 @@ func (s *Server) logAuth(meta ssh.ConnMetadata, method string, remote net.Addr, 
 }
 
 // user finds the account of a login that may log in at all.
-func (s *Server) user(c config, name, method string) (machine.User, error) {
-	u, ok := s.m.User(name)
-	if !ok || strings.HasSuffix(u.Shell, "nologin") || strings.HasSuffix(u.Shell, "/false") {
+func (s *Server) user(meta ssh.ConnMetadata, byKey bool) (machine.User, error) {
+	u, ok := s.m.User(meta.User())
+	from := s.peer(meta.RemoteAddr()).Addr()
+	if !ok || strings.HasSuffix(u.Shell, "nologin") || strings.HasSuffix(u.Shell, "/false") || !s.m.Admits(u, from, byKey) {
 		return u, errDenied
-	}
-	if u.UID == 0 {
-		switch strings.ToLower(c.get("permitrootlogin", "prohibit-password")) {
-		case "no":
-			return u, errDenied
-		case "prohibit-password", "without-password":
-			if method != "publickey" {
-				return u, errDenied
-			}
-		}
 	}
 	return u, nil
 }
 
-func (s *Server) checkPassword(ctx context.Context, c config, meta ssh.ConnMetadata, password, method string) (*ssh.Permissions, error) {
-	u, err := s.user(c, meta.User(), "password")
+func (s *Server) checkPassword(ctx context.Context, meta ssh.ConnMetadata, password, method string) (*ssh.Permissions, error) {
+	u, err := s.user(meta, false)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +106,7 @@ func (s *Server) vetted(ctx context.Context, user, method string) error {
 
 // checkKey looks a key up in the user's authorized_keys, or a certificate's signer in TrustedUserCAKeys.
 func (s *Server) checkKey(ctx context.Context, c config, meta ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
-	u, err := s.user(c, meta.User(), "publickey")
+	u, err := s.user(meta, true)
 	if err != nil {
 		return nil, err
 	}

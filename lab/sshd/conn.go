@@ -135,15 +135,21 @@ func (k *connection) forward(ctx context.Context, c ssh.NewChannel) {
 
 // peers are the addresses of a connection as SSH_CONNECTION shows them.
 func (k *connection) peers() (local, peer netip.AddrPort) {
-	peer = addrPort(k.net.RemoteAddr())
-	if outside := k.server.opt.Outside; outside != nil && peer.Addr().IsLoopback() {
-		peer = netip.AddrPortFrom(outside(), peer.Port())
-	}
+	peer = k.server.peer(k.net.RemoteAddr())
 	local = netip.AddrPortFrom(netip.IPv4Unspecified(), 22)
 	if list := k.server.m.Addresses(); len(list) > 0 {
 		local = netip.AddrPortFrom(list[0], 22)
 	}
 	return local, peer
+}
+
+// peer is where the machine sees a connection come from.
+func (s *Server) peer(remote net.Addr) netip.AddrPort {
+	peer := addrPort(remote)
+	if s.opt.Outside != nil && peer.Addr().IsLoopback() {
+		return netip.AddrPortFrom(s.opt.Outside(), peer.Port())
+	}
+	return peer
 }
 
 func addrPort(a net.Addr) netip.AddrPort {
