@@ -2,6 +2,7 @@
 package sshkey
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -13,7 +14,13 @@ import (
 // Key is a line of authorized_keys.
 type Key struct{ Options, Fingerprint, Comment string }
 
-var keyLine = lazy.Compile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
+var keyLine = lazy.Compile(`^(?:((?:[^\s"#]|"(?:[^"\\\n]|\\.)*")+)[ \t]+)??((?:ssh|ecdsa|sk|rsa|webauthn)-\S+)[ \t]+(\S+)(?:[ \t]+(.*))?$`)
+
+// signatures are the names that sshd takes in place of a key's type.
+var signatures = map[string]string{
+	"rsa-sha2-256": "ssh-rsa", "rsa-sha2-512": "ssh-rsa",
+	"webauthn-sk-ecdsa-sha2-nistp256@openssh.com": "sk-ecdsa-sha2-nistp256@openssh.com",
+}
 
 // Parse reads a line of authorized_keys or of a public key file.
 func Parse(line string) (Key, bool) {
@@ -22,7 +29,7 @@ func Parse(line string) (Key, bool) {
 		return Key{}, false
 	}
 	blob, err := base64.StdEncoding.DecodeString(m[3])
-	if err != nil || !wellFormed(blob, m[2]) {
+	if err != nil || !wellFormed(blob, cmp.Or(signatures[m[2]], m[2])) {
 		return Key{}, false
 	}
 	sum := sha256.Sum256(blob)
