@@ -13,7 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 //go:embed account.md
@@ -32,6 +34,8 @@ type accountArgs struct {
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
 
 	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 var accountName = lazy.Compile(`^[a-z_][a-z0-9_.-]{0,31}$`)
@@ -68,17 +72,22 @@ func newAccount() module.Module {
 		Name: "account", Summary: "Keep a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
 	}, module.Funcs[accountArgs, struct{}]{
 		Probes: func(t module.Target, a accountArgs) []module.Probe {
-			return probesOf(t, append(a.reads(), a.passwordReads()...)...)
+			return probesOf(t, slices.Concat([]transport.Command{login.Probe()}, a.reads(), a.passwordReads())...)
 		},
 		Plan: planAccount,
 	})
 }
 
 func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
+	logins, err := login.New(ctx, t, a.AllowLost)
+	if err != nil {
+		return nil, err
+	}
 	s, err := readAccount(ctx, t, a)
 	if err != nil {
 		return nil, err
 	}
+	s.logins = logins
 	host := t.Host().Name
 	if r := a.refuse(s); r != nil {
 		r.Host, r.Gate, r.Look = host, "change the account "+a.Name, "id "+a.Name
@@ -99,8 +108,12 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	keys, err := a.planKeys(t, s)
-	return slices.Concat(groups, forecast(a.planUser(host, s), coming), password, keys, sudo), err
+	user, err := a.guardUser(ctx, s, a.planUser(host, s))
+	if err != nil {
+		return nil, err
+	}
+	keys, err := a.planKeys(ctx, t, s)
+	return slices.Concat(groups, forecast(user, coming), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 var passwordHash = regexp.MustCompile(`^\$[0-9a-z]+\$[./0-9A-Za-z$=]{20,}$`)
@@ -29,7 +30,7 @@ func (a accountArgs) passwordReads() []transport.Command {
 
 // needsPassword reports whether pxrun's own login, or its sudo, may rest on the account's password.
 func (s accountState) needsPassword(forSudo bool) bool {
-	return s.exists && s.login && (s.loginKey == "" || forSudo)
+	return s.exists && s.login && (s.loginKey == "" || s.loginKey == "none" || forSudo)
 }
 
 func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
@@ -44,9 +45,11 @@ func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accoun
 	}
 	summary := "set the password of " + a.Name
 	if s.needsPassword(!host.SSH.Become.Password.Empty()) {
-		return nil, &module.Refusal{
+		if r := s.logins.Unless(login.OfPxrun, &module.Refusal{
 			Host: host.Name, Gate: summary, Saw: "pxrun logs in with this account, and may need its present password",
 			Fix: "log in with a key and without a password for sudo, or as another user",
+		}); r != nil {
+			return nil, r
 		}
 	}
 	line := a.Name + ":" + a.PasswordHash.Reveal() + "\n"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 // accountState is what a host knows of a user.
@@ -25,6 +26,7 @@ type accountState struct {
 	loginKey   string
 	facts      map[string]string // see readUser
 	sudo, keys textFile
+	logins     *login.Guard
 }
 
 // readUser prints facts about the user $1, the shell $2 and the groups that follow. The connection sets PXRUN_LOGIN.
@@ -164,9 +166,9 @@ func (a accountArgs) refuse(s accountState) *module.Refusal {
 		return nil
 	}
 	if loss := a.loss(s); loss != "" {
-		return &module.Refusal{
+		return s.logins.Unless(login.OfPxrun, &module.Refusal{
 			Saw: "pxrun logs in with this account, and the task would " + loss, Fix: "log in as another user for this change",
-		}
+		})
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/secret"
+	logins "github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/stretchr/testify/require"
 )
 
@@ -75,7 +76,8 @@ func TestKeyEdits(t *testing.T) {
 	login, other, node := testKey("B"), testKey("C"), testKey("D")+" root@pve2"
 	key, ok := sshkey.Parse(login)
 	require.True(t, ok)
-	s := accountState{login: true, loginKey: key.Fingerprint, keys: textFile{path: clusterKeys}, facts: map[string]string{"nodes": "pve1 pve2"}}
+	s := accountState{login: true, loginKey: key.Fingerprint, logins: &logins.Guard{}, facts: map[string]string{"nodes": "pve1 pve2"}}
+	const rsa = "AAAAB3NzaC1yc2EAAAADAQABAAAAAQc="
 	limited := `command="echo ssh-x y",no-pty ` + other
 	for name, tt := range map[string]struct {
 		args          accountArgs
@@ -86,6 +88,7 @@ func TestKeyEdits(t *testing.T) {
 		"comment kept":     {args: accountArgs{SSHKeys: []string{other + " b"}}, before: []string{other + " a"}, after: []string{other + " a"}},
 		"options replaced": {args: accountArgs{SSHKeys: []string{limited}}, before: []string{other}, after: []string{limited}},
 		"revoked":          {args: accountArgs{RevokedKeys: []string{other}}, before: []string{limited, login, other}, after: []string{login}},
+		"other spelling":   {args: accountArgs{RevokedKeys: []string{"ssh-rsa " + rsa}}, before: []string{"rsa-sha2-512 " + rsa, login}, after: []string{login}},
 		"others removed":   {args: accountArgs{SSHKeys: []string{login}, OtherKeys: "remove"}, before: []string{other, login}, after: []string{login}},
 		"login removed":    {args: accountArgs{OtherKeys: "remove"}, before: []string{login}, refused: "pxrun's login"},
 		"login restricted": {args: accountArgs{SSHKeys: []string{"restrict " + login}}, before: []string{login}, refused: "pxrun's login"},
@@ -94,7 +97,7 @@ func TestKeyEdits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			after := tt.args.editKeys(tt.before)
-			if r := refuseKeys(s, tt.before, after); r != nil || tt.refused != "" {
+			if r := refuseKeys(s, clusterKeys, tt.before, after); r != nil || tt.refused != "" {
 				require.NotEmpty(t, tt.refused, r)
 				require.NotNil(t, r)
 				require.Contains(t, r.Saw, tt.refused)
@@ -107,6 +110,7 @@ func TestKeyEdits(t *testing.T) {
 
 func TestTheLoginAccountKeepsWhatItNeeds(t *testing.T) {
 	s := accountState{exists: true, uid: 1000, login: true, shell: "/bin/bash", groups: []string{"sudo"}, sudo: textFile{exists: true}}
+	s.logins = &logins.Guard{}
 	for want, a := range map[string]accountArgs{
 		"remove it": {Ensure: "absent"}, "its shell": {Shell: "/usr/sbin/nologin"}, "group sudo": {Groups: []string{}}, "sudo rule": {Sudo: new(false)},
 	} {
@@ -122,6 +126,7 @@ func TestThePasswordOfTheLoginIsKept(t *testing.T) {
 	byKey := accountState{exists: true, login: true, loginKey: "SHA256:a"}
 	require.False(t, byKey.needsPassword(false))
 	require.True(t, byKey.needsPassword(true))
+	require.True(t, accountState{exists: true, login: true, loginKey: "none"}.needsPassword(false))
 	require.True(t, accountState{exists: true, login: true}.needsPassword(false))
 	require.False(t, accountState{exists: true}.needsPassword(true))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 //go:embed file.md
@@ -32,6 +33,8 @@ type fileArgs struct {
 	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 // Validate checks what the tags can't say.
@@ -88,7 +91,7 @@ func newFile() module.Module {
 		Name: "file", Summary: "Keep a file, directory or link as it is described", Doc: fileDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[fileArgs, fileResult]{
-		Probes: func(t module.Target, a fileArgs) []module.Probe { return probesOf(t, a.probe()) },
+		Probes: func(t module.Target, a fileArgs) []module.Probe { return probesOf(t, login.Probe(), a.probe()) },
 		Plan:   planFile,
 		Read:   readFile,
 	})
@@ -109,6 +112,10 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 			return nil, fmt.Errorf("%s is too large for validate, which takes up to 1 MiB: leave validate out", a.Path)
 		}
 	}
+	logins, err := login.New(ctx, t, a.AllowLost)
+	if err != nil {
+		return nil, err
+	}
 	have, err := readState(ctx, t, a.probe())
 	if err != nil {
 		return nil, err
@@ -127,12 +134,13 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	}
 	host := t.Host().Name
 	warnOfLockout(t, a.Path)
-	return []module.Change{{
+	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
 		Before: before, After: after, Intent: a.intent(want),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
-	}}, nil
+	}}
+	return guardPath(ctx, logins, changes, a.touches(have))
 }
 
 type fileResult struct {

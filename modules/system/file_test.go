@@ -103,7 +103,7 @@ func TestFile(t *testing.T) {
 			require.Equal(t, tt.after, tree(t, dir))
 			if tt.plan == "" {
 				require.Empty(t, changes)
-				require.Len(t, l.Calls(), 2, "one read for each plan")
+				require.Len(t, l.Calls(), 4, "each plan makes its two probes, and no other read")
 				return
 			}
 			require.Len(t, changes, 1)
@@ -212,7 +212,7 @@ func TestFileRefusesWhatTheClusterHangsOn(t *testing.T) {
 }
 
 func TestFileInPmxcfsIsPutWithoutModeAndOwner(t *testing.T) {
-	conn := testkit.NewConn(t, "pve1").OnOutput("sha256sum", "absent\n")
+	conn := testkit.NewConn(t, "pve1").OnOutput("sha256sum", "absent\n").OnOutput("PXRUN_LOGIN", "")
 	target := testkit.NewTarget(t, "pve1", conn)
 	changes := testkit.Plan(t, get(t, "file"), target, "path = \"/etc/pve/notes.txt\"\ncontent = secret.x")
 	require.NoError(t, testkit.Apply(t.Context(), target, changes))

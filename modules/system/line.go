@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 //go:embed line.md
@@ -27,6 +28,8 @@ type lineArgs struct {
 	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block must be there." default:"present" oneof:"present absent"`
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 // Validate checks what the tags can't say.
@@ -54,13 +57,17 @@ func newLine() module.Module {
 	return module.Define(module.Spec{
 		Name: "line", Summary: "Keep a line or a marked block in a text file, or out of it", Doc: lineDoc, ExplicitFacts: true,
 	}, module.Funcs[lineArgs, struct{}]{
-		Probes: func(t module.Target, a lineArgs) []module.Probe { return probesOf(t, textProbe(a.Path)) },
+		Probes: func(t module.Target, a lineArgs) []module.Probe { return probesOf(t, login.Probe(), textProbe(a.Path)) },
 		Plan:   planLine,
 	})
 }
 
 func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change, error) {
 	host := t.Host().Name
+	logins, err := login.New(ctx, t, a.AllowLost)
+	if err != nil {
+		return nil, err
+	}
 	have, err := readText(ctx, t, a.Path, textProbe(a.Path))
 	if err != nil {
 		return nil, err
@@ -82,7 +89,10 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	if err == nil && len(changes) == 0 && coming != "" {
 		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
 	}
-	return forecast(changes, coming), err
+	if err != nil {
+		return nil, err
+	}
+	return guardPath(ctx, logins, forecast(changes, coming), login.File{Edit: login.Edit{Names: []string{a.Path, have.path}}})
 }
 
 var placeholder = strings.NewReplacer(`'%s'`, `"$1"`, `"%s"`, `"$1"`, `%s`, `"$1"`)

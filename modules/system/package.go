@@ -5,12 +5,14 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 //go:embed package.md
@@ -21,6 +23,8 @@ type packageArgs struct {
 	State       string   `hcl:"state,optional" doc:"Present installs what is missing, latest also brings the newest version that the lists know, absent removes." default:"present" oneof:"present latest absent"`
 	Purge       bool     `hcl:"purge,optional" doc:"With absent, delete the configuration too, also of packages that were removed before." default:"false"`
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists first, when something may have to be installed and they are older than an hour or than the repositories in /etc/apt." default:"true"`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 var packageName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)
@@ -49,11 +53,21 @@ func newPackage() module.Module {
 		ExplicitFacts: true,
 	}, module.Funcs[packageArgs, packageResult]{
 		Probes: func(t module.Target, a packageArgs) []module.Probe { return probesOf(t, a.request().Probe()) },
-		Plan: func(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
-			return apt.Plan(ctx, t, t.Host().Name, a.request())
-		},
-		Read: readPackage,
+		Plan:   planPackage,
+		Read:   readPackage,
 	})
+}
+
+func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
+	r := a.request()
+	r.Judge = func(ctx context.Context, t module.Target, gate string, e apt.Effects) error {
+		return login.Packages(ctx, t, a.AllowLost, gate, e.Removes, slices.Collect(maps.Keys(e.Installs)))
+	}
+	changes, err := apt.Plan(ctx, t, t.Host().Name, r)
+	for i := range changes {
+		login.Afterwards(t, a.AllowLost, &changes[i])
+	}
+	return changes, err
 }
 
 func (a packageArgs) request() apt.Request {

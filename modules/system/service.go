@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
 //go:embed service.md
@@ -23,6 +25,8 @@ type serviceArgs struct {
 	State   string `hcl:"state,optional" doc:"The desired state; restarted and reloaded act on every run." oneof:"started stopped restarted reloaded"`
 	Enabled *bool  `hcl:"enabled,optional" doc:"Whether it starts with the host; left alone when not given."`
 	Masked  *bool  `hcl:"masked,optional" doc:"Whether nothing can start it; left alone when not given."`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 var unitName = lazy.Compile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)
@@ -75,7 +79,7 @@ func (a serviceArgs) reads() []transport.Command {
 }
 
 func (a serviceArgs) show() transport.Command {
-	return transport.Command{Argv: []string{"systemctl", "show", "-p", "Id,LoadState,ActiveState,SubState,UnitFileState,NeedDaemonReload", a.unit()}}
+	return transport.Command{Argv: []string{"systemctl", "show", "-p", "Id,LoadState,ActiveState,SubState,UnitFileState,NeedDaemonReload,FragmentPath", a.unit()}}
 }
 
 // unit is the full name.
@@ -92,6 +96,7 @@ func (a serviceArgs) unit() string {
 type unitState struct {
 	id, load, active, sub, file string
 	reload                      bool
+	own                         bool // its file is the admin's, not a package's
 }
 
 func parseUnit(out string) (unitState, error) {
@@ -109,6 +114,8 @@ func parseUnit(out string) (unitState, error) {
 			u.sub = value
 		case "UnitFileState":
 			u.file = value
+		case "FragmentPath":
+			u.own = strings.HasPrefix(value, "/etc/") || strings.HasPrefix(value, "/usr/local/")
 		case "NeedDaemonReload":
 			u.reload = value == "yes"
 		}
@@ -141,6 +148,16 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
+	var logins *login.Guard
+	unit := cmp.Or(u.id, a.unit())
+	if login.Concerns(unit) {
+		if logins, err = login.New(ctx, t, a.AllowLost); err != nil {
+			return nil, err
+		}
+		if u, activity, err = readUnit(ctx, t, a); err != nil { // a guard may have reverted it meanwhile
+			return nil, err
+		}
+	}
 	predicted := ""
 	if u.load == "not-found" && !a.masks() {
 		if !a.needsUnit() {
@@ -158,6 +175,14 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		changes[i].Predicted = predicted
 		if r := a.refuse(t, changes[i], u, activity); r != nil {
 			return nil, r
+		}
+		if verb, _, _ := strings.Cut(changes[i].Summary, " "); logins != nil {
+			err = logins.Unit(ctx, &changes[i], verb, unit, u.active == "active")
+		} else if u.own {
+			login.OwnUnit(t, a.AllowLost, &changes[i], verb, unit)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return changes, nil

@@ -13,9 +13,6 @@ import (
 // services makes the node reset itself after a minute (reference §5.8, §14).
 var clusterUnits = []string{"watchdog-mux", "pve-ha-crm", "pve-ha-lrm", "corosync", "pve-cluster"}
 
-// loginUnits are how pxrun reaches a host.
-var loginUnits = []string{"ssh", "sshd"}
-
 func (a serviceArgs) bare() string {
 	return strings.TrimSuffix(strings.TrimSuffix(a.unit(), ".service"), ".socket")
 }
@@ -71,13 +68,6 @@ func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r tra
 		return nil
 	}
 	host := t.Host().Name
-	id := strings.TrimSuffix(strings.TrimSuffix(u.id, ".service"), ".socket")
-	if verb != "restart" && (slices.Contains(loginUnits, id) || slices.Contains(loginUnits, a.bare())) {
-		return &module.Refusal{
-			Host: host, Gate: verb + " " + a.unit(), Saw: "pxrun reaches the host through it", Want: "a host that can still be reached",
-			Look: "systemctl status " + a.unit(),
-		}
-	}
 	if verb == "mask" && slices.Contains(clusterUnits, a.bare()) {
 		return a.no(host, verb, "the node would boot without its cluster or its HA", "a unit that Proxmox VE can do without",
 			"systemctl status "+a.unit(), "leave out masked")

@@ -126,8 +126,6 @@ func TestServiceRefusesWhatWouldResetANode(t *testing.T) {
 		{"corosync alone", "corosync", "restarted", "pve\nlrm {\"state\":\"wait_for_agent_lock\"}\n", 0, ""},
 		{"idle HA", "pve-ha-lrm", "restarted", "pve\ncluster\nlrm {\"state\":\"wait_for_agent_lock\"}\n", 0, ""},
 		{"no Proxmox", "corosync", "stopped", "lrm \n", 0, ""},
-		{"ssh", "ssh", "stopped", "", 0, "pxrun reaches the host through it"},
-		{"ssh by another name", "ssh", "restarted", "", 0, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			conn := testkit.NewConn(t, "pve1").OnOutput("systemctl show", show(tt.unit)).On("lrm_status", testkit.Reply{Stdout: tt.ha, Exit: tt.exit})

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -26,6 +27,8 @@ type templateArgs struct {
 	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten beside it, with the ending .pxrun~." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 // Validate checks what the tags can't say.
@@ -39,7 +42,7 @@ func (a templateArgs) Validate() error {
 func (a templateArgs) file() fileArgs {
 	return fileArgs{
 		Path: a.Path, State: "file", Mode: a.Mode, Owner: a.Owner, Group: a.Group,
-		Parents: a.Parents, Backup: a.Backup, Force: a.Force, Validator: a.Validator,
+		Parents: a.Parents, Backup: a.Backup, Force: a.Force, Validator: a.Validator, AllowLost: a.AllowLost,
 	}
 }
 
@@ -48,8 +51,10 @@ func newTemplate() module.Module {
 		Name: "template", Summary: "Render a local template to a file on the host", Doc: templateDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[templateArgs, fileResult]{
-		Probes: func(t module.Target, a templateArgs) []module.Probe { return probesOf(t, a.file().probe()) },
-		Plan:   planTemplate,
+		Probes: func(t module.Target, a templateArgs) []module.Probe {
+			return probesOf(t, login.Probe(), a.file().probe())
+		},
+		Plan: planTemplate,
 		Read: func(ctx context.Context, t module.Target, a templateArgs) (fileResult, error) {
 			return readFile(ctx, t, a.file())
 		},

@@ -23,6 +23,16 @@ type Request struct {
 	UpdateCache bool
 	// Purge, with Absent, deletes the configuration too, also of packages that were removed before.
 	Purge bool
+	// Judge, if set, may refuse what apt would do.
+	Judge func(ctx context.Context, t module.Target, gate string, e Effects) error
+}
+
+// refuse says no to effects that take the node apart, or that Judge does not accept.
+func (r Request) refuse(ctx context.Context, t module.Target, host, gate string, e Effects) error {
+	if err := e.Refuse(host, gate); err != nil || r.Judge == nil {
+		return err
+	}
+	return r.Judge(ctx, t, gate, e)
 }
 
 // Plan compares and returns the one change that is needed, or none. The refusals are those of a node that apt would take
@@ -47,13 +57,13 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
 		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
 		Before: have.versionsOf(todo.names), After: todo.wanted, Varies: true,
-		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host) },
+		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}
 	effects, err := simulate(ctx, t, host, todo)
 	switch {
 	case err == nil:
-		if r := effects.Refuse(host, c.Summary); r != nil {
-			return nil, r
+		if err := r.refuse(ctx, t, host, c.Summary, effects); err != nil {
+			return nil, err
 		}
 		c.After, c.Risk = effects.Shown(todo.wanted), effects.Risk()
 	case todo.refresh || plannedOn(t, host): // the lists may know more once they are fresh, or an earlier task has added to them
@@ -147,7 +157,7 @@ func (w work) summary(r Request) string {
 
 // apply refreshes the lists, looks again at what apt would do, and has it done as a job that outlives the connection:
 // a dpkg that is cut off leaves the host half configured.
-func (w work) apply(ctx context.Context, t module.Target, host string) error {
+func (w work) apply(ctx context.Context, t module.Target, host string, r Request) error {
 	if w.refresh {
 		if _, err := Refresh(ctx, t, host); err != nil {
 			return err
@@ -157,8 +167,8 @@ func (w work) apply(ctx context.Context, t module.Target, host string) error {
 	if err != nil {
 		return err
 	}
-	if r := effects.Refuse(host, w.verb+" "+strings.Join(w.names, ", ")); r != nil {
-		return r
+	if err := r.refuse(ctx, t, host, w.verb+" "+strings.Join(w.names, ", "), effects); err != nil {
+		return err
 	}
 	c := Get(append([]string{"-y", "-q", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold", "-o", lockTimeout, w.verb}, w.names...)...)
 	_, err = Job(ctx, t, host, "package-"+fingerprint(c), c)

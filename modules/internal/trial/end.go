@@ -15,7 +15,11 @@ import (
 func (r *run) askToRevert(ctx context.Context, why error) {
 	line, _, _ := strings.Cut(why.Error(), "\n")
 	_ = each(r.guarded(), func(n *node) error { // the others revert by themselves
+		fresh := n.fresh != nil
 		_, err := n.send(context.WithoutCancel(ctx), verb(r.id, "revert", line))
+		if err != nil && fresh && n.fresh == nil { // the new login runs nothing, and the run's own connection may
+			_, err = n.send(context.WithoutCancel(ctx), verb(r.id, "revert", line))
+		}
 		return err
 	})
 }

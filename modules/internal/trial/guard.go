@@ -17,6 +17,9 @@ var guardScript string
 // root holds a folder for each recent trial of a node, and the links "open" and "last" to two of them.
 const root = "/var/lib/pxrun/trial"
 
+// OpenLink exists while a node has a trial that is neither confirmed nor reverted.
+const OpenLink = root + "/open"
+
 // Missing votes end a trial once it is this old. With HA, the watchdog fires 50 s after the loss at the earliest. By then the
 // revert must be through, corosync must have formed again, and the HA manager must have renewed its lock.
 const (

@@ -1,0 +1,98 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// sshdSite has one host, and pxrun logs in to it as ops with sudo.
+type sshdSite struct {
+	*admin
+	h *host
+}
+
+func newSSHDSite(t *testing.T) sshdSite {
+	t.Helper()
+	h := newHost(t, hostSpec{name: "app", sshd: "Include /etc/ssh/sshd_config.d/*.conf\n", setup: `
+		mkdir /etc/ssh/sshd_config.d
+		useradd -m -s /bin/bash ops
+		cp -a /root/.ssh /home/ops && chown -R ops: /home/ops
+		echo 'ops ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ops`})
+	return sshdSite{newAdmin(t, h), h}
+}
+
+func (s sshdSite) declare(module, args string) {
+	host := s.h.block(`user = "ops"`, `become { method = "sudo" }`)
+	s.write("site.hcl", fmt.Sprintf("%srunbook \"r\" {\nhosts = [host.app]\ntask %q \"t\" {\n%s\n}\n}\n", host, module, args))
+}
+
+func (s sshdSite) file(path, content string) {
+	s.declare("file", fmt.Sprintf("path = %q\ncontent = %q", path, content+"\n"))
+}
+
+// loginWorks asks OpenSSH's client.
+func (s sshdSite) loginWorks() bool {
+	return s.command(s.t.Context(), "ssh", "-F", "none", "-o", "BatchMode=yes", "-o", "UserKnownHostsFile="+s.path(".ssh/known_hosts"),
+		"-i", s.path(".ssh/id_ed25519"), "ops@"+s.h.address, "sudo -n true").Run() == nil
+}
+
+const sshdDropIn = "/etc/ssh/sshd_config.d/site.conf"
+
+func TestSSHDJudgesAPlannedConfiguration(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	for content, saw := range map[string]string{
+		"\nX11Forwarding noo": "site.conf line 2",
+		"Port 2222":           ":2222",
+		"AllowGroups adm":     "allowgroups adm",
+		"Match User ops\n PubkeyAuthentication no": "pubkeyauthentication no",
+		"AuthorizedKeysFile /etc/ssh/keys/%u":      "/etc/ssh/keys/ops",
+		"AllowUsers ops@192.168.99.0/24":           "allowusers",
+	} {
+		s.file(sshdDropIn, content)
+		s.pxrun("plan", "site.hcl").exits(6).says(saw, `allow_lost_logins = ["pxrun"]`)
+	}
+	s.declare("package", `names = ["sudo"]`+"\nstate = \"absent\"")
+	s.pxrun("plan", "site.hcl").exits(6).says("apt would remove sudo")
+
+	// The Match must not swallow the lines that follow the Include, and the daemon itself must show the new setting.
+	s.file(sshdDropIn, "PermitRootLogin no\nVersionAddendum changed\nMatch User root\n PubkeyAuthentication no")
+	s.apply()
+	require.Contains(t, s.h.sh("ssh-keyscan -t ed25519 localhost 2>&1"), "changed")
+	require.True(t, s.loginWorks())
+
+	s.h.sh("cd /home/ops/.ssh; ssh-keygen -q -t rsa -b 2048 -N '' -f old; sed s/^ssh-rsa/rsa-sha2-512/ old.pub >authorized_keys2")
+	const oldKey = "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o IdentitiesOnly=yes -i /home/ops/.ssh/old ops@localhost true"
+	s.h.sh(oldKey)
+	s.declare("account", fmt.Sprintf("name = \"ops\"\nrevoked_keys = [%q]", strings.TrimSpace(s.h.read("/home/ops/.ssh/old.pub"))))
+	s.apply()
+	out, _ := s.h.try(oldKey)
+	require.Contains(t, out, "Permission denied")
+}
+
+func TestALostLoginIsReverted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string][2]string{
+		"algorithms": {sshdDropIn, "PubkeyAcceptedAlgorithms rsa-sha2-512"},
+		"PAM":        {"/etc/pam.d/sshd", "account required pam_deny.so"},
+		"sudo":       {"/etc/sudoers.d/ops", "# nothing"},
+		"the shell":  {"/home/ops/.bashrc", "exit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSSHDSite(t)
+			state := "ls -ln " + c[0] + "; cat " + c[0]
+			before, _ := s.h.try(state)
+			s.file(c[0], c[1])
+			s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the old state is back", "allow_lost_logins")
+			after, _ := s.h.try(state)
+			require.Equal(t, before, after)
+			require.True(t, s.loginWorks())
+		})
+	}
+}

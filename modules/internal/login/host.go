@@ -1,0 +1,155 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// facts are what is known of the logins to a host.
+type facts struct {
+	root    bool // pxrun's commands run as root
+	systemd bool
+	// custom says that sshd gets a socket or options from systemd, so that its files do not tell all.
+	socket, custom bool
+	links          interfaces.Links
+
+	node    string // its name in the cluster
+	peers   []pve.Member
+	inbound []netip.Addr // where other nodes log in to it
+	logins  []expected
+}
+
+// expected is a login that must go on working.
+type expected struct {
+	sshd.Login
+	of  string // OfPxrun or OfNodes
+	key string // its fingerprint, if that is known
+	// hasPassword says that the site gives a password, which may do where the key does not.
+	hasPassword bool
+}
+
+func (g *Guard) factsProbe() transport.Command {
+	read := func(name, command string) frame.Read {
+		return frame.Read{Name: name, Seconds: 10, Command: command, Pmxcfs: strings.Contains(command, "/etc/pve/")}
+	}
+	return transport.Command{Timeout: 45 * time.Second, Script: frame.Script(
+		read("uid", "id -u"),
+		read("systemd", "test -d /run/systemd/system"),
+		read("socket", "systemctl is-active ssh.socket"),
+		read("options", `grep -qE '^SSHD_OPTS=(.*[ "'\''])?-[fop]' /etc/default/ssh`),
+		read("connection", "sh -c "+shellescape.Quote(sshd.ShowConnection)),
+		read("groups", "id -Gn "+shellescape.Quote(g.user.Name)),
+		read("root-groups", "id -Gn root"),
+		read("root-key", "cat /root/.ssh/id_rsa.pub"),
+		read("links", "sh -c "+shellescape.Quote(interfaces.LinksScript)),
+		read("members", "cat /etc/pve/.members"),
+		read("datacenter", "cat /etc/pve/datacenter.cfg"),
+	)}
+}
+
+func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
+	conn, err := g.t.Conn(ctx, g.host())
+	if err != nil {
+		return nil, err
+	}
+	a, err := frame.Ask(ctx, conn, g.factsProbe())
+	if err != nil {
+		return nil, fmt.Errorf("read the logins to %s: %w", g.host(), err)
+	}
+	words := func(name string) []string { return strings.Fields(string(a.Text(name))) }
+	f := &facts{
+		root: slices.Contains(words("uid"), "0"), systemd: a.Get("systemd").RC == 0,
+		socket: slices.Contains(words("socket"), "active"), custom: a.Get("options").RC == 0,
+	}
+	f.links, _ = interfaces.ParseLinks(a.Text("links")) // a host without iproute2 has no interfaces file either
+	own := expected{of: OfPxrun, key: g.key, Login: sshd.Login{User: g.user, ByPassword: g.byPassword}}
+	own.Groups, own.hasPassword = words("groups"), !g.t.Host().SSH.Password.Empty()
+	if ends := words("connection"); len(ends) == 4 {
+		from, _ := netip.ParseAddr(ends[0]) // what is no address counts as unknown
+		to, _ := netip.ParseAddr(ends[2])
+		port, _ := strconv.Atoi(ends[3])
+		own.From, own.To = from.Unmap(), netip.AddrPortFrom(to.Unmap(), uint16(port))
+	}
+	f.logins = []expected{own}
+	if why := a.Missing("members", "datacenter"); why != "" && f.root && g.keeps(OfNodes) {
+		return nil, g.refusal("find the other nodes", []loss{{of: OfNodes, why: why}})
+	}
+	if members, err := pve.ParseMembers(a.Text("members")); err == nil { // else it is no node
+		g.addNodes(f, members, pve.ParseDatacenter(a.Text("datacenter")), words("root-groups"), string(a.Text("root-key")))
+	}
+	return f, nil
+}
+
+// addNodes adds the logins of the other nodes. The host's own key stands for theirs: all are in one file.
+func (g *Guard) addNodes(f *facts, members *pve.Members, options pve.Datacenter, groups []string, key string) {
+	f.node = members.NodeName
+	nodes := members.Nodes
+	for _, h := range g.t.Site().Hosts { // those that are yet to form the cluster
+		if members.Cluster == nil && h.Cluster != "" && h.Cluster == g.t.Host().Cluster && h.Name != g.host() {
+			nodes = append(nodes, pve.Member{Name: h.Name, IP: h.Address})
+		}
+	}
+	var own netip.AddrPort
+	for _, m := range nodes {
+		if at, err := netip.ParseAddr(m.IP); m.Name != f.node {
+			f.peers = append(f.peers, m)
+		} else if err == nil {
+			own, f.inbound = netip.AddrPortFrom(at, 22), append(f.inbound, at)
+		}
+	}
+	for part := range strings.SplitSeq(options["migration"]+","+options["replication"], ",") {
+		if network, err := netip.ParsePrefix(strings.TrimPrefix(part, "network=")); err == nil {
+			f.inbound = append(f.inbound, addressesIn(f.links, network, f.inbound)...)
+		}
+	}
+	public, _ := sshkey.Parse(key)
+	for _, m := range f.peers {
+		l := expected{of: OfNodes, key: public.Fingerprint, Login: sshd.Login{User: root, To: own}}
+		l.From, _ = netip.ParseAddr(m.IP) // a node that is away may have none
+		l.Groups = groups
+		f.logins = append(f.logins, l)
+	}
+}
+
+func addressesIn(links interfaces.Links, network netip.Prefix, except []netip.Addr) (found []netip.Addr) {
+	for _, l := range links {
+		for _, a := range l.Addrs {
+			if network.Contains(a.Local) && !slices.Contains(except, a.Local) {
+				found = append(found, a.Local)
+			}
+		}
+	}
+	return found
+}
+
+// destinations are the addresses at which a login arrives.
+func (f *facts) destinations(l expected) []netip.AddrPort {
+	all := []netip.AddrPort{l.To}
+	for _, a := range f.inbound {
+		if l.of == OfNodes {
+			all = append(all, netip.AddrPortFrom(a, 22))
+		}
+	}
+	return all
+}
+
+// lose is the same loss for each login.
+func (f *facts) lose(why string) (losses []loss) {
+	for _, l := range f.logins {
+		losses = append(losses, loss{of: l.of, why: why})
+	}
+	return losses
+}

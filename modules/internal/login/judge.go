@@ -1,0 +1,229 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// loss is a login that a change would take away.
+type loss struct {
+	of, why string
+	// unsure says that an earlier task of the plan may remove the reason.
+	unsure bool
+}
+
+var losers = map[string]string{OfPxrun: "pxrun could not log in again", OfNodes: "the other nodes could not log in"}
+
+// settle refuses the losses that are sure and that the task does not allow, and warns of the others.
+func (g *Guard) settle(gate string, losses []loss) error {
+	var refused, told []loss
+	for _, l := range losses {
+		if slices.ContainsFunc(told, func(other loss) bool { return other.of == l.of && (l.unsure || !other.unsure) }) {
+			continue
+		}
+		switch told = append(told, l); {
+		case !g.keeps(l.of):
+			g.t.Warn(g.host(), losers[l.of]+", as the task allows: "+l.why)
+		case l.unsure:
+			g.t.Warn(g.host(), fmt.Sprintf("%s: %s. Unless an earlier task changes that, this one will be refused", losers[l.of], l.why))
+		default:
+			refused = append(refused, l)
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	return g.refusal(gate, refused)
+}
+
+func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
+	var saw []string
+	names := slices.Clone(g.allowed)
+	for _, l := range losses {
+		saw, names = append(saw, losers[l.of]+": "+l.why), append(names, l.of)
+	}
+	return &module.Refusal{
+		Host: g.host(), Gate: gate, Saw: strings.Join(saw, "\n"), Want: "logins that still work after the change",
+		Override: override(names),
+	}
+}
+
+func override(logins []string) string {
+	return `allow_lost_logins = ["` + strings.Join(logins, `", "`) + `"]`
+}
+
+// askScript has sshd check the configuration in the file $1, which may be standard input, and print its settings for each of the
+// connections that follow.
+const askScript = `# ask sshd about its configuration
+PATH=$PATH:/usr/sbin
+command -v sshd >/dev/null || exit 0
+file=$1 text=$(cat)
+shift
+if ! said=$(printf '%s\n' "$text" | sshd -t -f "$file" 2>&1); then printf 'rejected %s\n' "$said"; exit 0; fi
+for connection; do echo "@ $connection"; printf '%s\n' "$text" | sshd -T -f "$file" -C "$connection" 2>/dev/null; done
+exit 0
+`
+
+// ask returns sshd's settings for each login once edits are made, or else why sshd rejects its configuration. Without an sshd
+// that answers it returns neither.
+func (g *Guard) ask(ctx context.Context, logins []expected, edits []Edit) (settings []sshd.Settings, rejected string, err error) {
+	c := transport.Command{Script: askScript, Argv: []string{sshd.Main}, Timeout: readLimit}
+	var flat sshd.Flat
+	if len(edits) > 0 {
+		files, err := g.configuration(ctx, edits)
+		if err != nil {
+			return nil, "", fmt.Errorf("read the configuration of sshd: %w", err)
+		}
+		flat = sshd.Flatten(files)
+		c.Argv, c.Stdin = []string{"/dev/stdin"}, []byte(flat.String())
+	}
+	for _, l := range logins {
+		c.Argv = append(c.Argv, l.Spec())
+	}
+	out, err := g.run(ctx, c)
+	if said, is := strings.CutPrefix(out, "rejected "); is && !strings.Contains(said, "privilege separation directory") {
+		return nil, strings.Join(strings.Fields(flat.Place(strings.Split(said, "\n/dev/stdin: terminating")[0])), " "), err
+	}
+	for _, text := range strings.Split("\n"+out, "\n@ ")[1:] {
+		settings = append(settings, sshd.ParseSettings(text))
+	}
+	return settings, "", err
+}
+
+// bySSHD returns the logins that sshd would refuse once it has read its files, as edits leave them.
+func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool) (losses []loss, err error) {
+	if !f.root || f.custom {
+		return nil, nil
+	}
+	settings, rejected, err := g.ask(ctx, f.logins, edits)
+	if rejected != "" {
+		losses = f.lose("sshd rejects its configuration: " + rejected)
+		for i := range losses { // a missing host key may be on its way
+			losses[i].unsure = !strings.Contains(rejected, " line ") && (unsure || len(edits) > 1)
+		}
+	}
+	for i, s := range settings {
+		l := f.logins[i]
+		setting := s.Against(l.Login)
+		if l.ByPassword = true; l.hasPassword && s.Against(l.Login) == "" {
+			setting = ""
+		}
+		for _, to := range f.destinations(l) {
+			if !f.socket {
+				setting = cmp.Or(setting, s.AgainstAddress(to))
+			}
+		}
+		if group := s.AgainstGroups(l.User); setting != "" || group != "" {
+			losses = append(losses, loss{l.of, refuses(l, cmp.Or(setting, group)), unsure && setting == ""})
+		}
+	}
+	if err != nil || len(losses) > 0 {
+		return losses, err
+	}
+	return g.byKeys(ctx, f, settings, edits, unsure)
+}
+
+func refuses(l expected, setting string) string {
+	return fmt.Sprintf("sshd would not let %s in, because of %q", l.Name, setting)
+}
+
+// byKeys returns the logins whose key is in none of the files that sshd reads, as edits leave them.
+func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, edits []Edit, unsure bool) (losses []loss, err error) {
+	var read []string // by the login before
+	for i, s := range settings {
+		l := f.logins[i]
+		files := s.KeyFiles(l.User)
+		names := append(slices.Clone(files), l.key)
+		if l.key == "" || l.hasPassword || s.Uses("authorizedkeyscommand") || s.Uses("trustedusercakeys") || slices.Equal(names, read) {
+			continue
+		}
+		texts, err := g.texts(ctx, edits, files...)
+		if err != nil {
+			return nil, fmt.Errorf("read the keys of %s: %w", l.Name, err)
+		}
+		all := strings.Join(slices.Collect(maps.Values(texts)), "\n")
+		if read = names; !slices.Contains(sshkey.Fingerprints(strings.Split(all, "\n")), l.key) && !strings.Contains(all, "cert-authority") {
+			why := fmt.Sprintf("the key %s would not be in %s", l.key, cmp.Or(strings.Join(files, " or "), "a file that sshd reads"))
+			losses = append(losses, loss{l.of, why, unsure})
+		}
+	}
+	return losses, nil
+}
+
+// byEditedKeys returns the logins whose key the last of some edits removes.
+func (g *Guard) byEditedKeys(ctx context.Context, f *facts, edits []Edit, unsure bool) ([]loss, error) {
+	earlier := edits[:len(edits)-1]
+	settings, _, err := g.ask(ctx, f.logins, earlier)
+	if err != nil {
+		return nil, err
+	}
+	if settings == nil { // only root can ask
+		settings = make([]sshd.Settings, len(f.logins))
+	}
+	after, err := g.byKeys(ctx, f, settings, edits, unsure)
+	if err != nil || len(after) == 0 {
+		return nil, err
+	}
+	before, err := g.byKeys(ctx, f, settings, earlier, unsure)
+	return added(before, after), err
+}
+
+func added(before, after []loss) []loss {
+	return slices.DeleteFunc(after, func(l loss) bool { return slices.Contains(before, l) })
+}
+
+// byInterfaces returns the logins whose address would be off the network after a reload of the files, as edits leave them.
+// gateways are those of the files.
+func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losses []loss, gateways []string, err error) {
+	texts, err := g.texts(ctx, edits, interfaces.Path, interfaces.Path+".d/*")
+	if err != nil {
+		return nil, nil, fmt.Errorf("read %s: %w", interfaces.Path, err)
+	}
+	var files []*interfaces.File
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		file, err := interfaces.Parse(texts[name])
+		if err != nil {
+			return f.lose(fmt.Sprintf("%s is not understood: %v", name, err)), nil, nil
+		}
+		files = append(files, file)
+	}
+	config := interfaces.Read(files...)
+	for _, l := range f.logins {
+		for _, to := range f.destinations(l) {
+			if drops := config.Drops(f.links, to.Addr()); drops != "" {
+				losses = append(losses, loss{of: l.of, why: "with the next start of the network, " + drops})
+			}
+		}
+	}
+	for _, i := range config {
+		for _, gateway := range i.Gateways {
+			gateways = append(gateways, gateway.String())
+		}
+	}
+	return losses, gateways, nil
+}
+
+// byEditedInterfaces returns the logins that the last of some edits takes off the network.
+func (g *Guard) byEditedInterfaces(ctx context.Context, f *facts, edits []Edit) ([]loss, error) {
+	before, had, err := g.byInterfaces(ctx, f, edits[:len(edits)-1])
+	if err != nil {
+		return nil, err
+	}
+	after, has, err := g.byInterfaces(ctx, f, edits)
+	for _, gateway := range had {
+		if !slices.Contains(has, gateway) && !f.links.OnLink(f.logins[0].From) {
+			after = append(after, loss{of: OfPxrun, why: "its packets may need the gateway " + gateway})
+		}
+	}
+	return added(before, after), err
+}

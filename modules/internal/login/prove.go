@@ -1,0 +1,247 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/trial"
+)
+
+// wayBack is how a change is undone, as scripts that run with sh -e in a private directory.
+type wayBack struct {
+	// save keeps the old state in the folder "saved", and undo puts it back. look prints the state.
+	save, undo, look string
+	// activate puts the change into effect, and reactivate the old state. Both need systemd.
+	activate, reactivate string
+	// leaves says what the undo leaves different from before.
+	leaves string
+}
+
+// protect makes a change prove the logins, and take itself back if they fail. A guard on the host does that also without pxrun.
+// It needs root and systemd.
+func (g *Guard) protect(ctx context.Context, c *module.Change, f *facts, way wayBack, how string) error {
+	if !g.keeps(OfPxrun) {
+		return nil
+	}
+	if !f.root || !f.systemd {
+		g.attend(c, way)
+		return nil
+	}
+	change := c.Apply
+	c.Shown = c.Text() + " (" + how + "reverted unless a new login works)"
+	// A node whose sshd restarts would spoil the proof of another.
+	slots := map[string]int{"logins of " + g.host(): 1}
+	if len(f.peers) > 0 {
+		slots = map[string]int{"logins of the cluster " + g.t.Host().Cluster: 1}
+	}
+	for name, n := range c.Slots {
+		slots[name] = n
+	}
+	c.Slots = slots
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if _, dials := t.(module.Redialer); !dials {
+			return change(ctx, t)
+		}
+		return g.on(t).try(ctx, f, way, change)
+	}
+	return trial.Check(ctx, g.t, g.host())
+}
+
+// on is the guard with the target that makes a change.
+func (g Guard) on(t module.Target) *Guard {
+	g.t = t
+	return &g
+}
+
+func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(context.Context, module.Target) error) error {
+	conn, err := g.t.Conn(ctx, g.host())
+	if err != nil {
+		return module.Untouched(err)
+	}
+	look := transport.Command{Script: way.look + "\nexit 0", Mutates: true} // never answered from what was fetched before
+	state, err := g.run(ctx, look)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	worked, _, err := g.amongNodes(ctx, conn, f)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	var failed error
+	tries := 0
+	err = trial.Run(ctx, g.t, trial.Trial{
+		Name: "login", Nodes: []string{g.host()}, Save: way.save, Activate: way.activate, Restore: way.undo + "\n" + way.reactivate,
+		Make: func(ctx context.Context) error { failed = change(ctx, g.t); return failed },
+		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
+			err := g.asBefore(ctx, fresh[g.host()], f, worked)
+			if tries++; err != nil && tries > 1 { // sshd locks out a node that fails more often
+				return module.Fatal(err)
+			}
+			return err
+		},
+		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
+			if now, err := fresh[g.host()].Run(ctx, look); err != nil || string(now.Stdout) != state {
+				return errors.Join(err, errors.New("it is not as before the change"))
+			}
+			return g.asBefore(ctx, fresh[g.host()], f, worked)
+		},
+	})
+	_, reverted := errors.AsType[*module.RevertedError](err)
+	if _, untouched := errors.AsType[*module.UntouchedError](failed); reverted && untouched {
+		return failed
+	}
+	if reverted && failed == nil {
+		return g.advise(err, way)
+	}
+	return err
+}
+
+func (g *Guard) advise(err error, way wayBack) error {
+	return fmt.Errorf("%w\n%sIf you mean to lose the login, name it in allow_lost_logins: %q or %q", err, way.leaves, OfPxrun, OfNodes)
+}
+
+// amongScript logs in to other nodes and from each back to this one, the node $1, as Proxmox VE does. Its input has a line
+// "NAME ADDRESS" for each, and the further arguments are this node's addresses. sshd drops more than ten logins at once.
+const amongScript = `# log in between the nodes
+login() {
+	printf 'ssh -n -o BatchMode=yes -o ConnectTimeout=5 -o HostKeyAlias=%s ' "$1"
+	known=/etc/pve/nodes/$1/ssh_known_hosts
+	[ ! -f "$known" ] || printf '%s ' -o "UserKnownHostsFile=$known" -o GlobalKnownHostsFile=none
+	printf 'root@%s' "$2"
+}
+node=$1 n=0
+shift
+while read -r name address; do
+	there="echo works from $node to $name"
+	for own; do there="$there; $(login "$node" "$own") echo works from $name to $own"; done
+	timeout 20 $(login "$name" "$address") "$there" 2>&1 &
+	[ $((n += 1)) -lt 6 ] || { wait; n=0; }
+done
+wait
+`
+
+// amongNodes returns the logins between the host and the other nodes that work, and what ssh has said of the others.
+func (g *Guard) amongNodes(ctx context.Context, conn transport.Conn, f *facts) (work []string, said string, err error) {
+	c := transport.Command{Script: amongScript, Argv: []string{shellescape.Quote(f.node)}}
+	for _, a := range f.inbound {
+		c.Argv = append(c.Argv, a.String())
+	}
+	for _, m := range f.peers {
+		if at, err := netip.ParseAddr(m.IP); err == nil && m.Online && g.keeps(OfNodes) {
+			c.Stdin = fmt.Appendf(c.Stdin, "%s %s\n", shellescape.Quote(m.Name), at)
+		}
+	}
+	if c.Stdin == nil {
+		return nil, "", nil
+	}
+	r, err := conn.Run(ctx, c)
+	for line := range strings.Lines(string(r.Stdout)) {
+		if way, ok := strings.CutPrefix(strings.TrimSpace(line), "works "); ok {
+			work = append(work, way)
+		} else if line = strings.TrimSpace(line); line != "" {
+			said = " (" + line + ")"
+		}
+	}
+	return work, said, err
+}
+
+// asBefore proves over a new connection that it runs commands, and that the nodes log in as they did.
+func (g *Guard) asBefore(ctx context.Context, conn transport.Conn, f *facts, worked []string) error {
+	if err := runs(ctx, conn); err != nil {
+		return err
+	}
+	work, said, err := g.amongNodes(ctx, conn, f)
+	lost := slices.DeleteFunc(slices.Clone(worked), func(way string) bool { return slices.Contains(work, way) })
+	if slices.Sort(lost); err == nil && len(lost) > 0 {
+		return fmt.Errorf("root's login no longer works %s%s", strings.Join(lost, ", "), said)
+	}
+	return err
+}
+
+func runs(ctx context.Context, conn transport.Conn) error {
+	c := transport.Command{Argv: []string{"true"}}
+	r, err := conn.Run(ctx, c)
+	return errors.Join(err, r.Err(c))
+}
+
+// loginTime is how long a new login may take without a guard.
+const loginTime = 15 * time.Second
+
+// attend is protect without a guard on the host: pxrun logs in again after the change, and takes it back itself if it can.
+func (g *Guard) attend(c *module.Change, way wayBack) {
+	change := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		g := g.on(t)
+		if _, dials := t.(module.Redialer); !dials || !g.keeps(OfPxrun) {
+			return change(ctx, t)
+		}
+		if err := g.logIn(ctx); err != nil && ctx.Err() == nil {
+			t.Warn(g.host(), "a new login fails already before this change: "+err.Error())
+			return change(ctx, t)
+		}
+		return g.attended(ctx, way, change)
+	}
+}
+
+func (g *Guard) attended(ctx context.Context, way wayBack, change func(context.Context, module.Target) error) error {
+	dir := "/"
+	in := func(script string) error {
+		c := transport.Command{Script: "# keep the way back\nset -e\ncd \"$1\"\n" + script, Argv: []string{dir}, Mutates: true}
+		_, err := g.run(context.WithoutCancel(ctx), c)
+		return err
+	}
+	if way.save != "" {
+		out, err := g.run(ctx, transport.Command{Argv: []string{"mktemp", "-d"}, Mutates: true})
+		if err != nil {
+			return module.Untouched(err)
+		}
+		dir = strings.TrimSpace(out)
+		defer in(`rm -rf "$1"`) //nolint:errcheck // only its owner can read it, and /tmp is emptied
+		if err := in("mkdir saved\n" + way.save); err != nil {
+			return module.Untouched(err)
+		}
+	}
+	if err := change(ctx, g.t); err != nil {
+		return err
+	}
+	lost := g.logIn(context.WithoutCancel(ctx))
+	if lost == nil {
+		return nil
+	}
+	if way.undo == "" {
+		return fmt.Errorf("no new login works after this change: %w\nRepair that on the host's console", lost)
+	}
+	if err := errors.Join(in(way.undo), g.logIn(context.WithoutCancel(ctx))); err != nil {
+		return fmt.Errorf("no new login works after this change: %w\nNor does one after its revert: %w", lost, err)
+	}
+	reverted := &module.RevertedError{Cause: fmt.Errorf("the change was reverted, because no new login worked: %w", lost)}
+	return g.advise(module.Untouched(reverted), way)
+}
+
+// logIn tries a new login. Its error is plain text: the run's own connection works, so the host must not count as unreachable.
+func (g *Guard) logIn(ctx context.Context) error {
+	var last error
+	err := g.t.WaitFor(ctx, module.Condition{Name: "a new login works", Timeout: loginTime, Check: func(ctx context.Context) error {
+		conn, err := g.t.(module.Redialer).DialAnew(ctx, g.host(), "")
+		if err == nil {
+			err = runs(ctx, conn)
+			_ = conn.Close() // it has shown all that it was for
+		}
+		if ctx.Err() == nil || last == nil {
+			last = err
+		}
+		return err
+	}})
+	if err != nil && last != nil {
+		return errors.New(last.Error())
+	}
+	return err
+}
