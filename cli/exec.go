@@ -158,7 +158,7 @@ func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host st
 	if err != nil {
 		return execResult{host: host, err: err}
 	}
-	command.OutputBlocks, command.Secrets = true, &a.secrets
+	command.Abridge, command.OutputBlocks, command.Secrets = true, true, &a.secrets
 	switch {
 	case a.global.json:
 		command.Output = func(stream transport.Stream, block string) {

@@ -51,6 +51,7 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 	}
 	command := transport.Command{
 		Argv: c.Argv, Script: c.Script, Stdin: []byte(c.Stdin.Reveal()), Mutates: c.Mutates, Timeout: c.Timeout, Env: map[string]string{},
+		Abridge: true, // a script has less memory than an answer may take
 	}
 	for name, value := range c.Env {
 		command.Env[name] = value.Reveal()
@@ -78,7 +79,7 @@ func (r *Remote) Read(ctx context.Context, path string) (string, bool, error) {
 	if err != nil {
 		return "", false, err
 	}
-	command := transport.Command{Script: readScript, Argv: []string{path}}
+	command := transport.Command{Script: readScript, Argv: []string{path}, Abridge: true}
 	result, err := conn.Run(ctx, command)
 	switch {
 	case err != nil:

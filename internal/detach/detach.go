@@ -82,6 +82,9 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 	if err := job.clear(ctx, c); err != nil {
 		return result, fmt.Errorf("%s: job %q ended with exit %d, and its files could not be removed: %w", host, j.Name, result.Exit, err)
 	}
+	if err := result.Whole(j.Command); err != nil {
+		return transport.Result{}, fmt.Errorf("%s: job %q: %w", host, j.Name, err)
+	}
 	return result, nil
 }
 

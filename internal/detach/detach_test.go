@@ -297,9 +297,23 @@ func TestMissingFilesAreNoSuccess(t *testing.T) {
 	require.ErrorContains(t, err, "its files are gone")
 }
 
+func TestTheOutputOfAJobIsWholeOrAnError(t *testing.T) {
+	n := newNode(t)
+	job := n.job(`head -c 1500000 /dev/zero`)
+	r, err := n.run(t.Context(), "01A", job)
+	require.NoError(t, err)
+	require.Equal(t, 1500000, len(r.Stdout))
+
+	job.Command.Keep = transport.OutputLimit - transport.AnswerLimit
+	_, err = n.run(t.Context(), "01B", job)
+	require.ErrorAs(t, err, new(*transport.CutError))
+}
+
 func TestLongOutputKeepsHeadAndTail(t *testing.T) {
 	n := newNode(t)
-	r, err := n.run(t.Context(), "01A", n.job(`i=0; while [ $i -lt 3000 ]; do printf '%01023d\n' $i; i=$((i+1)); done`))
+	job := n.job(`i=0; while [ $i -lt 3000 ]; do printf '%01023d\n' $i; i=$((i+1)); done`)
+	job.Command.Abridge = true
+	r, err := n.run(t.Context(), "01A", job)
 	require.NoError(t, err)
 	require.Len(t, r.Stdout, transport.OutputLimit)
 	require.EqualValues(t, 3000*1024-transport.OutputLimit, r.Dropped)

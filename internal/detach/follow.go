@@ -61,13 +61,8 @@ func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream) (loo
 // follow looks at the job until it has ended. Looks that fail, because the connection is away for a while, are made
 // again until the time is up: limited is ctx with the job's limit.
 func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.Result, error) {
-	out := &stream{of: transport.Stdout, tell: j.Command.Output, secrets: j.Command.Secrets}
-	err := &stream{of: transport.Stderr, tell: j.Command.Output, secrets: j.Command.Secrets}
-	result := func() transport.Result {
-		stdout, dropped := out.kept()
-		stderr, more := err.kept()
-		return transport.Result{Stdout: stdout, Stderr: stderr, Dropped: dropped + more}
-	}
+	out, err := newStream(j.Command, transport.Stdout), newStream(j.Command, transport.Stderr)
+	result := func() transport.Result { return transport.Captured(&out.kept, &err.kept, j.Command.Secrets, 0) }
 	pause, waited, silent, gone := firstPause, time.Duration(0), time.Duration(0), 0
 	var last error
 	for {
@@ -142,30 +137,24 @@ func (e *LeftError) Error() string {
 // Unwrap gives the reason.
 func (e *LeftError) Unwrap() error { return e.Cause }
 
-// stream collects what a job prints: the first and the last half of transport.OutputLimit, and whole lines as they come.
+// stream collects what a job prints, and tells whole lines as they come.
 type stream struct {
 	of      transport.Stream
 	tell    func(transport.Stream, string)
 	seen    int64
-	head    []byte
-	tail    []byte
-	dropped int64
+	kept    transport.Capture
 	secrets *secret.Redactor
 	line    []byte // the beginning of a line whose end has not come
 }
 
-const half = transport.OutputLimit / 2
+func newStream(c transport.Command, of transport.Stream) *stream {
+	return &stream{of: of, tell: c.Output, secrets: c.Secrets, kept: transport.NewCapture(c, of)}
+}
 
 // add takes output in and reports whether there was any.
 func (s *stream) add(data []byte) bool {
 	s.seen += int64(len(data))
-	room := min(half-len(s.head), len(data))
-	s.head = append(s.head, data[:room]...)
-	s.tail = append(s.tail, data[room:]...)
-	if over := len(s.tail) - half; over > 0 {
-		s.dropped += int64(over)
-		s.tail = append(s.tail[:0], s.tail[over:]...)
-	}
+	s.kept.Add(data)
 	if s.tell == nil {
 		return len(data) > 0
 	}
@@ -188,13 +177,4 @@ func (s *stream) end() {
 		s.tell(s.of, string(s.line))
 		s.line = nil
 	}
-}
-
-// kept is the start and the end of the output, and how much is left out between them.
-func (s *stream) kept() ([]byte, int64) {
-	if s.dropped == 0 {
-		return append(append([]byte(nil), s.head...), s.tail...), 0
-	}
-	all, more := s.secrets.Join(s.head, s.tail)
-	return all, s.dropped + more
 }

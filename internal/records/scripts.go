@@ -72,8 +72,5 @@ func output(ctx context.Context, connect engine.Connect, host string, c transpor
 	if err := r.Err(c); err != nil {
 		return nil, fmt.Errorf("%s: %w", host, err)
 	}
-	if r.Dropped > 0 {
-		return nil, fmt.Errorf("%s: %s: the output is too long", host, c)
-	}
 	return r.Stdout, nil
 }

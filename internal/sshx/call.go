@@ -12,14 +12,17 @@ import (
 type sinks [2]sink
 
 type sink struct {
-	keep    capture
+	keep    transport.Capture
 	split   *lineSplitter
 	secrets *secret.Redactor
 }
 
 // newSinks hands lines to the command's Output, if it has one: one at a time, although the two streams are read at once.
 func newSinks(c transport.Command) sinks {
-	s, output := sinks{{secrets: c.Secrets, keep: capture{extra: c.Keep}}, {secrets: c.Secrets}}, c.Output
+	s, output := sinks{{secrets: c.Secrets}}, c.Output
+	for i := range s {
+		s[i].keep = transport.NewCapture(c, transport.Stream(i))
+	}
 	if output == nil {
 		return s
 	}
@@ -35,14 +38,13 @@ func newSinks(c transport.Command) sinks {
 }
 
 func (s *sink) write(p []byte) {
-	s.keep.write(p)
+	s.keep.Add(p)
 	if s.split != nil {
 		s.split.write(p)
 	}
 }
 
 func (s *sink) end() {
-	s.keep.settle()
 	if s.split != nil {
 		s.split.flush()
 	}
@@ -51,9 +53,7 @@ func (s *sink) end() {
 // result may be called when both streams have ended.
 func (s *sinks) result(exit int) transport.Result {
 	out, errs := &s[transport.Stdout], &s[transport.Stderr]
-	stdout, dropped := out.keep.kept(out.secrets)
-	stderr, more := errs.keep.kept(errs.secrets)
-	return transport.Result{Stdout: stdout, Stderr: stderr, Dropped: dropped + more, Exit: exit}
+	return transport.Captured(&out.keep, &errs.keep, out.secrets, exit)
 }
 
 // call is one frame of a session: what both streams bring up to its marker.
@@ -101,7 +101,7 @@ func (c *call) result() transport.Result { return c.sinks.result(c.status[transp
 // said gives the last lines of what was printed. It may be called when nothing feeds the call any more.
 func (c *call) said() string {
 	for _, stream := range []transport.Stream{transport.Stderr, transport.Stdout} {
-		if text := lastLines(string(c.sinks[stream].keep.bytes()), 3); text != "" {
+		if text := lastLines(string(c.sinks[stream].keep.Bytes()), 3); text != "" {
 			return ": " + text
 		}
 	}

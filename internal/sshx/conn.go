@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -161,7 +162,12 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 			deadline = time.Time{}
 		}
 		c.dialer.trace(c.host.Name, traceExchange, began)
-		results = append(results, some...)
+		for i, r := range some {
+			if cut := r.Whole(rest[i]); cut != nil {
+				return results, fmt.Errorf("%s: %w", l.name, cut)
+			}
+			results = append(results, r)
+		}
 		lost, ok := errors.AsType[*lostShellError](err)
 		switch {
 		case err == nil:

@@ -183,7 +183,7 @@ func TestLinesArriveWhileTheCommandRuns(t *testing.T) {
 func TestGiantOutputKeepsHeadAndTailInBoundedMemory(t *testing.T) {
 	c := connect(t, newServer(t).serve())
 	for _, own := range []bool{false, true} {
-		r := run(t, c, transport.Command{Script: "echo first; head -c 50000000 /dev/zero | tr '\\0' x; echo; echo last", Own: own})
+		r := run(t, c, transport.Command{Script: "echo first; head -c 50000000 /dev/zero | tr '\\0' x; echo; echo last", Own: own, Abridge: true})
 		require.True(t, bytes.HasPrefix(r.Stdout, []byte("first\nxxx")))
 		require.True(t, bytes.HasSuffix(r.Stdout, []byte("xxx\nlast\n")))
 		require.Len(t, r.Stdout, transport.OutputLimit)
@@ -310,10 +310,23 @@ func TestBadCommandsAreRefusedBeforeSending(t *testing.T) {
 	}
 }
 
+func TestAnAnswerIsWholeOrAnError(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	zeros := func(n int) transport.Command {
+		return transport.Command{Argv: []string{"head", "-c", fmt.Sprint(n), "/dev/zero"}}
+	}
+	results, err := c.Batch(t.Context(), []transport.Command{zeros(3 << 20), zeros(transport.AnswerLimit + 1), zeros(1)})
+	require.ErrorAs(t, err, new(*transport.CutError))
+	require.ErrorContains(t, err, "ended with exit 0, but its output is longer than 64 MiB")
+	require.Len(t, results, 1)
+	require.Equal(t, 3<<20, len(results[0].Stdout))
+	require.Len(t, run(t, c, zeros(5)).Stdout, 5, "the connection goes on")
+}
+
 func TestACommandCanKeepMoreOutput(t *testing.T) {
 	c := connect(t, newServer(t).serve())
 	for keep, dropped := range map[int]int64{1000: 0, 400: 600} {
-		r, err := c.Run(t.Context(), transport.Command{Argv: []string{"cat"}, Stdin: make([]byte, transport.OutputLimit+1000), Keep: keep})
+		r, err := c.Run(t.Context(), transport.Command{Argv: []string{"cat"}, Stdin: make([]byte, transport.OutputLimit+1000), Keep: keep, Abridge: true})
 		require.NoError(t, err)
 		require.Equal(t, dropped, r.Dropped)
 		require.Equal(t, transport.OutputLimit+keep, len(r.Stdout))

@@ -87,31 +87,6 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-func TestCaptureKeepsHeadAndTail(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		var c capture
-		var all []byte
-		for range rapid.IntRange(0, 12).Draw(rt, "writes") {
-			p := bytes.Repeat([]byte{byte(rapid.IntRange('a', 'z').Draw(rt, "b"))}, rapid.IntRange(0, 700_000).Draw(rt, "n"))
-			c.write(p)
-			all = append(all, p...)
-			if rapid.Bool().Draw(rt, "settle") {
-				c.settle()
-			}
-		}
-		got := c.bytes()
-		if len(all) <= transport.OutputLimit {
-			require.True(rt, bytes.Equal(all, got))
-			require.Zero(rt, c.dropped)
-			return
-		}
-		require.True(rt, bytes.Equal(all[:half], got[:half]))
-		require.True(rt, bytes.Equal(all[len(all)-half:], got[half:]))
-		require.EqualValues(rt, len(all)-len(got), c.dropped)
-		require.LessOrEqual(rt, cap(c.tail), 4*half)
-	})
-}
-
 func TestVeryLongLinesArriveInPieces(t *testing.T) {
 	var lines []string
 	s := lineSplitter{emit: func(l string) { lines = append(lines, l) }}

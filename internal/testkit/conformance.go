@@ -166,7 +166,10 @@ func lines(t *testing.T, c transport.Conn) {
 
 func longOutput(t *testing.T, c transport.Conn) {
 	const size = 3 << 20
-	r := run(t, c, transport.Command{Script: `printf 'HEAD\n'; head -c "$1" /dev/zero | tr '\0' x; printf '\nTAIL\n'`, Argv: []string{fmt.Sprint(size)}, Own: true})
+	long := transport.Command{Script: `printf 'HEAD\n'; head -c "$1" /dev/zero | tr '\0' x; printf '\nTAIL\n'`, Argv: []string{fmt.Sprint(size)}}
+	require.Equal(t, size+11, len(run(t, c, long).Stdout))
+	long.Abridge, long.Own = true, true
+	r := run(t, c, long)
 	require.LessOrEqual(t, len(r.Stdout), transport.OutputLimit+4096)
 	require.True(t, bytes.HasPrefix(r.Stdout, []byte("HEAD\n")))
 	require.True(t, bytes.HasSuffix(r.Stdout, []byte("\nTAIL\n")))

@@ -77,14 +77,15 @@ func (l *Local) Run(ctx context.Context, c transport.Command) (transport.Result,
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	output := oneAtATime(c.Output)
-	stdout, stderr := &keep{stream: transport.Stdout, output: output}, &keep{stream: transport.Stderr, output: output}
+	stdout := &keep{stream: transport.Stdout, output: output, kept: transport.NewCapture(c, transport.Stdout)}
+	stderr := &keep{stream: transport.Stderr, output: output, kept: transport.NewCapture(c, transport.Stderr)}
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	started := time.Now()
 	err := cmd.Run()
 	stdout.end()
 	stderr.end()
-	r := transport.Result{Duration: time.Since(started), Dropped: stdout.dropped + stderr.dropped}
-	r.Stdout, r.Stderr = stdout.bytes(), stderr.bytes()
+	r := transport.Captured(&stdout.kept, &stderr.kept, c.Secrets, 0)
+	r.Duration = time.Since(started)
 	if ctx.Err() != nil {
 		return r, fmt.Errorf("%s: %w", c, context.Cause(ctx))
 	}
@@ -99,7 +100,7 @@ func (l *Local) Run(ctx context.Context, c transport.Command) (transport.Result,
 			r.Exit = 128 + int(status.Signal())
 		}
 	}
-	return r, nil
+	return r, r.Whole(c)
 }
 
 func (l *Local) environment(c transport.Command) []string {
@@ -194,14 +195,12 @@ func (l *Local) Get(ctx context.Context, path string, w io.Writer) error {
 // Close does nothing.
 func (l *Local) Close() error { return nil }
 
-// keep keeps the head and the tail of a stream and reports its lines.
+// keep keeps a stream and reports its lines.
 type keep struct {
-	stream  transport.Stream
-	output  func(transport.Stream, string)
-	head    []byte
-	tail    []byte
-	line    []byte
-	dropped int64
+	stream transport.Stream
+	output func(transport.Stream, string)
+	kept   transport.Capture
+	line   []byte
 }
 
 // oneAtATime keeps the two streams from calling the same function at once.
@@ -218,18 +217,7 @@ func oneAtATime(output func(transport.Stream, string)) func(transport.Stream, st
 }
 
 func (k *keep) Write(p []byte) (int, error) {
-	const half = transport.OutputLimit / 2
-	rest := p
-	if room := half - len(k.head); room > 0 {
-		n := min(room, len(rest))
-		k.head = append(k.head, rest[:n]...)
-		rest = rest[n:]
-	}
-	k.tail = append(k.tail, rest...)
-	if over := len(k.tail) - half; over > 0 {
-		k.tail = append(k.tail[:0], k.tail[over:]...)
-		k.dropped += int64(over)
-	}
+	k.kept.Add(p)
 	if k.output != nil {
 		k.line = append(k.line, p...)
 		for {
@@ -250,5 +238,3 @@ func (k *keep) end() {
 		k.line = nil
 	}
 }
-
-func (k *keep) bytes() []byte { return append(k.head, k.tail...) }

@@ -10,12 +10,13 @@ import (
 type Identity struct {
 	script string // apart from the rest, so that it is not copied
 	rest   string
+	limit  int // an abridged answer does not serve a read that needs all of it
 }
 
 // Identity identifies the command. Every text in it stands behind its length, so that no two commands can look alike.
 func (c Command) Identity() Identity {
 	if len(c.Env)+len(c.Argv)+len(c.Stdin) == 0 && c.Request == nil {
-		return Identity{script: c.Script}
+		return Identity{script: c.Script, limit: c.limit(Stdout)}
 	}
 	b := appendCount(make([]byte, 0, 256), len(c.Env))
 	if len(c.Env) > 0 {
@@ -28,7 +29,7 @@ func (c Command) Identity() Identity {
 		b = appendCounted(b, word)
 	}
 	b = appendCounted(b, c.Request.digest())
-	return Identity{c.Script, string(append(b, c.Stdin...))}
+	return Identity{c.Script, string(append(b, c.Stdin...)), c.limit(Stdout)}
 }
 
 func appendCount(b []byte, n int) []byte { return append(strconv.AppendInt(b, int64(n), 10), ':') }

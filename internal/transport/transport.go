@@ -50,7 +50,10 @@ type Command struct {
 	Secrets *secret.Redactor `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
-	// Keep is how many bytes of standard output a Result keeps beyond OutputLimit.
+	// Abridge lets a Result leave out the middle of a long output: for commands whose output is shown to people or
+	// ignored. Without it the output is whole, or the error is a *CutError.
+	Abridge bool `json:"-"`
+	// Keep is how many bytes of standard output a Result keeps beyond AnswerLimit, or OutputLimit.
 	Keep int `json:"-"`
 	// Request, if set, is the API request that Argv stands for. A connection that can send it does not run Argv.
 	Request *Request `json:"-"`
@@ -59,13 +62,10 @@ type Command struct {
 // DefaultTimeout bounds a command that names no other limit.
 const DefaultTimeout = 60 * time.Second
 
-// OutputLimit is how much of each stream a Result keeps: the first half and the last half of it.
-const OutputLimit = 1 << 20
-
 // Result is how a command ended.
 type Result struct {
 	Stdout, Stderr []byte
-	// Dropped is how many bytes were left out of the middle of both streams together.
+	// Dropped is how many bytes were left out of the middle of both streams together: 0 without Command.Abridge.
 	Dropped int64
 	// Exit is the exit status; 128+n for a command killed by signal n.
 	Exit     int
@@ -131,7 +131,8 @@ type File struct {
 // Conn is an authenticated connection to one host, safe for concurrent use. It outlives single sessions and reconnects
 // for commands that do not mutate; a mutating command whose end is not known returns *LostError and is never repeated.
 type Conn interface {
-	// Run runs one command. The error is nil whenever the command ran to its end, whatever its exit status.
+	// Run runs one command. The error is nil whenever the command ran to its end, whatever its exit status, unless
+	// it is a *CutError.
 	Run(ctx context.Context, c Command) (Result, error)
 	// Batch runs commands one after the other in one round trip where it can. Results stand in the commands' order.
 	// A failing command does not stop those after it. Commands with Own or large Stdin may cost a round trip more.

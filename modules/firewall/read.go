@@ -76,8 +76,7 @@ const (
 // filesProbe reads a place's file exactly, and the lines of all files that match some patterns in one process.
 func filesProbe(p place, patterns string) transport.Command {
 	script := `set --; for f in ` + patterns + `; do if [ -e "$f" ]; then set -- "$@" "$f"; fi; done; grep -a -H "" /dev/null "$@"; [ $? -lt 2 ]`
-	const most = 16 << 20
-	return transport.Command{Keep: most, Script: frame.Script(
+	return transport.Command{Script: frame.Script(
 		frame.Read{Name: "own", Seconds: 15, Command: "cat " + shellescape.Quote(p.path()), Pmxcfs: true},
 		frame.Read{Name: "others", Seconds: 15, Command: "sh -c " + shellescape.Quote(script), Pmxcfs: true},
 	)}

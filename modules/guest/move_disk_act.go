@@ -55,7 +55,7 @@ func (m *diskMover) move(ctx context.Context, t module.Target) error {
 	if refusals := w.refuseDisk(gate, g, there, m.args); len(refusals) > 0 {
 		return refusals
 	}
-	c := transport.Command{Argv: m.command(), Mutates: true}
+	c := transport.Command{Argv: m.command(), Mutates: true, Abridge: true}
 	var lines moves.Tail
 	c.Output = func(_ transport.Stream, line string) { lines.Add(line) }
 	r, err := t.Detach(ctx, m.guest.Node, module.Job{Name: fmt.Sprintf("move-disk-%d-%s", m.guest.ID, m.args.Disk), Command: c, Timeout: m.args.MoveTimeout})

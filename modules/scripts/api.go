@@ -47,13 +47,16 @@ func (c *cluster) API(ctx context.Context, path string, parameters map[string]st
 	return nil, fmt.Errorf("%s: %w", path, last)
 }
 
+// responseLimit bounds a response, which takes many times its length once it is decoded.
+const responseLimit = 16 << 20
+
 func apiResponse(path string, call api.Call, r transport.Result) (data lua.Value, err error) {
 	answer, err := call.Answer(r)
 	switch refusal, refused := errors.AsType[*api.Error](err); {
 	case refused:
 		return nil, fmt.Errorf("%s: exit %d: %s", path, r.Exit, refusal.Message)
-	case err != nil || len(answer) > transport.OutputLimit:
-		return nil, fmt.Errorf("%s: the response is longer than 1 MiB; narrow it with parameters", path)
+	case len(answer) > responseLimit:
+		return nil, fmt.Errorf("%s: the response is longer than %d MiB; narrow it with parameters", path, responseLimit>>20)
 	}
 	if err := json.Unmarshal(answer, &data); err != nil {
 		return nil, fmt.Errorf("%s: invalid response: %w", path, err)

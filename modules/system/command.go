@@ -104,10 +104,11 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		return commandResult{}, err
 	}
 	if echoer, ok := t.(module.Echoer); ok {
-		if r.Dropped > 0 {
-			r.Stderr = fmt.Appendf(slices.Clip(r.Stderr), "… %d bytes were left out of the middle\n", r.Dropped)
+		shown := r.Abridged(c.Secrets)
+		if shown.Dropped > 0 {
+			shown.Stderr = fmt.Appendf(shown.Stderr, "… %d bytes were left out of the middle\n", shown.Dropped)
 		}
-		echoer.Echo(t.Host().Name, r.Stdout, r.Stderr)
+		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	}
 	if !slices.Contains(a.OKExit, r.Exit) {
 		return commandResult{}, failed(r, a.name())
@@ -155,7 +156,7 @@ func (a commandArgs) command() transport.Command {
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
 func perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
-	c.Mutates, c.Timeout = true, limit(ctx, attachedLimit)
+	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
 	var r transport.Result
 	var err error
 	if detach {

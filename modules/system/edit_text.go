@@ -48,7 +48,7 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
 		return textFile{}, fmt.Errorf("read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
-	case r.Dropped > 0 || strings.ContainsRune(parts[2], 0):
+	case len(parts[2]) > transport.OutputLimit || strings.ContainsRune(parts[2], 0):
 		return textFile{}, fmt.Errorf("%s is not a text of less than 1 MiB: replace it as a whole with the module file", path)
 	case parts[1] != "0" && parts[1] != "1":
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])

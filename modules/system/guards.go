@@ -49,10 +49,10 @@ func (g guards) list() []guard {
 		all = append(all, guard{"removes", exists(g.Removes), false})
 	}
 	if g.Unless != "" {
-		all = append(all, guard{"unless", transport.Command{Script: g.Unless}, true})
+		all = append(all, guard{"unless", transport.Command{Script: g.Unless, Abridge: true}, true})
 	}
 	if g.OnlyIf != "" {
-		all = append(all, guard{"only_if", transport.Command{Script: g.OnlyIf}, false})
+		all = append(all, guard{"only_if", transport.Command{Script: g.OnlyIf, Abridge: true}, false})
 	}
 	return all
 }

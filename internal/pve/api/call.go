@@ -62,13 +62,10 @@ func (c Call) Command() transport.Command {
 		SecretAnswer: c.SecretAnswer,
 	}
 	return transport.Command{
-		Argv: append([]string{"pvesh"}, arguments(r, r.Params)...), Request: r, Keep: answerLimit,
+		Argv: append([]string{"pvesh"}, arguments(r, r.Params)...), Request: r,
 		Mutates: c.Method != http.MethodGet, Timeout: c.Timeout,
 	}
 }
-
-// answerLimit bounds the length of an answer.
-const answerLimit = 64 << 20
 
 // Answer is the JSON that the call's command returned, or an *Error.
 func (c Call) Answer(r transport.Result) (json.RawMessage, error) {
@@ -81,9 +78,6 @@ func (c Call) Answer(r transport.Result) (json.RawMessage, error) {
 		return json.RawMessage("null"), nil
 	}
 	last := out[bytes.LastIndexByte(out, '\n')+1:]
-	if r.Dropped > 0 && len(last) > transport.OutputLimit/4 { // a shorter line lies behind the gap
-		return nil, fmt.Errorf("%s: the answer is too long: %d bytes of it are missing", c, r.Dropped)
-	}
 	if c.Method != http.MethodGet {
 		return withoutProgress(last), nil
 	}

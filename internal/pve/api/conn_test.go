@@ -338,9 +338,6 @@ func TestLongRequestsAndAnswers(t *testing.T) {
 	require.Len(t, n.do(t, read), len(long))
 	require.Equal(t, "pvesh", n.do(t, Call{Method: http.MethodPut, Path: "/x", Params: url.Values{"text": {long}}}))
 	require.Greater(t, len(n.stdin), len(long))
-
-	_, err := read.Answer(transport.Result{Stdout: []byte(`"` + long[:transport.OutputLimit] + `"`), Dropped: 7})
-	require.ErrorContains(t, err, "too long")
 }
 
 func TestBothWaysRefuseInTheSameWords(t *testing.T) {

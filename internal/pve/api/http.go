@@ -99,11 +99,11 @@ func roundTrip(ctx context.Context, t *tunnel, s *session, r *transport.Request)
 			return nil, err
 		}
 	}
-	if a.body, err = io.ReadAll(io.LimitReader(body, answerLimit+1)); err != nil {
+	if a.body, err = io.ReadAll(io.LimitReader(body, transport.AnswerLimit+1)); err != nil {
 		return nil, err
 	}
-	if len(a.body) > answerLimit {
-		return nil, fmt.Errorf("the answer is longer than %d MiB", answerLimit>>20)
+	if len(a.body) > transport.AnswerLimit {
+		return nil, fmt.Errorf("the answer is longer than %d MiB", transport.AnswerLimit>>20)
 	}
 	return a, nil
 }

@@ -38,8 +38,6 @@ func Exec(ctx context.Context, conn transport.Conn, d Detail, c transport.Comman
 	switch {
 	case err != nil:
 		return r, err
-	case r.Dropped > 0:
-		return r, errTruncated
 	case d.Kind == CT:
 		return r, nil
 	case r.Exit != 0:

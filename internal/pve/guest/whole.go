@@ -12,9 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// configsLimit bounds the length of all configs together.
-const configsLimit = 64 << 20
-
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
@@ -50,7 +47,7 @@ func WholeProbe(ids ...int) transport.Command {
 		files += fmt.Sprintf(" /etc/pve/nodes/*/qemu-server/%[1]s.conf /etc/pve/nodes/*/lxc/%[1]s.conf", name)
 	}
 	left := []string{"configs", "replication", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
-	return transport.Command{Timeout: probeTimeout, Keep: configsLimit, Script: frame.Script(append(
+	return transport.Command{Timeout: probeTimeout, Script: frame.Script(append(
 		slices.DeleteFunc(slices.Clone(reads), func(r frame.Read) bool { return slices.Contains(left, r.Name) }),
 		frame.Read{Name: "listed", Seconds: readSeconds, Pmxcfs: true, Command: `grep -oE '"` + pattern + `":' /etc/pve/.vmlist`},
 		frame.Read{

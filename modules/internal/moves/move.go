@@ -229,7 +229,7 @@ func storageOption(storages map[string]string) string {
 // byHand runs the migration apart from the connection and judges by where the guest is then: a task can fail although the
 // guest has moved, and end well although it has not (reference §6.2, §6.5).
 func (m *Move) byHand(ctx context.Context, t module.Target) error {
-	c := transport.Command{Argv: m.command(), Mutates: true}
+	c := transport.Command{Argv: m.command(), Mutates: true, Abridge: true}
 	var lines Tail
 	c.Output = func(_ transport.Stream, line string) { lines.Add(line) }
 	var r transport.Result
