@@ -29,6 +29,7 @@ func TestFirewallRulesDecide(t *testing.T) {
 		for _, c := range []struct{ cluster, host, open string }{
 			{"", "", "ssh api "},
 			{"policy_in: ACCEPT", "", "ssh link api ping"},
+			{"[IPSET blacklist]\n10.0.0.0/8\n[RULES]\nIN ACCEPT", "", "ssh api ping"},
 			{"", "[OPTIONS]\nenable: 0", "ssh link api ping"},
 			{"[ALIASES]\nRing 10.0.1.9/24\n[IPSET management]\ndc/ring\n!192.0.2.12", "", "link "},
 			{"[RULES]\nIN SSH(DROP)\nIN Ping(ACCEPT)", "[RULES]\nIN ACCEPT -p tcp -dport ssh -i vmbr1", "link api ping"},

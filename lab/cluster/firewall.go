@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 
@@ -52,4 +53,20 @@ func (w *World) filtering(from, to netip.Addr) (a, b *machine.Machine) {
 		return nil, nil
 	}
 	return w.find(from.String()), w.find(to.String())
+}
+
+// Guests are the paths of the configurations of the node's guests below /etc/pve, by their IDs.
+func (n *Node) Guests() map[int]string {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	paths := map[int]string{}
+	if !n.pmx.running {
+		return paths
+	}
+	for _, g := range n.pmx.db.guests() {
+		if g.node == n.name {
+			paths[g.id] = fmt.Sprintf("nodes/%s/%s/%d.conf", g.node, strings.Replace(g.kind, "qemu", "qemu-server", 1), g.id)
+		}
+	}
+	return paths
 }

@@ -1,13 +1,16 @@
 // Package firewall is the lab's pve-firewall (6.0.4, iptables): it turns cluster.fw and host.fw into a node's packet
-// filter. Guests' files have no effect.
+// filter. Guests' rules are loaded, and meet no packet.
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
+	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +31,8 @@ type daemon struct {
 	mu     sync.Mutex
 	life   int // counts starts and stops
 	active *ruleset
+	// local is the network that the daemon found first. It does not look again until it restarts.
+	local netip.Prefix
 	// tracked are the links of corosync that the kernel knows as established: no later rule ends them.
 	tracked []link
 }
@@ -35,7 +40,11 @@ type daemon struct {
 // Install gives a node the service and the program. The service rests until the lab's first cluster.fw is written.
 func Install(node *cluster.Node) {
 	d := &daemon{node: node, m: node.Machine()}
-	start := func(context.Context) error { d.start(0); return nil }
+	start := func(context.Context) error {
+		d.log("starting server")
+		d.start(0)
+		return nil
+	}
 	d.m.AddUnit(machine.Unit{
 		Name: unit, Description: "Proxmox VE firewall", Enabled: true, OnStart: start, OnReload: start,
 		OnStop: func(context.Context) error { d.stop(); return nil },
@@ -46,6 +55,7 @@ func Install(node *cluster.Node) {
 		}
 	})
 	d.m.Register("/usr/sbin/pve-firewall", d.program)
+	d.m.Register("/usr/sbin/iptables-restore", testRestore)
 	d.m.Register("/usr/sbin/conntrack", d.conntrack)
 	node.World().OnFirewall(func() { d.start(period - d.m.Uptime()%period) })
 }
@@ -57,6 +67,7 @@ func (d *daemon) start(delay time.Duration) {
 	}
 	d.mu.Lock()
 	d.life++
+	d.local = netip.Prefix{}
 	life := d.life
 	d.mu.Unlock()
 	if delay == 0 {
@@ -75,17 +86,35 @@ func (d *daemon) later(delay time.Duration, life int) {
 }
 
 func (d *daemon) round(life int) {
-	_, next := d.load()
+	d.mu.Lock()
+	local := d.local
+	d.mu.Unlock()
+	local = cmp.Or(local, d.network())
+	_, next := d.load(local)
 	readable, talking := d.node.Mounted(), d.m.UnitActive("corosync.service")
 	d.mu.Lock()
 	current := life == d.life
-	changed := current && readable && d.apply(next, talking)
+	if current && next != nil {
+		d.local = local
+	}
+	changed := current && readable && next.loadable() && d.apply(next, talking)
 	d.mu.Unlock()
+	if current && !next.loadable() {
+		_ = d.m.FS.MkdirAll(path.Dir(commandList), 0o755) // the daemon fails either way
+		_ = d.m.FS.WriteFile(commandList, []byte(strings.Join(next.commands, "\n")+"\n"), 0o644)
+		d.log("status update error: iptables_restore_cmdlist: " + tryHelp)
+	}
 	if changed {
 		d.node.World().NetworkChanged()
 	}
 	if current {
 		d.later(period, life)
+	}
+}
+
+func (d *daemon) log(text string) {
+	if d.node.World().HasFirewall() {
+		d.m.Log(machine.Entry{Unit: unit, Ident: "pve-firewall", Priority: 6, Text: text})
 	}
 }
 
@@ -145,14 +174,20 @@ func (d *daemon) interfaceOf(own netip.Addr) (name string, network netip.Prefix)
 	return "", netip.MustParsePrefix("127.0.0.0/8")
 }
 
+func (d *daemon) network() netip.Prefix {
+	_, network := d.interfaceOf(d.node.Address())
+	return network
+}
+
 // load reads the files. There is no ruleset while the firewall is disabled.
-func (d *daemon) load() (*config, *ruleset) {
+func (d *daemon) load(local netip.Prefix) (*config, *ruleset) {
 	c := parse(d.node.Peek(clusterFile), d.node.Peek("nodes/"+d.node.Name()+"/host.fw"))
 	if !c.enabled(d.m.Now()) {
 		return c, nil
 	}
-	_, local := d.interfaceOf(d.node.Address())
-	return c, c.compile(local, d.links())
+	set := c.compile(local, d.links())
+	set.commands = append(set.commands, d.guestCommands()...)
+	return c, set
 }
 
 func (d *daemon) links() (list []link) {
@@ -191,7 +226,7 @@ func (d *daemon) program(ctx context.Context, p *machine.Proc) int {
 
 // report is "status", and "compile" without the chains.
 func (d *daemon) report(p *machine.Proc, verb string) {
-	c, next := d.load()
+	c, next := d.load(d.network())
 	for _, complaint := range c.complaints {
 		fmt.Fprintln(p.Stderr, complaint)
 	}

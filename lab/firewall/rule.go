@@ -20,6 +20,7 @@ type rule struct {
 	source, dest      string
 	services          []service
 	sport             spans
+	matches           string // as iptables gets them
 }
 
 // service is a protocol with its destination ports.
@@ -68,6 +69,7 @@ var portNames = map[string]int{
 var protocols = map[string]string{
 	"tcp": "tcp", "6": "tcp", "udp": "udp", "17": "udp", "icmp": "icmp", "1": "icmp", "icmpv6": "icmpv6", "ipv6-icmp": "icmpv6",
 	"58": "icmpv6", "igmp": "igmp", "gre": "gre", "esp": "esp", "ah": "ah", "ospf": "ospf", "vrrp": "vrrp", "sctp": "sctp",
+	"udplite": "udplite", "dccp": "dccp",
 }
 
 var (
@@ -93,6 +95,7 @@ func splitRule(line string) (r rule, options map[string]string, err error) {
 		options[o[1]+o[2]], rest = o[3], rest[len(o[0]):]
 	}
 	r.iface, r.source, r.dest = options["i"], options["source"], options["dest"]
+	r.matches = matches(options)
 	return r, options, nil
 }
 

@@ -16,6 +16,8 @@ type ruleset struct {
 	names config // only aliases and IP sets
 	rules []rule
 	links []link
+	// commands are the rules of the files, also those of guests, as iptables gets them.
+	commands []string
 }
 
 // link is a node's way to another one on a link of corosync.
@@ -30,7 +32,8 @@ func (c *config) enabled(now time.Time) bool {
 	return value == 1 || value > 1 && now.Unix()-value <= 60
 }
 
-// compile orders the rules of an enabled firewall: the host's, the cluster's, the defaults and the policies.
+// compile orders the rules of an enabled firewall: the blacklist, the host's, the cluster's, the defaults and the
+// policies.
 func (c *config) compile(local netip.Prefix, links []link) *ruleset {
 	set := &ruleset{links: links}
 	if c.host.options["enable"] == "0" {
@@ -39,6 +42,9 @@ func (c *config) compile(local netip.Prefix, links []link) *ruleset {
 	c.aliases["local_network"] = cmp.Or(c.aliases["local_network"], local)
 	c.sets["management"] = append(c.sets["management"], entry{text: "local_network"})
 	set.names = config{aliases: c.aliases, sets: c.sets}
+	if c.sets["blacklist"] != nil {
+		set.rules = append(set.rules, rule{direction: "in", action: "DROP", source: "+blacklist"})
+	}
 	for _, r := range slices.Concat(c.host.rules, c.cluster.rules) {
 		if r.direction != "group" {
 			set.rules = append(set.rules, r)
@@ -52,6 +58,9 @@ func (c *config) compile(local netip.Prefix, links []link) *ruleset {
 			member.iface = r.iface
 			set.rules = append(set.rules, member)
 		}
+	}
+	for _, r := range set.rules {
+		set.commands = append(set.commands, r.command("PVEFW-HOST"))
 	}
 	accept := func(direction, source, dest, what string) {
 		set.rules = append(set.rules, rule{direction: direction, action: "ACCEPT", source: source, dest: dest, services: services(what)})

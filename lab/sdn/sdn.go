@@ -40,8 +40,10 @@ func zone(own options) options {
 
 var collections = map[string]pvetool.Collection{
 	"zones": {Path: "/cluster/sdn/zones", Key: "zone", KeyCheck: shortName, Types: map[string]options{
-		"simple": zone(options{"dhcp": {}}), "vlan": zone(options{"bridge": required}), "vxlan": zone(options{"peers": required}),
-		"qinq": zone(options{"bridge": required, "tag": {Kind: pvetool.Int, Required: true}, "vlan-protocol": {}}),
+		"simple": zone(options{"dhcp": {}}), "vlan": zone(options{"bridge": required}),
+		"vxlan": zone(options{"peers": required, "vxlan-port": number}),
+		"evpn":  zone(options{"controller": required, "vrf-vxlan": {Kind: pvetool.Int, Required: true}, "vxlan-port": number}),
+		"qinq":  zone(options{"bridge": required, "tag": {Kind: pvetool.Int, Required: true}, "vlan-protocol": {}}),
 	}},
 	"vnets": {Path: "/cluster/sdn/vnets", Key: "vnet", KeyCheck: shortName, Check: checkVNet, Types: map[string]options{
 		"vnet": {"zone": required, "tag": number, "alias": {}, "vlanaware": flag, "isolate-ports": flag},
@@ -52,6 +54,7 @@ var collections = map[string]pvetool.Collection{
 		}},
 	"controllers": {Path: "/cluster/sdn/controllers", Key: "controller", Typed: true, Types: map[string]options{
 		"evpn": {"asn": {Kind: pvetool.Int, Required: true}, "peers": {}},
+		"bgp":  {"asn": {Kind: pvetool.Int, Required: true}, "peers": required, "node": required, "ebgp": flag, "loopback": {}},
 	}},
 }
 

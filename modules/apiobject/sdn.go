@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -30,13 +31,17 @@ const (
 
 type sdnArgs struct {
 	Include []string `hcl:"include_pending,optional" doc:"The paths of objects whose pending changes may be applied although no earlier task declares them." example:"[\"/cluster/sdn/zones/old\"]"`
+	flows.Override
 }
 
 func sdnApply() module.Module {
 	return module.Define(module.Spec{
 		Name: "sdn_apply", Summary: "Put pending SDN changes into effect on all nodes", Doc: sdnApplyDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive, ExplicitFacts: true,
-	}, module.Funcs[sdnArgs, struct{}]{Plan: planSDN})
+	}, module.Funcs[sdnArgs, struct{}]{
+		Probes: func(t module.Target, _ sdnArgs) []module.Probe { return flows.Probes(t) },
+		Plan:   planSDN,
+	})
 }
 
 func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, error) {
@@ -67,6 +72,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if err != nil {
 		return nil, err
 	}
+	gate := flows.Gate{Name: sdnGate, Host: s.Node, Allowed: a.AllowClosed}.Read(ctx, t)
 	if len(pending) == 0 {
 		for _, node := range view.Nodes {
 			if err := zonesWork(ctx, s.Conn, node); err != nil && view.Coming == "" {
@@ -82,12 +88,16 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	for path := range pending {
 		applied[path] = "applied"
 	}
-	return []module.Change{{
+	c := module.Change{
 		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
-		Before: pending, After: applied,
+		Before: pending, After: applied, Intent: flows.AppliedSDN{},
 		Summary: "apply the pending SDN changes, which reloads the network of all nodes",
 		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
-	}}, nil
+	}
+	if err := gate.Check(ctx, t, view.States, "sdn_apply", c); err != nil {
+		return nil, err
+	}
+	return []module.Change{c}, nil
 }
 
 // pendingKinds are the collections whose changes wait for an apply, with their keys. Subnets lie below each VNet.

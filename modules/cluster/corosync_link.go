@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 )
 
 //go:embed corosync_link.md
@@ -22,6 +23,7 @@ type corosyncLinkArgs struct {
 	MaxRTT        time.Duration `hcl:"max_rtt,optional" default:"5ms" min:"0s" doc:"Round-trip time at which a new link is refused."`
 	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the nodes may take to have the new configuration and to be connected by it."`
+	flows.Override
 }
 
 // Validate checks the name.
@@ -46,7 +48,7 @@ func corosyncLink() module.Module {
 		Name: "corosync_link", Summary: "Add and change the cluster's links, one at a time, as the inventory has them", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 	}, module.Funcs[corosyncLinkArgs, corosyncLinkOut]{
-		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },
 		Plan:   planLinks,
 		Read: func(ctx context.Context, t module.Target, args corosyncLinkArgs) (corosyncLinkOut, error) {
 			var out corosyncLinkOut
@@ -88,6 +90,7 @@ func planLinks(ctx context.Context, t module.Target, args corosyncLinkArgs) ([]m
 	if err != nil {
 		return nil, err
 	}
+	gate := flows.Gate{Name: "change corosync's links", Host: firstMember(v.states, v.cluster), Allowed: args.AllowClosed}.Read(ctx, t)
 	if v.conf == nil {
 		return nil, nil // cluster_create and node_join take the links from the same inventory
 	}
@@ -128,6 +131,9 @@ func planLinks(ctx context.Context, t module.Target, args corosyncLinkArgs) ([]m
 	for i, w := range work {
 		changes[i] = v.change(w)
 	}
+	if err := gate.Check(ctx, t, v.states, "corosync_link", changes...); err != nil {
+		return nil, err
+	}
 	return changes, nil
 }
 
@@ -148,7 +154,7 @@ func (v *linkView) change(w linkWork) module.Change {
 	host := v.members[0].Host
 	c := module.Change{
 		ID: fmt.Sprintf("%s/link%d-%s", host, w.edit.Link, w.kind), Host: host, Action: module.Update, Risk: module.RiskDisruptive, Summary: w.summary(),
-		Before: w.before, After: w.after,
+		Before: w.before, After: w.after, Intent: w.edit,
 		Apply: func(ctx context.Context, t module.Target) error { return applyLink(ctx, t, v.args, w) },
 	}
 	switch w.kind {

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -53,6 +54,7 @@ type datacenterArgs struct {
 	Description    string      `hcl:"description,optional" doc:"The notes of the datacenter."`
 	ConsentText    string      `hcl:"consent_text,optional" doc:"What users agree to before they log in, as Markdown (pve-cluster 8.1.0)."`
 	Remove         []string    `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE, and parts of them." example:"[\"http_proxy\", \"migration.network\"]"`
+	flows.Override
 }
 
 // partsByName are the options that have parts, by Proxmox's names.
@@ -134,7 +136,7 @@ func datacenter() module.Module {
 			if len(list) > 0 {
 				list = append(list, module.Probe{Host: list[0].Host, Command: pve.ProbeDatacenter()})
 			}
-			return list
+			return append(list, flows.Probes(t)...)
 		},
 		Plan: planDatacenter,
 		Read: func(ctx context.Context, t module.Target, _ datacenterArgs) (datacenterOut, error) {
@@ -168,6 +170,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	if err != nil {
 		return nil, module.Refusals{{Host: host, Gate: datacenterGate, Saw: err.Error(), Want: "a node whose /etc/pve answers", Look: "timeout 5 cat /etc/pve/datacenter.cfg"}}
 	}
+	gate := flows.Gate{Name: datacenterGate, Host: host, Allowed: a.AllowClosed}.Read(ctx, t)
 	diffs := pve.MergeDatacenter(have, a.plain(), a.partsByName(), a.Remove)
 	if refusals := unsupported(v, diffs); len(refusals) > 0 {
 		return nil, refusals
@@ -185,11 +188,15 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 			after[d.Option] = displayOption(d.Option, d.Want)
 		}
 	}
-	return []module.Change{{
+	c := module.Change{
 		ID: "datacenter/options", Host: host, Action: module.Update, Summary: "set " + strings.Join(names, ", ") + " of the datacenter", Before: before, After: after,
-		Facts:     []any{names},
+		Facts: []any{names}, Intent: diffs,
 		Predicted: v.Coming, Apply: func(ctx context.Context, t module.Target) error { return setDatacenter(ctx, t, host, a) },
-	}}, nil
+	}
+	if err := gate.Check(ctx, t, v.States, "datacenter", c); err != nil {
+		return nil, err
+	}
+	return []module.Change{c}, nil
 }
 
 // displayOption is a stored value as the plan shows it.

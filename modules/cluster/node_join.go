@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -28,6 +30,7 @@ type nodeJoinArgs struct {
 	Resume        *bool              `hcl:"resume,optional" doc:"Whether joins that were interrupted are finished where that is known to be safe (default: true)."`
 	QDevice       string             `hcl:"qdevice,optional" default:"restore" oneof:"restore leave_off" doc:"What happens to a QDevice, which must be removed while nodes join: set up again when the number of nodes is even, or left off."`
 	QuorumTimeout time.Duration      `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long a node may take to join and to be seen by all."`
+	flows.Override
 }
 
 // Validate checks what belongs together.
@@ -52,8 +55,10 @@ func nodeJoin() module.Module {
 		Name: "node_join", Summary: "Make nodes members of the cluster, one after the other", Doc: nodeJoinDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
-		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe { return probes(t) },
-		Plan:   planJoin,
+		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {
+			return append(probes(t), flows.Probes(t, members.Peers(t)...)...)
+		},
+		Plan: planJoin,
 		Read: func(ctx context.Context, t module.Target, args nodeJoinArgs) (clusterOut, error) {
 			if t.Cluster() == nil {
 				return clusterOut{}, errNoCluster
@@ -97,8 +102,15 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 		return nil, refusals
 	}
 	changes := make([]module.Change, len(steps))
+	var fresh []module.Change // a join that has begun is better finished
 	for i, s := range steps {
-		changes[i] = j.change(s)
+		if changes[i] = j.change(s); s.kind == stepJoin && s.phase == pve.PhaseFresh {
+			fresh = append(fresh, changes[i])
+		}
+	}
+	gate := flows.Gate{Name: "join nodes to " + j.cluster, Host: cmp.Or(j.created, firstMember(j.states, j.cluster)), Allowed: args.AllowClosed}
+	if err := gate.Read(ctx, t).Check(ctx, t, j.states, "node_join", fresh...); err != nil {
+		return nil, err
 	}
 	return changes, nil
 }

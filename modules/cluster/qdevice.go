@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 )
 
 //go:embed qdevice.md
@@ -27,6 +29,7 @@ type qdeviceArgs struct {
 	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another arbiter or algorithm, or that does not vote although all its daemons run." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the QDevice may take to vote on every node."`
+	flows.Override
 }
 
 // Validate checks what belongs together.
@@ -60,7 +63,7 @@ func qdevice() module.Module {
 		Name: "qdevice", Summary: "Give a cluster with an even number of nodes an arbiter's vote", Doc: qdeviceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[qdeviceArgs, qdeviceOut]{
-		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },
 		Plan:   planDevice,
 		Read:   readDevice,
 	})
@@ -120,7 +123,16 @@ func planDevice(ctx context.Context, t module.Target, args qdeviceArgs) ([]modul
 	if r := leftOut(t, "change the QDevice", slices.Concat(t.Cluster().Nodes, args.Arbiter)); r != nil && len(steps) > 0 {
 		return nil, module.Refusals{r}
 	}
-	return v.changes(ctx, t, steps)
+	changes, err := v.changes(ctx, t, steps)
+	if err != nil {
+		return nil, err
+	}
+	setups := slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool { return !strings.HasSuffix(c.ID, string(stepDeviceOn)) })
+	gate := flows.Gate{Name: "set the QDevice up", Host: firstMember(states, v.cluster), Allowed: args.AllowClosed}
+	if err := gate.Read(ctx, t).Check(ctx, t, states, "qdevice", setups...); err != nil {
+		return nil, err
+	}
+	return changes, nil
 }
 
 // present reads what deciding about a wanted device needs beside the nodes' states: nothing while it is there and votes.
@@ -290,6 +302,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 	case stepDeviceOn:
 		c.Action, c.Summary = module.Create, "set up the QDevice "+s.device
 		c.After = map[string]any{"qdevice": s.device, "algorithm": "ffsplit", "votes": 1}
+		c.Intent = flows.Arbiter(s.device)
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)} // of a run that was cut off while it was off
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.on(ctx, t, s.host, s.device) }
 	case stepForget:

@@ -29,6 +29,11 @@ func probes(t module.Target) []module.Probe {
 	return list
 }
 
+// firstMember is the first node that is a member of the cluster, or else the first node.
+func firstMember(states []pve.NodeState, cluster string) string {
+	return append(pve.MembersOf(states, cluster), states...)[0].Host
+}
+
 // readAll reads nodes at once. A node that cannot be reached makes it fail: it may hide anything.
 func readAll(ctx context.Context, t module.Target, names []string) ([]pve.NodeState, error) {
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn))

@@ -11,16 +11,6 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
-// load makes the daemon read the files now instead of within 10 s, and returns when the kernel has their rules. It also
-// starts a daemon that was stopped.
-const load = `pve-firewall restart
-n=0
-until pve-firewall status 2>/dev/null | grep -qx 'Status: [a-z]*/running'; do
-	n=$((n + 1))
-	if [ "$n" -ge 15 ]; then echo "pve-firewall has not loaded the rules (look: pve-firewall compile)"; exit 1; fi
-	sleep 1
-done`
-
 // try makes the change under a guard on each node that loads the file.
 func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	// A task of the same parallel block may have changed another scope since the plan.
@@ -29,7 +19,7 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 		err = errors.New("somebody else has changed " + w.at.path() + ": plan again")
 	}
 	if err == nil {
-		err = now.prove(want, t.Selected, func(string, string) {})
+		err = now.prove(t, want, func(string, string) {})
 	}
 	if err != nil {
 		return module.Untouched(err)
@@ -45,9 +35,14 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	if err != nil {
 		return module.Untouched(err)
 	}
+	restore := "load"
+	if len(now.failing()) > 0 {
+		restore = "load_as_before"
+	}
 	return trial.Run(ctx, t, trial.Trial{
 		Name: name, Nodes: w.affected(), Files: []trial.File{file},
-		Activate: load + w.untrack(), Rescue: "pve-firewall stop", Restore: load, Prove: before.Prove, Reverted: before.Reverted,
+		Activate: daemonScript + "load" + w.untrack(), Rescue: "pve-firewall stop", Restore: daemonScript + restore,
+		Prove: before.Prove, Reverted: before.Reverted,
 	})
 }
 
@@ -58,7 +53,7 @@ func (w *world) untrack() (script string) {
 		return ""
 	}
 	var ports []int
-	for _, flow := range w.topology.Flows() {
+	for _, flow := range w.state.Flows() {
 		if port := flow.Ports.First; flow.Name == fw.Corosync && !slices.Contains(ports, port) {
 			ports = append(ports, port)
 			script += fmt.Sprintf("\nconntrack -D -p udp --dport %d >/dev/null 2>&1 || [ $? = 1 ]", port) // 1: there was none

@@ -160,7 +160,7 @@ func rules(blocks []ruleBlock) (list []fw.Rule) {
 	for _, b := range blocks {
 		r := fw.Rule{
 			Direction: strings.ToUpper(cmp.Or(b.Direction, fw.In)), Action: strings.ToUpper(b.Action), Macro: b.Macro,
-			Interface: b.Interface, Source: strings.ToLower(b.Source), Dest: strings.ToLower(b.Dest), Protocol: strings.ToLower(b.Protocol),
+			Interface: b.Interface, Source: fw.Fold(b.Source), Dest: fw.Fold(b.Dest), Protocol: strings.ToLower(b.Protocol),
 			DPort: join(b.Ports), SPort: join(b.SourcePorts), ICMPType: b.ICMPType,
 			Log: b.Log, Comment: b.Comment, Disabled: !b.Enabled,
 		}

@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -70,13 +72,11 @@ type world struct {
 	texts texts
 	// forecast is why this may not be the state that the task finds.
 	forecast string
-	// nodes and topology are not read for a guest.
 	nodes    []node
-	topology fw.Topology
+	reading  flows.Reading
+	// state has only SDN for a guest.
+	state fw.State
 }
-
-// written is the intent of a change: the new text of a file.
-type written struct{ path, text string }
 
 func look(ctx context.Context, t module.Target, a args) (*world, error) {
 	w := &world{args: a, at: a.place(), gate: "set the firewall of " + a.place().String()}
@@ -105,17 +105,21 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 		return nil, err
 	}
 	for _, p := range t.Planned() {
-		if file, ok := p.Intent.(written); ok {
-			if file.path == w.at.path() {
+		if file, ok := p.Intent.(flows.Written); ok {
+			if file.Path == w.at.path() {
 				return nil, fmt.Errorf("an earlier task also declares the firewall of %s: a task owns its whole scope, so merge the two", w.at)
 			}
-			w.texts[file.path] = file.text
+			w.texts[file.Path] = file.Text
 		}
 	}
-	if a.Guest == 0 {
-		w.readNodes(ctx, t)
+	w.reading = flows.Reading{Host: w.actor, Files: flows.Files(w.texts), Ahead: true}
+	w.readNodes(ctx, t)
+	if a.Guest != 0 {
+		w.state.SDN, err = w.reading.SDN(t.Planned())
+	} else {
+		w.state, err = w.reading.Foresee(t)
 	}
-	return w, nil
+	return w, err
 }
 
 func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
@@ -127,7 +131,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 	if err != nil {
 		return nil, err
 	}
-	have, want := w.texts.file(w.at).Normal().String(), w.wanted()
+	have, want := w.texts.file(w.at).Normal().String(), w.wanted(t)
 	if err := w.checkNames(t, want); err != nil {
 		return nil, err
 	}
@@ -137,20 +141,24 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		return nil, nil
 	}
 	c := module.Change{
-		ID: w.at.id(), Host: w.actor, Action: module.Update, Summary: w.gate, Predicted: w.forecast, Intent: written{w.at.path(), text},
+		ID: w.at.id(), Host: w.actor, Action: module.Update, Summary: w.gate, Predicted: w.forecast,
+		Intent: flows.Written{Path: w.at.path(), Text: text},
 		Before: map[string]any{"content": have}, After: map[string]any{"content": text}, Setting: true,
 		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, text) },
 	}
-	if w.at.scope == fw.Guest {
-		return []module.Change{c}, nil
-	}
 	if !module.SituationOf(t).Comparing {
-		if err := w.prove(want, t.Selected, t.Warn); err != nil {
+		if err := w.prove(t, want, t.Warn); err != nil {
 			return nil, err
 		}
 		if err := w.fencing(ctx, t); err != nil {
 			return nil, err
 		}
+	}
+	if w.at.scope == fw.Guest {
+		for _, node := range w.affected() { // a second signal could kill a daemon that restarts
+			c.Slots = map[string]int{name + "/" + node: 1}
+		}
+		return []module.Change{c}, nil
 	}
 	c.Setting, c.Slots = false, map[string]int{name: 1}
 	c.Apply = func(ctx context.Context, t module.Target) error { return w.try(ctx, t, want) }
@@ -165,7 +173,8 @@ func (w *world) foresee(t module.Target) (open bool, err error) {
 		if r := guests.Refuse(w.gate, w.Guest); r != nil {
 			return false, r
 		}
-		_, exists := w.guestConfig()
+		_, node := w.guestConfig()
+		exists := node != ""
 		if why := guests.Forecast(w.Guest, exists); why != "" {
 			w.forecast = why
 			delete(w.texts, w.at.path())
@@ -184,6 +193,9 @@ func (w *world) foresee(t module.Target) (open bool, err error) {
 		w.forecast = cmp.Or(w.forecast, "an earlier task changes the network")
 		return w.AllowCluster && !module.SituationOf(t).Comparing, nil
 	}
+	if w.AllowCluster && slices.Contains(module.SituationOf(t).Deferred, "api_object") {
+		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change SDN")
+	}
 	return false, nil
 }
 
@@ -195,7 +207,7 @@ func (w *world) missing(look string) error {
 }
 
 // wanted is the file that the task declares.
-func (w *world) wanted() fw.File {
+func (w *world) wanted(t module.Target) fw.File {
 	f := w.declared()
 	if !w.AllowCluster {
 		return f.Normal()
@@ -205,7 +217,13 @@ func (w *world) wanted() fw.File {
 	if unread || slices.ContainsFunc(w.view.Nodes, func(name string) bool { return !w.view.Online(name) }) {
 		_, kept, _ = w.texts.file(w.at).WithoutOwn() // the addresses of a node that does not answer stay
 	}
-	return f.AllowCluster(w.topology, kept...).Normal()
+	for _, n := range w.nodes {
+		h, _ := t.Site().Host(n.name)
+		if next, err := netip.ParseAddr(h.Address); err == nil && h.PreviousAddress != "" {
+			kept = append(kept, next) // a later task moves the node there
+		}
+	}
+	return f.AllowCluster(w.state.Topology, kept...).Normal()
 }
 
 // checkNames refuses rules that Proxmox VE would skip: those of the task, and those of other scopes that lose a name.
@@ -236,14 +254,36 @@ func (w *world) checkNames(t module.Target, want fw.File) error {
 			}
 		}
 	}
-	if len(refusals) > 0 {
+	if refusals = append(refusals, w.checkSDNSets(t, want)...); len(refusals) > 0 {
 		return refusals
 	}
 	return nil
 }
 
+// checkSDNSets refuses the wrong capitals. Of a set that is missing it only warns: a later task may add the VNet.
+func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Refusals) {
+	var sets []string
+	for _, sdn := range w.state.SDN {
+		sets = append(sets, sdn.Sets()...)
+	}
+	for _, set := range want.SDNSets() {
+		saw := fmt.Sprintf("SDN has no IP set %q, so Proxmox VE skips the rules of %s that use it", set, w.at)
+		switch i := slices.IndexFunc(sets, func(s string) bool { return strings.EqualFold(s, set) }); {
+		case slices.Contains(sets, set):
+		case i < 0:
+			t.Warn(w.actor, saw)
+		default:
+			refusals.Add(&module.Refusal{Gate: w.gate, Saw: saw, Want: "the capitals of the VNet", Fix: "write +sdn/" + sets[i]})
+		}
+	}
+	return refusals
+}
+
 // warn tells of rules that have no effect.
 func (w *world) warn(t module.Target, want fw.File) {
+	for _, n := range w.failing() {
+		t.Warn(n.name, "the firewall cannot load its rules, so no change takes effect unless it mends that: "+n.failing)
+	}
 	if !want.Enabled() {
 		return
 	}
@@ -256,7 +296,7 @@ func (w *world) warn(t module.Target, want fw.File) {
 	}
 	for _, n := range w.nodes {
 		if n.stopped {
-			t.Warn(n.Name, "pve-firewall does not run, so the node filters nothing")
+			t.Warn(n.name, "pve-firewall does not run, so the node filters nothing")
 		}
 	}
 	if len(w.onNftables(want)) == 0 && slices.ContainsFunc(want.Rules, func(r fw.Rule) bool { return r.Direction == fw.Forward }) {
@@ -264,11 +304,12 @@ func (w *world) warn(t module.Target, want fw.File) {
 	}
 }
 
-func (w *world) guestConfig() (text string, exists bool) {
+// guestConfig has no node if there is no such guest.
+func (w *world) guestConfig() (text, node string) {
 	for file, text := range w.texts {
 		if w.at.scope == fw.Guest && strings.HasSuffix(file, "/"+w.at.name+".conf") {
-			return text, true
+			return text, path.Base(path.Dir(path.Dir(file)))
 		}
 	}
-	return "", false
+	return "", ""
 }

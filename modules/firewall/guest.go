@@ -3,8 +3,10 @@ package firewall
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
@@ -36,11 +38,56 @@ if [ "$(cat "$1" 2>/dev/null | sha256sum)" != "$2  -" ]; then echo "somebody els
 if [ "$(sha256sum <"$1.tmp.$$")" != "$3  -" ]; then echo "the new content is incomplete" >&2; exit 1; fi
 if [ -s "$1.tmp.$$" ]; then mv "$1.tmp.$$" "$1"; else rm -f "$1"; fi`
 
-// writeGuest needs no trial: a guest's rules cannot lock pxrun out of the nodes.
+// writeGuest needs no trial: a guest's rules cannot lock pxrun out of the nodes. Rules that the node cannot load are
+// taken back, since they would block all its later changes.
 func (w *world) writeGuest(ctx context.Context, t module.Target, text string) error {
+	old := w.texts[w.at.path()]
+	if err := w.replace(ctx, t, old, text); err != nil {
+		return err
+	}
+	failure := w.loadGuest(ctx, t)
+	if _, refused := errors.AsType[notLoaded](failure); !refused {
+		return failure
+	}
+	if w.mends() {
+		return fmt.Errorf("the new file stays, since the old one could not be loaded either: %w", failure)
+	}
+	ctx = context.WithoutCancel(ctx)
+	err := w.replace(ctx, t, text, old)
+	if err == nil && len(w.failing()) == 0 {
+		err = w.loadGuest(ctx, t)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nThe revert could not be verified: %w", failure, err)
+	}
+	return module.Untouched(&module.RevertedError{Cause: fmt.Errorf("the change was reverted: %w", failure)})
+}
+
+func (w *world) replace(ctx context.Context, t module.Target, old, text string) error {
 	sum := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 	_, err := members.Run(ctx, t, w.actor, "write "+w.at.path(), transport.Command{
-		Script: replaceFile, Argv: []string{w.at.path(), sum(w.texts[w.at.path()]), sum(text)}, Stdin: []byte(text),
+		Script: replaceFile, Argv: []string{w.at.path(), sum(old), sum(text)}, Stdin: []byte(text),
 	})
 	return err
+}
+
+// notLoaded is a node's answer that it cannot load its rules.
+type notLoaded struct{ error }
+
+// loadGuest returns when the guest's node has loaded the files. While the cluster's firewall is off, no node does.
+func (w *world) loadGuest(ctx context.Context, t module.Target) error {
+	for _, node := range w.affected() {
+		conn, err := t.Conn(ctx, node)
+		if err != nil {
+			return err
+		}
+		r, err := conn.Run(ctx, transport.Command{Script: daemonScript + "load_guest", Mutates: true, Timeout: 2 * time.Minute})
+		if err != nil {
+			return fmt.Errorf("%s: the file is written, but whether its rules are loaded is not known: %w", node, err)
+		}
+		if r.Exit != 0 {
+			return notLoaded{fmt.Errorf("%s: %s", node, strings.TrimSpace(string(r.Stdout)+string(r.Stderr)))}
+		}
+	}
+	return nil
 }

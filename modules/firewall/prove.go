@@ -1,17 +1,23 @@
 package firewall
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 )
 
 // affected are the members whose rules the task changes, the actor first.
 func (w *world) affected() []string {
+	if w.at.scope == fw.Guest {
+		if _, node := w.guestConfig(); node != "" && w.texts.file(clusterPlace).Enabled() {
+			return []string{node}
+		}
+		return nil
+	}
 	if w.at.scope == fw.Node {
 		return []string{w.at.name}
 	}
@@ -35,17 +41,17 @@ func (w *world) onNftables(want fw.File) []string {
 	})
 }
 
-// prove refuses a change that cannot be guarded on each node, or that closes a flow.
-func (w *world) prove(want fw.File, selected func(host string) bool, warn func(host, text string)) error {
-	refusals := w.unguarded(selected)
-	if nodes := w.onNftables(want); len(nodes) > 0 {
+// prove refuses a change that cannot be loaded and checked on each node, or that closes a flow.
+func (w *world) prove(t module.Target, want fw.File, warn func(host, text string)) error {
+	refusals := append(w.unguarded(t.Selected), w.blocked(t, want)...)
+	if nodes := w.onNftables(want); len(nodes) > 0 && w.at.scope != fw.Guest {
 		refusals.Add(&module.Refusal{
 			Gate: w.gate, Saw: "the option nftables is set on " + strings.Join(nodes, ", "), Look: "grep nftables /etc/pve/nodes/*/host.fw",
 			Want: "the iptables back end: pxrun cannot prove or revert the rules of the nftables back end",
 			Fix:  "make this change in the web interface and then write it into the task, or turn nftables off there",
 		})
 	}
-	if len(refusals) == 0 {
+	if len(refusals) == 0 && w.at.scope != fw.Guest {
 		refusals = w.closed(want, warn)
 	}
 	if len(refusals) > 0 {
@@ -57,8 +63,10 @@ func (w *world) prove(want fw.File, selected func(host string) bool, warn func(h
 func (w *world) unguarded(selected func(host string) bool) (refusals module.Refusals) {
 	for _, member := range w.view.Nodes {
 		r := &module.Refusal{Host: member, Gate: w.gate, Want: "every node within reach, to prove the new rules and to revert them"}
-		i := slices.IndexFunc(w.nodes, func(n node) bool { return n.Name == member })
+		i := slices.IndexFunc(w.nodes, func(n node) bool { return n.name == member })
 		switch affected := slices.Contains(w.affected(), member); {
+		case !affected && w.at.scope == fw.Guest:
+			continue
 		case i < 0:
 			r.Host, r.Saw, r.Look, r.Fix = "", "the member "+member+" is not in the inventory", "pvecm nodes", "add it to the cluster block"
 		case w.nodes[i].err != nil:
@@ -76,73 +84,23 @@ func (w *world) unguarded(selected func(host string) bool) (refusals module.Refu
 	return refusals
 }
 
-func (w *world) filters(ts texts) map[string]*fw.Filter {
-	filters, cluster := map[string]*fw.Filter{}, ts.file(clusterPlace)
-	for _, h := range w.topology.Hosts {
-		filters[h.Name] = fw.NewFilter(cluster, ts.file(place{fw.Node, h.Name}), h, w.topology.Hosts)
+// closed has one refusal for each kind of flow that the change closes.
+func (w *world) closed(want fw.File, warn func(host, text string)) module.Refusals {
+	after := w.state
+	if after.Nodes = maps.Clone(after.Nodes); w.at == clusterPlace {
+		after.Cluster = want
+	} else {
+		after.Nodes[w.at.name] = want
 	}
-	return filters
-}
-
-// closed has one refusal for each kind of flow that the change closes. What is allowed, or closed already, gets a warning.
-func (w *world) closed(want fw.File, warn func(host, text string)) (refusals module.Refusals) {
-	topology := w.topology
-	topology.Hosts = nil
-	for _, n := range w.nodes {
-		if n.err == nil {
-			topology.Hosts = append(topology.Hosts, n.Host)
-		}
+	losses := slices.DeleteFunc(w.reading.Losses(w.state, after), func(l fw.Loss) bool {
+		return w.at.scope == fw.Node && l.Flow.Node != w.at.name || l.Verdict.OnNftables() // of a node that is no member
+	})
+	for i := range losses {
+		losses[i].Old = losses[i].Old && losses[i].Flow.Name != fw.ControllerSSH // the trial needs a new login
 	}
-	before, after := w.filters(w.texts), w.filters(w.with(want))
-	closes, stays := map[string][]string{}, map[string][]string{}
-	for _, flow := range topology.Flows() {
-		if w.at.scope == fw.Node && flow.Node != w.at.name {
-			continue
-		}
-		v := after[flow.Node].Decide(flow.Packet)
-		if v.Open {
-			continue
-		}
-		text := fmt.Sprintf("%s: closed by %s", flow, v.By)
-		if !v.Certain {
-			text = fmt.Sprintf("%s: cannot be decided, and may be closed by %s", flow, v.By)
-		}
-		list := closes
-		switch old := before[flow.Node].Decide(flow.Packet); {
-		case slices.Contains(w.AllowClosed, flow.Name):
-			list, text = stays, "allowed by allow_closed: "+text
-		case flow.Name != fw.ControllerSSH && !old.Open && old.Certain && old.By == v.By:
-			list, text = stays, "as before this change: "+text
-		}
-		list[flow.Name] = append(list[flow.Name], text)
+	fix := "accept it in an earlier rule: a node's rules come before those of the cluster"
+	if w.at == clusterPlace && !w.AllowCluster {
+		fix = "set allow_cluster = true, or add a rule that accepts it"
 	}
-	for _, flow := range fw.FlowNames {
-		if len(stays[flow]) > 0 {
-			warn(w.actor, first(stays[flow]))
-		}
-		if len(closes[flow]) > 0 {
-			refusals.Add(&module.Refusal{
-				Gate: w.gate, Saw: first(closes[flow]), Want: flow + " stays open", Fix: w.remedy(flow),
-				Override: fmt.Sprintf(`allow_closed = ["%s"]`, strings.Join(append(slices.Clone(w.AllowClosed), flow), `", "`)),
-			})
-		}
-	}
-	return refusals
-}
-
-func first(flows []string) string {
-	if len(flows) == 1 {
-		return flows[0]
-	}
-	return fmt.Sprintf("%s (and %d more)", flows[0], len(flows)-1)
-}
-
-func (w *world) remedy(flow string) string {
-	switch {
-	case flow == fw.ControllerSSH || flow == fw.ControllerWeb:
-		return `put the controller's address into the cluster's ip_set "management", and drop it in no rule`
-	case w.at == clusterPlace && !w.AllowCluster:
-		return "set allow_cluster = true, or add a rule that accepts it"
-	}
-	return "accept it in an earlier rule: a node's rules come before those of the cluster"
+	return flows.Gate{Name: w.gate, Host: w.actor, Allowed: w.AllowClosed}.Judge(losses, func(fw.Loss) string { return fix }, warn)
 }

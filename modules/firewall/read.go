@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -13,6 +14,7 @@ import (
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 )
 
 // place is a scope with the name of its node or the ID of its guest.
@@ -26,11 +28,11 @@ var clusterPlace = place{scope: fw.Cluster}
 func (p place) path() string {
 	switch p.scope {
 	case fw.Node:
-		return "/etc/pve/nodes/" + p.name + "/host.fw"
+		return flows.NodeFile(p.name)
 	case fw.Guest:
 		return "/etc/pve/firewall/" + p.name + ".fw"
 	default:
-		return "/etc/pve/firewall/cluster.fw"
+		return flows.ClusterFile
 	}
 }
 
@@ -67,27 +69,25 @@ func (ts texts) places() []place {
 }
 
 const (
-	allFiles       = "/etc/pve/firewall/*.fw /etc/pve/nodes/*/host.fw"
-	cephFile       = "/etc/pve/ceph.conf"
-	datacenterFile = "/etc/pve/datacenter.cfg"
-	guestList      = "/etc/pve/.vmlist"
+	allFiles  = "/etc/pve/firewall/*.fw /etc/pve/nodes/*/host.fw"
+	guestList = "/etc/pve/.vmlist"
 )
 
-// filesProbe reads a place's file exactly, and the lines of all files that match some patterns in one process.
+// filesProbe reads a place's file exactly, and the lines of all files that match some patterns.
 func filesProbe(p place, patterns string) transport.Command {
-	script := `set --; for f in ` + patterns + `; do if [ -e "$f" ]; then set -- "$@" "$f"; fi; done; grep -a -H "" /dev/null "$@"; [ $? -lt 2 ]`
 	return transport.Command{Script: frame.Script(
 		frame.Read{Name: "own", Seconds: 15, Command: "cat " + shellescape.Quote(p.path()), Pmxcfs: true},
-		frame.Read{Name: "others", Seconds: 15, Command: "sh -c " + shellescape.Quote(script), Pmxcfs: true},
+		flows.FilesRead(patterns),
 	)}
 }
 
 // patterns are the files on which a task of the place depends.
 func (p place) patterns() string {
 	if p.scope == fw.Guest {
-		return fmt.Sprintf("%s /etc/pve/nodes/*/qemu-server/%s.conf /etc/pve/nodes/*/lxc/%[2]s.conf", clusterPlace.path(), p.name)
+		return fmt.Sprintf("%s /etc/pve/nodes/*/qemu-server/%s.conf /etc/pve/nodes/*/lxc/%[2]s.conf %s",
+			flows.ClusterFile, p.name, flows.SDNFiles)
 	}
-	return allFiles + " " + cephFile + " " + datacenterFile
+	return allFiles + " " + flows.Settings
 }
 
 func readFiles(ctx context.Context, node string, conn transport.Conn, p place, patterns string) (texts, error) {
@@ -96,33 +96,15 @@ func readFiles(ctx context.Context, node string, conn transport.Conn, p place, p
 		return nil, fmt.Errorf("%s: read the firewall's files: %w", node, err)
 	}
 	own, why := answers.Get("own").Found()
-	if others := answers.Get("others"); why != "" || others.RC != 0 {
-		return nil, fmt.Errorf("%s: the firewall's files cannot be read (look: ls -l /etc/pve/firewall): %s", node, strings.TrimSpace(why+" "+complaint(others)))
+	files, err := flows.FilesOf(answers)
+	if why != "" {
+		err = errors.New(why)
 	}
-	lines := map[string][]string{}
-	for line := range strings.Lines(string(answers.Get("others").Text)) {
-		file, text, _ := strings.Cut(line, ":")
-		lines[file] = append(lines[file], text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: the firewall's files cannot be read (look: ls -l /etc/pve/firewall): %w", node, err)
 	}
-	all := texts{}
-	for file := range lines {
-		all[file] = strings.Join(lines[file], "")
+	if delete(files, p.path()); answers.Get("own").RC == 0 {
+		files[p.path()] = string(own)
 	}
-	if delete(all, p.path()); answers.Get("own").RC == 0 {
-		all[p.path()] = string(own)
-	}
-	return all, nil
-}
-
-// complaint says why a read has failed, without the content that it has printed.
-func complaint(a frame.Answer) string {
-	if a.RC == 0 {
-		return ""
-	}
-	for line := range strings.Lines(string(a.Text)) {
-		if strings.HasPrefix(line, "grep: ") {
-			return line
-		}
-	}
-	return fmt.Sprint("exit ", a.RC)
+	return texts(files), nil
 }

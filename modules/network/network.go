@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -30,7 +31,8 @@ func nodeNetworks() module.Module {
 		Scope: module.PerHost, Risk: module.RiskDisruptive, InTurn: true, ExplicitFacts: true,
 	}, module.Funcs[networkArgs, struct{}]{
 		Probes: func(t module.Target, _ networkArgs) []module.Probe {
-			return []module.Probe{{Host: t.Host().Name, Command: trial.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}
+			own := []module.Probe{{Host: t.Host().Name, Command: trial.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}
+			return append(own, flows.Probes(t, t.Host().Name)...)
 		},
 		Plan: planNetwork,
 	})}
@@ -46,6 +48,7 @@ type rewiring struct {
 	declared []interfaces.Declared
 	merged   *interfaces.File
 	state    pve.NodeState
+	states   []pve.NodeState // of all nodes that were read
 	// newHosts and names are /etc/hosts and the addresses of the node's name, after the change.
 	newHosts string
 	names    []netip.Addr
@@ -59,6 +62,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 	if err := w.read(ctx); err != nil {
 		return nil, err
 	}
+	gate := flows.Gate{Name: networkGate, Host: w.host, Allowed: args.Allow, InAllow: true}.Read(ctx, t)
 	if w.merge(); len(w.refusals) > 0 {
 		return nil, w.refusals
 	}
@@ -73,7 +77,11 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 	if err := w.judge(ctx); err != nil {
 		return nil, err
 	}
-	return []module.Change{w.change()}, nil
+	c := w.change()
+	if err := gate.Check(ctx, t, w.states, "network", c); err != nil {
+		return nil, err
+	}
+	return []module.Change{c}, nil
 }
 
 func (w *rewiring) read(ctx context.Context) error {

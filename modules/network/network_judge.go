@@ -40,7 +40,7 @@ func (w *rewiring) judge(ctx context.Context) error {
 		hosts = append(hosts, slices.DeleteFunc(slices.Clone(c.Nodes), func(n string) bool { return n == w.host })...)
 	}
 	states := members.ForeseeNetwork(w.t, pve.ReadCluster(ctx, hosts, pve.Options{}, w.t.Conn))
-	if w.state = states[0]; w.state.Err != nil {
+	if w.state, w.states = states[0], states; w.state.Err != nil {
 		return w.state.Err
 	}
 	w.judgeNode()

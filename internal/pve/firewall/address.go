@@ -31,6 +31,16 @@ func parseReference(text string) (reference, bool) {
 // ofSDN reports whether SDN generates the set. No file has its content.
 func (r reference) ofSDN() bool { return r.mark != "" && r.scope == "sdn/" }
 
+// Fold lower-cases a source or destination as Proxmox VE does the names that a file defines. SDN's sets keep their
+// capitals, which are those of the VNet.
+func Fold(address string) string {
+	const sdn = "+sdn/"
+	if len(address) > len(sdn) && strings.EqualFold(address[:len(sdn)], sdn) {
+		return sdn + address[len(sdn):]
+	}
+	return strings.ToLower(address)
+}
+
 // names are those of the sets for the mark "+", and those of the aliases otherwise.
 func (f File) names(mark string) (names []string) {
 	if mark != "" {

@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 )
 
-// Fault is a part of a file that Proxmox VE would skip or misread.
+// Fault is a part of a file that Proxmox VE would skip, misread or fail to load.
 type Fault struct {
 	// At is its place in a task: "group[0].rule[2].source". Line is the part as the file has it.
 	At, Line string
@@ -27,13 +28,16 @@ func (f File) Check(cluster *File) []Fault {
 		c.cluster = &f
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Options)) {
-		c.add("options", name, checkOption(f.Scope, name, f.Options[name]))
+		c.add("options", name, cmp.Or(checkOption(f.Scope, name, f.Options[name]), loadableOption(name, f.Options[name])))
 	}
 	const longestName, longestGroup = 60, 18 // a reference with its scope has at most 64 characters
 	for i, a := range f.Aliases {
 		at := fmt.Sprintf("alias[%d].", i)
 		c.definition(at, "alias", a.Name, a.Comment, longestName)
-		_, err := parseNetwork(a.CIDR)
+		network, err := parseNetwork(a.CIDR)
+		if f.Scope == Cluster && strings.EqualFold(a.Name, "local_network") && network.Bits() == 0 {
+			err = unloadable(`local_network becomes part of the IP set "management", which cannot hold all addresses`)
+		}
 		c.add(at+"cidr", a.String(), err)
 	}
 	for i, s := range f.Sets {
@@ -172,7 +176,10 @@ func (c *checker) rule(r Rule, inGroup bool) (string, error) {
 	if field, err := checkService(r); err != nil {
 		return field, err
 	}
-	return c.addresses(r)
+	if field, err := c.addresses(r); err != nil || r.Disabled {
+		return field, err
+	}
+	return loadableRule(r)
 }
 
 func (c *checker) include(r Rule, inGroup bool) error {
@@ -206,11 +213,11 @@ func checkService(r Rule) (string, error) {
 	switch {
 	case r.Protocol != "" && number == "":
 		return "protocol", unknown("protocol", r.Protocol, slices.Sorted(maps.Keys(protocols)))
-	case r.ICMPType != "" && (types == nil || r.DPort != ""):
+	case r.ICMPType != "" && (types == nil || r.Protocol == number || r.DPort != ""):
 		return "icmp_type", errors.New(`an ICMP type needs the protocol "icmp" or "icmpv6", and no ports`)
 	case r.ICMPType != "" && !slices.Contains(types, r.ICMPType):
 		return "icmp_type", unknown("ICMP type", r.ICMPType, types)
-	case slices.Contains(types, r.DPort): // the older way to name a type
+	case slices.Contains(types, r.DPort) && strings.HasPrefix(r.Protocol, "icmp"): // the older way to name a type
 		r.DPort = ""
 	}
 	for _, p := range []parameter{{"ports", &r.DPort}, {"source_ports", &r.SPort}} {

@@ -1,20 +1,21 @@
 package firewall
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
-// Packet is the first packet of a TCP or UDP connection, as one node sees it. An address that is not valid and an empty
+// Packet is the first packet of a connection, as one node sees it. An address that is not valid and an empty
 // interface are unknown.
 type Packet struct {
 	Direction, Interface, Protocol string
 	Source, Dest                   netip.Addr
 	// SourcePort is 0 for one that the kernel chooses.
 	SourcePort int
-	// Ports are the destination ports, which must all be open.
+	// Ports are the destination ports, which must all be open; none if the protocol has no ports.
 	Ports Ports
 }
 
@@ -24,6 +25,18 @@ type Verdict struct {
 	// By names the rule or policy.
 	By string
 }
+
+// What closes a flow whatever the rules say.
+const (
+	byBlacklist = `the IP set "blacklist", which is dropped before all rules`
+	byNftables  = "the nftables back end"
+)
+
+// Blacklisted reports whether the IP set blacklist drops the packet.
+func (v Verdict) Blacklisted() bool { return v.By == byBlacklist }
+
+// OnNftables reports whether the node has the nftables back end, whose verdict is not known.
+func (v Verdict) OnNftables() bool { return v.By == byNftables }
 
 // answer is ordered so that min is "and", and max is "or".
 type answer int
@@ -47,6 +60,8 @@ type Filter struct {
 	cluster File
 	own     File
 	steps   []step
+	// local is the network that pve-firewall has found for the node.
+	local netip.Prefix
 }
 
 // step is a rule without a macro or group.
@@ -62,11 +77,16 @@ type step struct {
 
 // NewFilter compiles the files for a node. hosts are all nodes.
 func NewFilter(cluster, own File, host Host, hosts []Host) *Filter {
-	f := &Filter{host: host, cluster: cluster, own: own}
+	return (&Filter{host: host, cluster: cluster, own: own, local: host.network()}).compile(hosts)
+}
+
+func (f *Filter) compile(hosts []Host) *Filter {
+	cluster, own := f.cluster, f.own
+	f.addInputFilters()
 	for _, file := range []File{own, cluster} {
 		of := "the cluster"
 		if file.Scope == Node {
-			of = host.Name
+			of = f.host.Name
 		}
 		for _, r := range file.Rules {
 			by := fmt.Sprintf("the rule %q of %s", r, of)
@@ -83,6 +103,23 @@ func NewFilter(cluster, own File, host Host, hosts []Host) *Filter {
 	}
 	f.addDefaults(hosts)
 	return f
+}
+
+// addInputFilters adds what drops a first packet before all rules. The other early steps let it pass: the options
+// tcpflags and protection_synflood, the drop of invalid packets, and the accepts of loopback, NDP and IGMP.
+func (f *Filter) addInputFilters() {
+	drop := func(by string, source func(netip.Addr) answer) {
+		f.steps = append(f.steps, step{Rule: Rule{Direction: In, Action: Drop}, by: by, source: source, dest: f.addresses("")})
+	}
+	if f.cluster.defines(reference{mark: "+", name: "blacklist"}) {
+		drop(byBlacklist, f.set("blacklist"))
+	}
+	if f.own.Option("nosmurfs") == "1" {
+		drop("the option nosmurfs of "+f.host.Name+", since the source is a broadcast address there", func(a netip.Addr) answer {
+			network := f.host.toward(a).Prefix
+			return known(a.Is4() && network.IsValid() && network.Bits() < 31 && !network.Contains(a.Next()))
+		})
+	}
 }
 
 // doubts reports whether Proxmox VE may skip a rule.
@@ -114,7 +151,7 @@ func (f *Filter) addDefaults(hosts []Host) {
 			Rule: Rule{Direction: direction, Action: Accept}, by: by, source: source, dest: dest, ports: ports, protocol: protocols[protocol],
 		})
 	}
-	usual := []Ports{{22, 22}, {3128, 3128}, {5900, 5999}, {8006, 8006}}
+	usual := []Ports{sshPort, spicePort, {5900, 5999}, apiPort}
 	open(Out, tcp, anywhere, within(span{network: f.localNetwork()}), usual...)
 	open(In, tcp, f.addresses("+management"), anywhere, append(slices.Clone(usual), migrationPorts)...)
 	for _, peer := range hosts {
@@ -130,11 +167,12 @@ func (f *Filter) addDefaults(hosts []Host) {
 
 // localNetwork is the network of the node's own address, unless an alias replaces it.
 func (f *Filter) localNetwork() netip.Prefix {
-	if network := f.cluster.alias("local_network"); network.IsValid() {
-		return network
-	}
-	for _, a := range f.host.Addresses {
-		if a.Prefix.Addr() == f.host.Address && !a.Prefix.IsSingleIP() {
+	return cmp.Or(f.cluster.alias("local_network"), f.local)
+}
+
+func (h Host) network() netip.Prefix {
+	for _, a := range h.Addresses {
+		if a.Prefix.Addr() == h.Address && !a.Prefix.IsSingleIP() {
 			return a.Prefix.Masked()
 		}
 	}
@@ -182,7 +220,7 @@ func (f *Filter) set(name string) func(netip.Addr) answer {
 		member[f.localNetwork()] = true
 	}
 	return func(a netip.Addr) answer {
-		if !a.IsValid() {
+		if !a.IsValid() && len(member) > 0 {
 			return maybe
 		}
 		longest, in := 0, false
@@ -200,6 +238,8 @@ func (f *Filter) Decide(p Packet) Verdict {
 	switch {
 	case !f.cluster.Enabled() || !f.own.Enabled() || p.Interface == "lo":
 		return Verdict{Open: true, Certain: true, By: "no filter"}
+	case f.own.Option("nftables") == "1":
+		return Verdict{By: byNftables}
 	case f.own.Option("ndp") == "0" && (p.Source.Is6() || p.Dest.Is6()):
 		return Verdict{By: "the option ndp = 0 of " + f.host.Name}
 	}

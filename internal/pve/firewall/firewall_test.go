@@ -2,8 +2,6 @@ package firewall
 
 import (
 	"fmt"
-	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
@@ -113,68 +111,4 @@ func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
 		require.Len(t, faults, 1, line)
 		require.Contains(t, fmt.Sprint(faults[0].At, ": ", faults[0].Err), want)
 	}
-}
-
-// pair has two nodes with management on vmbr0, a second link, and Ceph and migration on a third network.
-func pair() Topology {
-	storage := []netip.Prefix{netip.MustParsePrefix("10.0.3.0/24")}
-	t := Topology{Ceph: storage, Migration: storage, QDevice: netip.MustParseAddrPort("192.0.2.9:5403")}
-	for i := 1; i <= 2; i++ {
-		h := Host{Name: fmt.Sprint("pve", i), Controller: netip.MustParseAddr("192.0.2.200"), Interfaces: []string{"vmbr0", "eno2", "eno3"}}
-		for n, network := range []string{"192.0.2.", "10.0.2.", "10.0.3."} {
-			h.Addresses = append(h.Addresses, Address{netip.MustParsePrefix(fmt.Sprint(network, i, "/24")), h.Interfaces[n]})
-		}
-		h.Address = h.Addresses[0].Prefix.Addr()
-		h.Login, h.Links = netip.AddrPortFrom(h.Address, 22), map[int]netip.Addr{0: h.Address, 1: h.Addresses[1].Prefix.Addr()}
-		t.Hosts = append(t.Hosts, h)
-	}
-	return t
-}
-
-func TestWhichFlowsAreClosed(t *testing.T) {
-	for _, c := range []struct {
-		cluster, node string
-		allow         bool
-		closed        string // a ? marks what cannot be decided
-	}{
-		{closed: "ceph corosync migration"},
-		{node: "[OPTIONS]\nenable: 0"},
-		{cluster: "policy_in: ACCEPT"},
-		{allow: true},
-		{allow: true, cluster: "policy_out: DROP\n[RULES]\nOUT REJECT"},
-		{cluster: "policy_in: ACCEPT\npolicy_out: DROP", closed: "ceph corosync migration qdevice"},
-		{allow: true, cluster: "[RULES]\nIN SSH(DROP)", closed: "controller_ssh"},
-		{allow: true, cluster: "[RULES]\n|IN SSH(DROP)\nIN SMB(DROP)\nIN DROP -source fd00::/8\nIN DROP -i eno3"},
-		{allow: true, node: "[RULES]\nIN SSH(DROP)", closed: "controller_ssh migration node_ssh"},
-		{allow: true, node: "[RULES]\nOUT DROP -p 17 -sport 5406", closed: "corosync"},
-		{allow: true, node: "[RULES]\nIN DROP -p tcp -dport 7000", closed: "ceph"},
-		{allow: true, node: "[RULES]\nIN DROP -i enp1s0 -p udp", closed: "corosync?"},
-		{allow: true, cluster: "[RULES]\nIN SSH(DROP) -source +sdn/vnet-all", closed: "controller_ssh?"},
-		{allow: true, cluster: "[RULES]\nIN ACCEPT -p tcp -sport 40000:50000\nIN SSH(DROP)", closed: "controller_ssh?"},
-		{allow: true, cluster: "[IPSET management]\n!192.0.2.128/25", closed: "controller_ssh controller_web"},
-		{allow: true, cluster: "[IPSET management]\n!192.0.2.128/25\n192.0.2.200"},
-		{allow: true, cluster: "[ALIASES]\nlocal_network 10.0.2.0/24", closed: "controller_ssh controller_web"},
-		{allow: true, cluster: "[RULES]\nGROUP no -i vmbr0\n[group no]\nIN PMG(REJECT) -source 192.0.2.100-192.0.2.200", closed: "controller_web"},
-		{cluster: "[RULES]\nIN Ceph(ACCEPT) -i eno3\nIN ACCEPT -i eno2\nIN SSH(ACCEPT)\nIN ACCEPT -p tcp -dport 60000:60049", closed: "migration"},
-	} {
-		topology, cluster := pair(), Parse(Cluster, "[OPTIONS]\nenable: 1\n"+c.cluster)
-		if c.allow {
-			cluster = cluster.AllowCluster(topology).Normal()
-		}
-		require.Empty(t, cluster.Check(nil))
-		var closed []string
-		for _, flow := range topology.Flows() {
-			host := topology.Hosts[slices.IndexFunc(topology.Hosts, func(h Host) bool { return h.Name == flow.Node })]
-			if v := NewFilter(cluster, Parse(Node, c.node), host, topology.Hosts).Decide(flow.Packet); !v.Open {
-				closed = append(closed, flow.Name+map[bool]string{false: "?"}[v.Certain])
-			}
-		}
-		require.Equal(t, c.closed, strings.Join(slices.Compact(slices.Sorted(slices.Values(closed))), " "), "%+v", c)
-	}
-}
-
-func TestAllowClusterDependsOnlyOnTheNodes(t *testing.T) {
-	bare := Topology{Hosts: pair().Hosts}
-	bare.Hosts[0].Controller = netip.MustParseAddr("198.51.100.1")
-	require.Equal(t, File{}.AllowCluster(pair()), File{}.AllowCluster(bare))
 }

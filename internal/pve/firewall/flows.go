@@ -16,9 +16,14 @@ type Host struct {
 	Addresses  []Address
 	Interfaces []string
 	Links      map[int]netip.Addr
-	// Controller is where pxrun's SSH connection comes from, and Login where it arrives.
-	Controller netip.Addr
-	Login      netip.AddrPort
+	// Login is nil if the controller's flows to this node are not in question.
+	Login *Login
+}
+
+// Login is pxrun's SSH connection, as the node sees it.
+type Login struct {
+	From netip.Addr
+	To   netip.AddrPort
 }
 
 // Address is an address of a node with its prefix length.
@@ -31,10 +36,21 @@ type Address struct {
 type Topology struct {
 	Hosts []Host
 	// LinkPorts are the UDP ports of the corosync links that do not have the default.
-	LinkPorts       map[int]int
-	Ceph, Migration []netip.Prefix
+	LinkPorts map[int]int
+	// Uses are the settings of Ceph, migration and replication, by the names of their flows.
+	Uses map[string]Use
 	// QDevice has port 0 if there is none.
 	QDevice netip.AddrPort
+	// SDN has each version of the configuration that must work.
+	SDN []SDN
+	// Spreading says that a node without an address in a network of Uses is about to get one.
+	Spreading bool
+}
+
+// Use is how a service connects the nodes. Without networks it uses the addresses of their names.
+type Use struct {
+	Networks []netip.Prefix
+	Insecure bool
 }
 
 // The names of flows.
@@ -43,32 +59,78 @@ const (
 	ControllerWeb = "controller_web"
 	NodeSSH       = "node_ssh"
 	NodeAPI       = "node_api"
+	NodeSPICE     = "node_spice"
 	Corosync      = "corosync"
 	Ceph          = "ceph"
 	QDevice       = "qdevice"
 	Migration     = "migration"
+	Replication   = "replication"
+	VXLAN         = "vxlan"
+	BGP           = "bgp"
+	BFD           = "bfd"
+	OSPF          = "ospf"
+	WireGuard     = "wireguard"
 )
 
 // FlowNames are the names of all flows.
-var FlowNames = []string{ControllerSSH, ControllerWeb, NodeSSH, NodeAPI, Corosync, Ceph, QDevice, Migration}
+var FlowNames = []string{
+	ControllerSSH, ControllerWeb, NodeSSH, NodeAPI, NodeSPICE, Corosync, Ceph, QDevice, Migration, Replication,
+	VXLAN, BGP, BFD, OSPF, WireGuard,
+}
 
 var (
 	sshPort        = Ports{22, 22}
 	apiPort        = Ports{8006, 8006}
+	spicePort      = Ports{3128, 3128}
 	migrationPorts = Ports{60000, 60050}
-	cephPorts      = []Ports{{3300, 3300}, {6789, 6789}, {6800, 7300}}
 )
+
+// condition says when a need holds.
+type condition int
+
+const (
+	always       condition = iota
+	ownNetwork             // on the networks of the flow's Use
+	whenInsecure           // if the flow has a Use; while that is secure, the ports are spare
+)
+
+// needs are the TCP connections from each node to each other. Consoles and shells travel over SSH and the API.
+var needs = []struct {
+	name  string
+	ports Ports
+	when  condition
+}{
+	{NodeSSH, sshPort, always},
+	{NodeAPI, apiPort, always},
+	{NodeSPICE, spicePort, always},
+	{Migration, sshPort, ownNetwork},
+	{Migration, migrationPorts, whenInsecure},
+	{Replication, sshPort, ownNetwork},
+	{Replication, migrationPorts, whenInsecure},
+	{Ceph, Ports{3300, 3300}, ownNetwork},
+	{Ceph, Ports{6789, 6789}, ownNetwork},
+	{Ceph, Ports{6800, 7300}, ownNetwork},
+}
 
 // Flow is a packet that one node must let pass. A connection between two nodes is two flows.
 type Flow struct {
 	Name, Node string
+	// With names the other end and the way to it, in terms that outlast the move of an address.
+	With string
 	Packet
+	// Spare is why nothing is lost if the flow is closed.
+	Spare string
+	// guessed says that one end does not have its address yet.
+	guessed bool
 }
 
 func (f Flow) String() string {
-	ports := fmt.Sprint(f.Ports.First)
-	if f.Ports.Last != f.Ports.First {
-		ports += fmt.Sprint(":", f.Ports.Last)
+	service := fmt.Sprintf("%s port %d", f.Protocol, f.Ports.First)
+	switch {
+	case f.Ports == Ports{}:
+		service = "protocol " + f.Protocol
+	case f.Ports.Last != f.Ports.First:
+		service += fmt.Sprint(":", f.Ports.Last)
 	}
 	text := func(a netip.Addr) string {
 		if a.IsValid() {
@@ -77,65 +139,90 @@ func (f Flow) String() string {
 		return "an unknown address"
 	}
 	way := map[string]string{In: "into", Out: "out of"}[f.Direction]
-	return fmt.Sprintf("%s from %s to %s, %s port %s, %s %s", f.Name, text(f.Source), text(f.Dest), f.Protocol, ports, way, f.Node)
+	return fmt.Sprintf("%s from %s to %s, %s, %s %s", f.Name, text(f.Source), text(f.Dest), service, way, f.Node)
 }
 
 // Flows lists what must stay open.
 func (t Topology) Flows() (flows []Flow) {
 	for _, h := range t.Hosts {
-		in := Packet{Direction: In, Protocol: tcp, Source: h.Controller, Dest: h.Login.Addr(), Interface: h.holder(h.Login.Addr())}
-		if h.Controller.IsLoopback() || h.holder(h.Controller) != "" {
-			in.Interface = "lo"
-		}
-		login := cmp.Or(int(h.Login.Port()), sshPort.First)
-		for i, ports := range []Ports{{login, login}, apiPort} {
-			in.Ports = ports
-			flows = append(flows, Flow{[]string{ControllerSSH, ControllerWeb}[i], h.Name, in})
-		}
+		flows = append(flows, h.fromController()...)
 		if port := int(t.QDevice.Port()); port != 0 {
 			near := h.toward(t.QDevice.Addr())
-			flows = append(flows, Flow{QDevice, h.Name, Packet{
-				Direction: Out, Protocol: tcp, Source: near.Prefix.Addr(), Dest: t.QDevice.Addr(), Interface: near.Interface, Ports: Ports{port, port},
+			flows = append(flows, Flow{Name: QDevice, Node: h.Name, With: t.QDevice.String(), Packet: Packet{
+				Direction: Out, Protocol: tcp, Source: near.Prefix.Addr(), Dest: t.QDevice.Addr(), Interface: near.Interface,
+				Ports: Ports{port, port},
 			}})
 		}
 		for _, peer := range t.Hosts {
 			if peer.Name != h.Name {
-				flows = append(flows, t.between(h, peer)...)
+				flows = append(append(flows, t.links(h, peer)...), t.connections(h, peer)...)
 			}
 		}
+	}
+	return append(flows, t.sdnFlows()...)
+}
+
+func (h Host) fromController() []Flow {
+	if h.Login == nil {
+		return nil
+	}
+	to, port := h.Login.To.Addr(), cmp.Or(int(h.Login.To.Port()), sshPort.First)
+	ssh := Packet{Direction: In, Protocol: tcp, Source: h.Login.From, Dest: to, Interface: h.holder(to), Ports: Ports{port, port}}
+	if h.Login.From.IsLoopback() || h.holder(h.Login.From) != "" {
+		ssh.Interface = "lo"
+	}
+	web := ssh
+	web.Ports = apiPort
+	return []Flow{{Name: ControllerSSH, Node: h.Name, Packet: ssh}, {Name: ControllerWeb, Node: h.Name, Packet: web}}
+}
+
+// ends are the flows of a packet that leaves one node and enters another.
+func ends(name, way string, from, to Host, p Packet) (out, in Flow) {
+	p.Direction, p.Interface = Out, from.toward(p.Dest).Interface
+	out = Flow{Name: name, Node: from.Name, With: to.Name + " " + way, Packet: p}
+	p.Direction, p.Interface = In, to.toward(p.Source).Interface
+	return out, Flow{Name: name, Node: to.Name, With: from.Name + " " + way, Packet: p}
+}
+
+// links are corosync's flows. Both ends send, from and to the same port, so connection tracking takes what comes in
+// for the answer to what went out, and accepts it before all rules.
+func (t Topology) links(from, to Host) (flows []Flow) {
+	for _, link := range slices.Sorted(maps.Keys(to.Links)) {
+		port := cmp.Or(t.LinkPorts[link], 5405+link)
+		out, in := ends(Corosync, to.Links[link].String(), from, to, Packet{
+			Protocol: udp, Source: from.Links[link], Dest: to.Links[link], SourcePort: port, Ports: Ports{port, port},
+		})
+		in.Spare = "the link stays up, because the node's own packets open the way back"
+		flows = append(flows, out, in)
 	}
 	return flows
 }
 
-func (t Topology) between(from, to Host) (flows []Flow) {
-	add := func(name string, p Packet) {
-		p.Direction, p.Interface = Out, from.toward(p.Dest).Interface
-		flows = append(flows, Flow{name, from.Name, p})
-		p.Direction, p.Interface = In, to.toward(p.Source).Interface
-		flows = append(flows, Flow{name, to.Name, p})
-	}
-	connect := func(name string, fallback, dest netip.Addr, ports ...Ports) {
-		for _, r := range ports {
-			add(name, Packet{Protocol: tcp, Source: cmp.Or(from.toward(dest).Prefix.Addr(), fallback), Dest: dest, Ports: r})
-		}
-	}
-	connect(NodeSSH, from.Address, to.Address, sshPort)
-	connect(NodeAPI, from.Address, to.Address, apiPort)
-	for _, link := range slices.Sorted(maps.Keys(to.Links)) {
-		port := cmp.Or(t.LinkPorts[link], 5405+link)
-		add(Corosync, Packet{Protocol: udp, Source: from.Links[link], Dest: to.Links[link], SourcePort: port, Ports: Ports{port, port}})
-	}
-	if len(t.Migration) == 0 {
-		connect(Migration, from.Address, to.Address, migrationPorts)
-	}
-	for _, network := range slices.Concat(t.Migration, t.Ceph) {
-		for _, source := range from.in(network) {
-			for _, dest := range to.in(network) {
-				if slices.Contains(t.Migration, network) {
-					connect(Migration, source, dest, sshPort, migrationPorts)
+func (t Topology) connections(from, to Host) (flows []Flow) {
+	for _, need := range needs {
+		use, used := t.Uses[need.name]
+		connect := func(way string, fallback, dest netip.Addr) {
+			source := cmp.Or(from.toward(dest).Prefix.Addr(), fallback)
+			out, in := ends(need.name, way, from, to, Packet{Protocol: tcp, Source: source, Dest: dest, Ports: need.ports})
+			for _, f := range []Flow{out, in} {
+				if need.when == whenInsecure && !use.Insecure {
+					f.Spare = `only type = "insecure" uses these ports`
 				}
-				if slices.Contains(t.Ceph, network) {
-					connect(Ceph, source, dest, cephPorts...)
+				f.guessed = way != "" && !dest.IsValid()
+				flows = append(flows, f)
+			}
+		}
+		if need.when == always || need.when == whenInsecure && used && len(use.Networks) == 0 {
+			connect("", from.Address, to.Address)
+		}
+		for _, network := range use.Networks {
+			dests := to.in(network)
+			if len(dests) == 0 && t.Spreading {
+				dests = []netip.Addr{{}}
+			}
+			for _, source := range from.in(network) {
+				for _, dest := range dests {
+					connect(network.String(), source, dest)
 				}
 			}
 		}
@@ -170,69 +257,4 @@ func (h Host) in(network netip.Prefix) (addresses []netip.Addr) {
 		}
 	}
 	return addresses
-}
-
-// Own is the name of the set and of the group that AllowCluster adds.
-const Own = "pxrun-cluster"
-
-// AllowCluster returns the file with a first rule that opens the cluster's ports between all addresses of its nodes, and
-// further ones. The rules are the same with and without Ceph, a QDevice or further links, so these can be added later.
-func (f File) AllowCluster(t Topology, further ...netip.Addr) File {
-	const comment = "written by pxrun for allow_cluster"
-	addresses := slices.Clone(further)
-	for _, h := range t.Hosts {
-		addresses = append(slices.AppendSeq(addresses, maps.Values(h.Links)), h.Address)
-		for _, a := range h.Addresses {
-			addresses = append(addresses, a.Prefix.Addr())
-		}
-	}
-	set := Set{Name: Own, Comment: comment}
-	slices.SortFunc(addresses, netip.Addr.Compare)
-	for _, a := range slices.Compact(addresses) {
-		if a.IsGlobalUnicast() {
-			set.Entries = append(set.Entries, Entry{Value: a.String()})
-		}
-	}
-	links := "5405:5412"
-	for _, port := range slices.Compact(slices.Sorted(maps.Values(t.LinkPorts))) {
-		links += fmt.Sprint(",", port)
-	}
-	group := Group{Name: Own, Comment: comment}
-	for _, r := range []Rule{
-		{Protocol: udp, DPort: links, Comment: "corosync"},
-		{Protocol: tcp, DPort: "22,3128,5900:5999,8006,60000:60050", Comment: "SSH, consoles, API, migration"},
-		{Protocol: tcp, DPort: "3300,6789,6800:7568", Comment: "Ceph"},
-		{Macro: "Ping"},
-	} {
-		in, out := r, r
-		in.Direction, in.Action, in.Source = In, Accept, "+"+Own
-		out.Direction, out.Action, out.Dest = Out, Accept, "+"+Own
-		group.Rules = append(group.Rules, in, out)
-	}
-	arbiter := fmt.Sprint(cmp.Or(t.QDevice.Port(), QDevicePort))
-	group.Rules = append(group.Rules, Rule{Direction: Out, Action: Accept, Protocol: tcp, DPort: arbiter, Comment: "QDevice"})
-	f.Sets, f.Groups = append(slices.Clone(f.Sets), set), append(slices.Clone(f.Groups), group)
-	f.Rules = slices.Concat([]Rule{{Direction: Include, Action: Own}}, f.Rules)
-	return f
-}
-
-// QDevicePort is the default port of corosync-qnetd.
-const QDevicePort = 5403
-
-// WithoutOwn returns the file without what AllowCluster adds, the addresses of that set, and whether its rule came first.
-func (f File) WithoutOwn() (rest File, addresses []netip.Addr, first bool) {
-	first = len(f.Rules) > 0 && f.Rules[0] == Rule{Direction: Include, Action: Own}
-	if first {
-		f.Rules = f.Rules[1:]
-	}
-	f.Groups = slices.DeleteFunc(slices.Clone(f.Groups), func(g Group) bool { return g.Name == Own })
-	if i := slices.IndexFunc(f.Sets, func(s Set) bool { return s.Name == Own }); i >= 0 {
-		for _, e := range f.Sets[i].Entries {
-			if a, err := netip.ParseAddr(e.Value); err == nil {
-				addresses = append(addresses, a)
-			}
-		}
-		f.Sets = slices.Delete(slices.Clone(f.Sets), i, i+1)
-	}
-	return f, addresses, first
 }

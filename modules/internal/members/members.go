@@ -55,7 +55,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 		}
 	}
 	members := pve.MembersOf(v.States, v.Cluster)
-	planned := plannedNodes(t.Planned())
+	planned := PlannedNodes(t.Planned())
 	switch {
 	case len(failed) == len(v.States):
 		return nil, errors.Join(failed...)
@@ -107,7 +107,7 @@ func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
 	if t.Cluster() == nil {
 		return nil, ErrNoCluster
 	}
-	key := fmt.Sprint("members ", t.Cluster().Name, plannedNodes(t.Planned()))
+	key := fmt.Sprint("members ", t.Cluster().Name, PlannedNodes(t.Planned()))
 	return module.Remember(t, key, module.AcrossSettings, func() (*View, error) { return Look(ctx, t, gate) })
 }
 
@@ -129,8 +129,8 @@ func writable(states []pve.NodeState) []string {
 	return out
 }
 
-// plannedNodes are the nodes that earlier tasks of the plan are going to make members, the one that makes the cluster first.
-func plannedNodes(earlier []module.Planned) []string {
+// PlannedNodes are the nodes that earlier tasks of the plan are going to make members, the one that makes the cluster first.
+func PlannedNodes(earlier []module.Planned) []string {
 	var names []string
 	for _, p := range earlier {
 		if (p.Module == "cluster_create" || p.Module == "node_join") && p.Host != "" && !slices.Contains(names, p.Host) {

@@ -1,0 +1,209 @@
+// Package flows proves that the firewall admits what the nodes and pxrun need, for tasks that change the rules and for
+// those that change the needs. See docs/adr/0065-one-proof-for-rules-and-needs.md.
+package flows
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
+
+// unproved is the name that allows a change whose flows cannot be followed at all.
+const unproved = "unproved"
+
+// Override is the argument of a task that calls Check.
+type Override struct {
+	AllowClosed []string `hcl:"allow_closed,optional" doc:"The flows that the firewall need not admit, as a refusal names them." example:"[\"migration\"]"`
+}
+
+// Gate turns losses into refusals.
+type Gate struct {
+	// Host is where the files are read, and where warnings belong.
+	Name, Host string
+	// Allowed is the value of the task's argument allow_closed; or of allow, whose names begin with "closed:".
+	Allowed []string
+	InAllow bool
+
+	answers frame.Answers
+	lost    error
+}
+
+// Read takes the answer to the probe of the gate's host. A failure counts only if Check needs the answer.
+func (g Gate) Read(ctx context.Context, t module.Target) Gate {
+	if t.Cluster() != nil {
+		g.answers, g.lost = ask(ctx, t, g.Host)
+	}
+	return g
+}
+
+func (g Gate) allows(flow string) (allowed bool, argument, override string) {
+	argument = "allow_closed"
+	if g.InAllow {
+		argument, flow = "allow", "closed:"+flow
+	}
+	names := strings.Join(append(slices.Clone(g.Allowed), flow), `", "`)
+	return slices.Contains(g.Allowed, flow), argument, fmt.Sprintf(`%s = ["%s"]`, argument, names)
+}
+
+// Judge has one refusal for each kind of flow. What is allowed, spare or closed already gets a warning.
+func (g Gate) Judge(losses []fw.Loss, fix func(fw.Loss) string, warn func(host, text string)) (refusals module.Refusals) {
+	closes, stays, spare := map[string][]fw.Loss{}, map[string][]string{}, map[string][]string{}
+	for _, l := range losses {
+		name := l.Flow.Name
+		if l.Verdict.OnNftables() {
+			name = unproved
+		}
+		switch allowed, argument, _ := g.allows(name); {
+		case l.Flow.Spare != "" && l.Old:
+		case l.Flow.Spare != "":
+			spare[name] = append(spare[name], fmt.Sprintf("%s; %s", l, l.Flow.Spare))
+		case allowed:
+			stays[name] = append(stays[name], fmt.Sprintf("allowed by %s: %s", argument, l))
+		case l.Old:
+			stays[name] = append(stays[name], fmt.Sprint("as before this change: ", l))
+		default:
+			closes[name] = append(closes[name], l)
+		}
+	}
+	for _, name := range append([]string{unproved}, fw.FlowNames...) {
+		if len(stays[name])+len(closes[name]) == 0 {
+			stays[name] = spare[name]
+		}
+		if list := stays[name]; len(list) > 0 {
+			warn(g.Host, list[0]+more(len(list)))
+		}
+		if list := closes[name]; len(list) > 0 {
+			_, _, override := g.allows(name)
+			refusals.Add(&module.Refusal{
+				Gate: g.Name, Saw: list[0].String() + more(len(list)), Want: list[0].Flow.Name + " stays open",
+				Fix: remedy(list[0], fix), Override: override,
+			})
+		}
+	}
+	return refusals
+}
+
+func more(all int) string {
+	if all == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (and %d more)", all-1)
+}
+
+func remedy(l fw.Loss, usual func(fw.Loss) string) string {
+	switch {
+	case l.Verdict.OnNftables():
+		return "pxrun cannot follow the rules of the nftables back end: check them yourself with nft list ruleset"
+	case l.Verdict.Blacklisted():
+		return fmt.Sprintf(`take %s out of the ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
+	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
+		return `put the controller's address into the cluster's ip_set "management", and drop it in no rule`
+	}
+	return usual(l)
+}
+
+// Losses compares two states, without the nodes that do not answer.
+func (r Reading) Losses(before, after fw.State) []fw.Loss {
+	silent := func(h fw.Host) bool {
+		return slices.ContainsFunc(r.States, func(s pve.NodeState) bool { return s.Host == h.Name && s.Err != nil })
+	}
+	before.Hosts = slices.DeleteFunc(slices.Clone(before.Hosts), silent)
+	after.Hosts = slices.DeleteFunc(slices.Clone(after.Hosts), silent)
+	return fw.Losses(before, after)
+}
+
+// ahead is a target whose plan already has the task's own changes.
+type ahead struct {
+	module.Target
+	planned []module.Planned
+}
+
+func (a ahead) Planned() []module.Planned { return a.planned }
+
+// Check refuses the changes of a module if they create or move a flow that the firewall does not admit. It follows
+// Read. states are the nodes that the plan has read; the others are read only if the changes matter to the firewall.
+func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState, of string, changes ...module.Change) error {
+	situation := module.SituationOf(t)
+	if t.Cluster() == nil || len(changes) == 0 || situation.Comparing || slices.Contains(situation.Deferred, "firewall") {
+		return nil // with a deferred firewall task, this is planned again after it
+	}
+	then := ahead{t, slices.Clone(t.Planned())}
+	for _, c := range changes {
+		then.planned = append(then.planned, module.Planned{Module: of, Change: c})
+	}
+	if g.lost != nil {
+		return g.lost
+	}
+	files, unread := FilesOf(g.answers)
+	r := Reading{Host: g.Host, Files: files, States: states}
+	before, _ := r.Foresee(t)
+	after, err := r.Foresee(then)
+	switch {
+	case unread != nil:
+		return g.unread(t, unread)
+	case !after.Cluster.Enabled():
+		return nil
+	case err != nil:
+		return g.unread(t, err)
+	case reflect.DeepEqual(before, after):
+		return nil
+	}
+	r.Logins = map[string]*fw.Login{g.Host: LoginOf(g.answers)}
+	if err := r.complete(ctx, t, changes); err != nil {
+		return err
+	}
+	before, _ = r.Foresee(t) // neither has failed above
+	after, _ = r.Foresee(then)
+	before.Spreading, after.Spreading = of == "network", of == "network" // the nodes are planned at once
+	losses := slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool { return l.Old })
+	if refusals := g.Judge(losses, openFirst, t.Warn); len(refusals) > 0 {
+		return refusals
+	}
+	return nil
+}
+
+func openFirst(l fw.Loss) string {
+	switch l.Flow.Name {
+	case fw.VXLAN, fw.BGP, fw.BFD, fw.OSPF, fw.WireGuard:
+		return "accept it in a firewall task before this one; allow_cluster = true does, after the tasks that declare SDN"
+	}
+	return "accept it in a firewall task before this one; allow_cluster = true does, for the addresses that the nodes have then"
+}
+
+// complete reads the nodes that are missing, and the logins of those that change.
+func (r *Reading) complete(ctx context.Context, t module.Target, changes []module.Change) error {
+	missing := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(node string) bool {
+		return slices.ContainsFunc(r.States, func(s pve.NodeState) bool { return s.Host == node })
+	})
+	r.States = slices.Concat(r.States, pve.ReadCluster(ctx, missing, pve.Options{}, t.Conn))
+	for _, c := range changes {
+		if r.Logins[c.Host] == nil {
+			answers, err := ask(ctx, t, c.Host)
+			if err != nil {
+				return err
+			}
+			r.Logins[c.Host] = LoginOf(answers)
+		}
+	}
+	return nil
+}
+
+func (g Gate) unread(t module.Target, why error) error {
+	saw := "the firewall's files cannot be read, so its flows are not proved: " + why.Error()
+	allowed, _, override := g.allows(unproved)
+	if allowed {
+		t.Warn(g.Host, saw)
+		return nil
+	}
+	return &module.Refusal{
+		Host: g.Host, Gate: g.Name, Saw: saw, Want: "proof that the firewall admits what the nodes need",
+		Look: "timeout 5 cat " + ClusterFile, Fix: "repair /etc/pve", Override: override,
+	}
+}

@@ -1,0 +1,244 @@
+package flows
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// The intents that matter here, beside members.Network, pve.LinkEdit and []pve.DatacenterDiff.
+type (
+	// Written is the new text of a file of the firewall.
+	Written struct{ Path, Text string }
+	// Arbiter is the address of a new QDevice.
+	Arbiter string
+	// AppliedSDN puts the pending configuration of SDN into effect.
+	AppliedSDN struct{}
+)
+
+// Reading is what has been read of a cluster.
+type Reading struct {
+	// Host is the node that has the Files.
+	Host   string
+	Files  Files
+	States []pve.NodeState
+	Logins map[string]*fw.Login
+	// Ahead also counts what is only declared: the inventory's nodes and links, and pending SDN.
+	Ahead bool
+}
+
+// Foresee is the cluster as the earlier tasks leave it. It includes nodes that do not answer.
+func (r Reading) Foresee(t module.Target) (s fw.State, err error) {
+	files := Files{}
+	maps.Copy(files, r.Files)
+	for _, p := range t.Planned() {
+		if file, ok := p.Intent.(Written); ok {
+			files[file.Path] = file.Text
+		}
+	}
+	s.Cluster, s.Nodes, s.Uses = fw.Parse(fw.Cluster, files[ClusterFile]), map[string]fw.File{}, uses(files, t.Planned())
+	conf := r.conf()
+	names := r.members(conf, t.Planned())
+	for _, state := range members.ForeseeNetwork(t, slices.Clone(r.States)) {
+		if r.Ahead || slices.Contains(names, state.Host) {
+			s.Hosts = append(s.Hosts, r.host(t, state, conf))
+			s.Nodes[state.Host] = fw.Parse(fw.Node, files[NodeFile(state.Host)])
+		}
+	}
+	addCorosync(&s.Topology, conf, t.Planned())
+	s.SDN, err = r.SDN(t.Planned())
+	return s, err
+}
+
+// conf is nil if the host is in no cluster.
+func (r Reading) conf() *pve.CorosyncConf {
+	for _, s := range r.States {
+		if all := pve.MembersOf(r.States, s.ClusterName()); s.Host == r.Host && len(all) > 0 {
+			return pve.NewestConf(all).Resolved(all...)
+		}
+	}
+	return nil
+}
+
+// members are the nodes that share the host's files.
+func (r Reading) members(conf *pve.CorosyncConf, earlier []module.Planned) []string {
+	joining := members.PlannedNodes(earlier)
+	switch {
+	case conf != nil:
+		return append(joining, conf.Names()...)
+	case slices.Contains(joining, r.Host):
+		return joining
+	}
+	return []string{r.Host}
+}
+
+// host joins what a node has with what the inventory wants for it.
+func (r Reading) host(t module.Target, s pve.NodeState, conf *pve.CorosyncConf) fw.Host {
+	declared, _ := t.Site().Host(s.Host)
+	h := fw.Host{Name: s.Host, Address: address(declared.Address), Links: map[int]netip.Addr{}, Login: r.Logins[s.Host]}
+	if _, moves := members.PlannedNetwork(t, s.Host); moves && h.Login != nil && s.HasAddress(h.Address) &&
+		!s.HasAddress(h.Login.To.Addr()) {
+		h.Login = &fw.Login{From: h.Login.From, To: netip.AddrPortFrom(h.Address, h.Login.To.Port())}
+	}
+	if i := slices.IndexFunc(s.HostnameAddrs, netip.Addr.IsGlobalUnicast); i >= 0 {
+		h.Address = s.HostnameAddrs[i]
+	}
+	member, isMember := conf.Node(s.Host)
+	if declared.Node != nil && (r.Ahead || !isMember) {
+		for i, link := range declared.Node.Links {
+			h.Links[i] = link.Address
+		}
+	}
+	for link, text := range member.Links {
+		h.Links[link] = address(text)
+	}
+	if len(h.Links) == 0 {
+		h.Links[0] = h.Address
+	}
+	for _, i := range s.Interfaces {
+		h.Interfaces = append(h.Interfaces, i.Name)
+		for _, a := range i.Addrs {
+			if a.Addr().IsGlobalUnicast() {
+				h.Addresses = append(h.Addresses, fw.Address{Prefix: a, Interface: i.Name})
+			}
+		}
+	}
+	return h
+}
+
+func addCorosync(t *fw.Topology, conf *pve.CorosyncConf, earlier []module.Planned) {
+	t.LinkPorts = map[int]int{}
+	if conf != nil && conf.Root.Sub("totem") != nil {
+		for _, s := range conf.Root.Sub("totem").Sections {
+			if own := port(s.Get("mcastport")); own != 0 {
+				t.LinkPorts[int(port(s.Get("linknumber")))] = int(own)
+			}
+		}
+	}
+	if conf != nil && conf.Device != nil {
+		own := port(conf.Root.Sub("quorum").Sub("device").Sub("net").Get("port"))
+		t.QDevice = netip.AddrPortFrom(address(conf.Device.Host), cmp.Or(own, fw.QDevicePort))
+	}
+	for _, p := range earlier {
+		switch intent := p.Intent.(type) {
+		case Arbiter:
+			t.QDevice = netip.AddrPortFrom(address(string(intent)), fw.QDevicePort)
+		case pve.LinkEdit:
+			for _, h := range t.Hosts {
+				if text, has := intent.Addrs[h.Name]; has {
+					h.Links[intent.Link] = address(text)
+				} else if len(intent.Addrs) == 0 {
+					delete(h.Links, intent.Link)
+				}
+			}
+		}
+	}
+}
+
+// uses are the settings of Ceph, migration and replication. Replication without settings follows migration.
+func uses(files Files, earlier []module.Planned) map[string]fw.Use {
+	conf, datacenter := ceph.ParseConf([]byte(files[cephFile])), pve.ParseDatacenter([]byte(files[datacenterFile]))
+	cephs := conf.PublicNetwork + " " + conf.ClusterNetwork
+	for _, p := range earlier {
+		diffs, _ := p.Intent.([]pve.DatacenterDiff)
+		for _, d := range diffs {
+			datacenter[d.Option] = d.Want
+		}
+		if after, _ := p.After.(map[string]any); p.Module == "ceph_init" {
+			cephs += fmt.Sprint(" ", after["network"], " ", after["cluster_network"])
+		}
+	}
+	if datacenter["migration"] == "" && config.Bool(cmp.Or(datacenter["migration_unsecure"], "0")) {
+		datacenter["migration"] = "insecure"
+	}
+	all := map[string]fw.Use{fw.Ceph: {Networks: prefixes(cephs)}}
+	for _, name := range []string{fw.Migration, fw.Replication} {
+		if parts := config.ParseProperties(datacenter[name], "type"); len(parts) > 0 || name == fw.Migration {
+			all[name] = fw.Use{Networks: prefixes(parts["network"]), Insecure: parts["type"] == "insecure"}
+		}
+	}
+	return all
+}
+
+// SDN is the running configuration after the earlier tasks, and with Ahead also the pending one.
+func (r Reading) SDN(earlier []module.Planned) ([]fw.SDN, error) {
+	running, err := fw.ParseRunningSDN(r.Files[runningSDN])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", runningSDN, err)
+	}
+	pending := fw.SDN{}
+	for _, kind := range fw.SDNKinds {
+		pending.ReadSections(kind, r.Files["/etc/pve/sdn/"+kind+".cfg"])
+	}
+	for _, p := range earlier {
+		if _, applies := p.Intent.(AppliedSDN); applies {
+			running = maps.Clone(pending)
+		}
+		if path, isSDN := strings.CutPrefix(p.ID, "api_object//cluster/sdn/"); isSDN {
+			editSDN(pending, path, p.Change)
+		}
+	}
+	if r.Ahead {
+		return []fw.SDN{running, pending}, nil
+	}
+	return []fw.SDN{running}, nil
+}
+
+// editSDN makes the change of an object, whose path is below /cluster/sdn.
+func editSDN(s fw.SDN, path string, c module.Change) {
+	var key string
+	switch parts := strings.Split(path, "/"); {
+	case len(parts) == 2:
+		key = path
+	case len(parts) > 2 && parts[0] == "fabrics": // fabric/ID or node/FABRIC/NODE
+		key = "fabrics/" + strings.Join(parts[2:], "_")
+	default:
+		return
+	}
+	before, _ := c.Before.(map[string]any)
+	after, _ := c.After.(map[string]any)
+	s.Set(key, after)
+	for name := range before {
+		if after[name] == nil {
+			delete(s[key], name)
+		}
+	}
+	if c.Action == module.Delete {
+		delete(s, key)
+	}
+}
+
+// address is not valid for a name, which counts as unknown.
+func address(text string) netip.Addr {
+	a, _ := netip.ParseAddr(text)
+	return a.Unmap().WithZone("")
+}
+
+// port is 0 for what is no port.
+func port(text string) uint16 {
+	n, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return 0
+	}
+	return uint16(n)
+}
+
+func prefixes(text string) (list []netip.Prefix) {
+	for word := range strings.FieldsSeq(strings.NewReplacer(",", " ", ";", " ").Replace(text)) {
+		if p, err := netip.ParsePrefix(word); err == nil && !slices.Contains(list, p.Masked()) {
+			list = append(list, p.Masked())
+		}
+	}
+	return list
+}

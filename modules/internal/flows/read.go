@@ -1,0 +1,103 @@
+package flows
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// The files that the flows and their verdicts depend on.
+const (
+	ClusterFile = "/etc/pve/firewall/cluster.fw"
+	SDNFiles    = runningSDN + " /etc/pve/sdn/zones.cfg /etc/pve/sdn/vnets.cfg /etc/pve/sdn/controllers.cfg /etc/pve/sdn/fabrics.cfg"
+	Settings    = cephFile + " " + datacenterFile + " " + SDNFiles
+
+	runningSDN     = "/etc/pve/sdn/.running-config"
+	cephFile       = "/etc/pve/ceph.conf"
+	datacenterFile = "/etc/pve/datacenter.cfg"
+)
+
+// NodeFile is the path of a node's firewall.
+func NodeFile(node string) string { return "/etc/pve/nodes/" + node + "/host.fw" }
+
+// Files are contents by their paths.
+type Files map[string]string
+
+// FilesRead reads the lines of all files that match some patterns in one process, for FilesOf.
+func FilesRead(patterns string) frame.Read {
+	script := `set --; for f in ` + patterns + `; do if [ -e "$f" ]; then set -- "$@" "$f"; fi; done
+grep -a -H "" /dev/null "$@"; [ $? -lt 2 ]`
+	return frame.Read{Name: "files", Seconds: 15, Command: "sh -c " + shellescape.Quote(script), Pmxcfs: true}
+}
+
+// FilesOf takes the answer to FilesRead apart. An error has none of the content.
+func FilesOf(answers frame.Answers) (Files, error) {
+	a, lines := answers.Get("files"), map[string][]string{}
+	for line := range strings.Lines(string(a.Text)) {
+		file, text, _ := strings.Cut(line, ":")
+		lines[file] = append(lines[file], text)
+	}
+	if a.RC != 0 {
+		return nil, fmt.Errorf("exit %d%s", a.RC, strings.TrimRight(strings.Join(lines["grep"], ""), "\n"))
+	}
+	files := Files{}
+	for file := range lines {
+		files[file] = strings.Join(lines[file], "")
+	}
+	return files, nil
+}
+
+// showLogin prints SSH_CONNECTION. sudo removes it from the environment, so it is then taken from a parent process.
+const showLogin = `c=$SSH_CONNECTION p=$PPID
+while [ -z "$c" ] && [ -r "/proc/$p/environ" ]; do
+	c=$(tr '\0' '\n' <"/proc/$p/environ" | sed -n 's/^SSH_CONNECTION=//p')
+	p=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$p/status")
+done
+echo "$c"`
+
+// LoginRead reads the addresses of pxrun's connection, for LoginOf.
+func LoginRead() frame.Read {
+	return frame.Read{Name: "login", Seconds: 10, Command: "sh -c " + shellescape.Quote(showLogin)}
+}
+
+// LoginOf has unknown addresses if the answer has none.
+func LoginOf(answers frame.Answers) *fw.Login {
+	words := strings.Fields(string(answers.Get("login").Text))
+	if len(words) != 4 {
+		return &fw.Login{}
+	}
+	return &fw.Login{From: address(words[0]), To: netip.AddrPortFrom(address(words[2]), port(words[3]))}
+}
+
+func probe() transport.Command {
+	return transport.Command{Script: frame.Script(LoginRead(), FilesRead(ClusterFile+" "+NodeFile("*")+" "+Settings))}
+}
+
+// Probes are the reads that a Gate makes on some hosts; without hosts, on the cluster's first node.
+func Probes(t module.Target, hosts ...string) (list []module.Probe) {
+	if t.Cluster() == nil {
+		return nil
+	}
+	if len(hosts) == 0 {
+		hosts = t.Cluster().Nodes[:min(1, len(t.Cluster().Nodes))]
+	}
+	for _, host := range hosts {
+		list = append(list, module.Probe{Host: host, Command: probe()})
+	}
+	return list
+}
+
+func ask(ctx context.Context, t module.Target, host string) (frame.Answers, error) {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return frame.Answers{}, err
+	}
+	return frame.Ask(ctx, conn, probe())
+}
