@@ -76,6 +76,31 @@ func TestPackages(t *testing.T) {
 	require.NotContains(t, installed(), "ii ")
 }
 
+func TestPackageNamesAreNothingElseToApt(t *testing.T) {
+	t.Parallel()
+	h, a := debian(t)
+	h.publish("Package: e2e-tool\nVersion: 1", "Package: e2e++\nVersion: 1", "Package: e2e3.11\nVersion: 1\nProvides: e2e-virtual",
+		"Package: e2e-bad\nVersion: 1\n--\nexit 3")
+	states := func() string {
+		out, _ := h.try(`dpkg-query -W -f '${db:Status-Status} ${Package}\n' 'e2e*' 2>/dev/null | grep -v ^not-`)
+		return out
+	}
+	h.sh("apt-get update -qq; dpkg -i /srv/apt/e2e-tool_*")
+	for _, name := range []string{"e2e-tool-", "e2e3.1", "e2e-virtual"} {
+		a.site([]*host{h}, packages("present", name))
+		a.pxrun("apply", "site.hcl", "--auto-approve").says("no package named")
+	}
+	require.Equal(t, "installed e2e-tool\n", states())
+
+	a.site([]*host{h}, packages("present", "e2e++", "e2e3.11"))
+	a.apply()
+	h.sh("dpkg --unpack /srv/apt/e2e-tool_*; dpkg -i /srv/apt/e2e-bad_* || :")
+	a.site([]*host{h}, packages("absent", "e2e-tool", "e2e-bad"))
+	a.pxrun("plan", "site.hcl").exits(0).says("unpacked", "half-configured")
+	a.apply()
+	require.Equal(t, "installed e2e++\ninstalled e2e3.11\n", states())
+}
+
 func TestPackagesThatCannotBeHad(t *testing.T) {
 	t.Parallel()
 	h, a := debian(t)

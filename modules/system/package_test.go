@@ -86,6 +86,43 @@ func TestPackage(t *testing.T) {
 	}
 }
 
+func TestPackageNameThatAptReadsAsSomethingElseIsAnError(t *testing.T) {
+	for name, tt := range map[string]struct {
+		said  string
+		exact bool
+	}{
+		"hello-":     {"Remv hello [1]", false},
+		"hello+":     {"Inst hello (1 Debian:13 [amd64])", false},
+		"hel.o":      {"hello is already the newest version (1).", false},
+		"python3.1":  {"Inst python3.11 (1 Debian:13 [amd64])", false},
+		"awk":        {"Inst mawk (1 Debian:13 [amd64])", false},
+		"g++":        {"Inst g++ (1 Debian:13 [amd64])", true},
+		"wine32":     {"Inst wine32:i386 (1 Debian:13 [i386])", true},
+		"python3.11": {"python3.11 is already the newest version (1).", true},
+	} {
+		target, l := local(t)
+		debian(t, l, nil, nil)
+		l.Program(t, "apt-get", "echo '"+tt.said+"'")
+		_, err := testkit.TryPlan(t, get(t, "package"), target, fmt.Sprintf("names = [%q]", name))
+		if tt.exact {
+			require.NoError(t, err, name)
+		} else {
+			require.ErrorContains(t, err, fmt.Sprintf("no package named %q", name))
+		}
+	}
+}
+
+func TestPackageThatIsNotSetUpIsNotAbsent(t *testing.T) {
+	for _, state := range []string{"unpacked", "half-configured", "half-installed", "triggers-pending", "triggers-awaited"} {
+		target, l := local(t)
+		debian(t, l, nil, nil)
+		l.Program(t, "dpkg-query", "echo '"+state+" curl 1'; echo 'not-installed jq '")
+		changes := testkit.Plan(t, get(t, "package"), target, "names = [\"curl\", \"jq\"]\nstate = \"absent\"")
+		require.Equal(t, []string{"remove curl"}, testkit.Summaries(changes), state)
+		require.Equal(t, map[string]any{"curl": state}, changes[0].Before)
+	}
+}
+
 func TestPackageThatIsThereTakesOneRead(t *testing.T) {
 	target, l := local(t)
 	debian(t, l, map[string]string{"curl": "1"}, nil)

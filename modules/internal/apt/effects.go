@@ -2,10 +2,12 @@ package apt
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 )
 
 // Effects is what apt says that it would do.
@@ -30,7 +32,26 @@ func simulate(ctx context.Context, t module.Target, host string, w work) (Effect
 	if err := Error(r, c); err != nil {
 		return Effects{}, err
 	}
-	return ParseSimulation(string(r.Stdout)), nil
+	return ParseSimulation(string(r.Stdout)), checkNames(w.unknown, string(r.Stdout))
+}
+
+var takenName = lazy.Compile(`(?m)^Inst ([^ :]+)|^([^ :]+)\S* is already the newest version`)
+
+// checkNames fails unless a simulation has taken each name for the package of that name. If there is none, apt reads
+// the name as something else: "a-" removes a, "a+" installs a, "a.b" and "a+b" are regular expressions, and a virtual
+// package stands for another. Real names have the same characters, so only apt can tell.
+func checkNames(names []string, simulation string) error {
+	taken := map[string]bool{}
+	for _, m := range takenName.FindAllStringSubmatch(simulation, -1) {
+		taken[m[1]+m[2]] = true
+	}
+	for _, name := range names {
+		if !taken[name] {
+			return fmt.Errorf("the package lists have no package named %q, and apt would take it for a pattern, a removal "+
+				"or a virtual package: give the exact name (look: apt-get -s install %[1]s)", name)
+		}
+	}
+	return nil
 }
 
 // ParseSimulation reads the lines "Inst pkg [old] (new origin [arch])" and "Remv pkg [version]".

@@ -56,7 +56,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
 		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
-		Before: have.versionsOf(todo.names), After: todo.wanted, Varies: true,
+		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}
 	effects, err := simulate(ctx, t, host, todo)
@@ -90,6 +90,7 @@ func plannedOn(t module.Target, host string) bool {
 type work struct {
 	verb    string // install, remove or purge
 	names   []string
+	unknown []string // those of the names that dpkg does not have
 	refresh bool
 	wanted  map[string]any
 }
@@ -107,12 +108,15 @@ func decide(have State, r Request) work {
 	for _, name := range r.Names {
 		version, installed := have.Installed[name]
 		switch {
-		case r.State == Absent && installed, r.Purge && slices.Contains(have.Residual, name):
+		case r.State == Absent && (installed || have.Unfinished[name] != ""), r.Purge && slices.Contains(have.Residual, name):
 			w.wanted[name] = nil
 		case r.State == Absent:
 			continue
 		case !installed:
 			w.wanted[name] = orNewest(have.Candidate[name])
+			if have.Unfinished[name] == "" {
+				w.unknown = append(w.unknown, name)
+			}
 		case r.State == Latest && stale:
 			w.wanted[name] = "the newest"
 		case r.State == Latest && have.Candidate[name] != "" && have.Candidate[name] != version:

@@ -15,9 +15,11 @@ import (
 
 // State is what a host knows about packages.
 type State struct {
-	Installed   map[string]string // name to version
-	Candidate   map[string]string
-	Residual    []string // removed, with their configuration left
+	Installed map[string]string // name to version
+	Candidate map[string]string
+	Residual  []string // removed, with their configuration left
+	// Unfinished are on the disk and not set up, with dpkg's word for it, such as "unpacked" or "half-configured".
+	Unfinished  map[string]string
 	Interrupted bool
 	// ListAge is how old the package lists are. Lists from before the last change of the repositories count as very old.
 	ListAge time.Duration
@@ -26,7 +28,7 @@ type State struct {
 // Stale reports whether the lists should be refreshed before anything is installed.
 func (s State) Stale() bool { return s.ListAge > cacheValid }
 
-func (s State) versionsOf(names []string) map[string]any {
+func (s State) versionsOf(names []string, removing bool) map[string]any {
 	m := map[string]any{}
 	for _, name := range names {
 		m[name] = nil
@@ -34,6 +36,8 @@ func (s State) versionsOf(names []string) map[string]any {
 			m[name] = v
 		} else if slices.Contains(s.Residual, name) {
 			m[name] = "configuration files"
+		} else if state := s.Unfinished[name]; state != "" && removing {
+			m[name] = state
 		}
 	}
 	return m
@@ -72,7 +76,7 @@ func Read(ctx context.Context, t module.Target, host string, r Request) (State, 
 
 // ParseState reads what the script of Probe prints.
 func ParseState(out string) (State, error) {
-	s := State{Installed: map[string]string{}, Candidate: map[string]string{}}
+	s := State{Installed: map[string]string{}, Candidate: map[string]string{}, Unfinished: map[string]string{}}
 	about, aged := "", false
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
@@ -90,6 +94,8 @@ func ParseState(out string) (State, error) {
 			s.Installed[f[2]] = f[3]
 		case f[0] == "dpkg" && len(f) == 4 && f[1] == "config-files":
 			s.Residual = append(s.Residual, f[2])
+		case f[0] == "dpkg" && len(f) >= 3 && f[1] != "not-installed":
+			s.Unfinished[f[2]] = f[1]
 		case !strings.HasPrefix(line, " ") && strings.HasSuffix(f[0], ":"):
 			about = strings.TrimSuffix(f[0], ":")
 		case f[0] == "Candidate:" && len(f) == 2 && f[1] != "(none)":
