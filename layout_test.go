@@ -235,6 +235,29 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 	require.Equal(t, []string{"internal/controller/load.go", "internal/controller/session.go"}, callers)
 }
 
+// A second parser of markers would not refuse a cut answer, and a shortened output may only go where it is shown,
+// ignored, or checked for its gap.
+func TestAnswersHaveOneReader(t *testing.T) {
+	rules := map[*regexp.Regexp][]string{
+		regexp.MustCompile(`@@.* (begin|rc)\b|" begin"`): {"internal/pve/frame/frame.go", "internal/pve/frame/split.go"},
+		regexp.MustCompile(`frame\.Stored\(`):            {"modules/upgrade/node_healthy.go", "modules/upgrade/node_healthy_baseline.go"},
+		regexp.MustCompile(`Abridge: +true|\.Abridge\b.* = `): {
+			"cli/exec.go", "internal/testkit/conformance.go", "lua/remote.go", "modules/guest/move_disk_act.go",
+			"modules/internal/moves/move.go", "modules/system/command.go", "modules/system/guards.go",
+		},
+	}
+	texts(t, func(path, text string) {
+		if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "lab/") {
+			return
+		}
+		for rule, allowed := range rules {
+			if found := rule.FindString(text); found != "" && !slices.Contains(allowed, path) {
+				t.Errorf("%s has %s: see docs/adr/0067-an-answer-is-whole-or-an-error.md", path, found)
+			}
+		}
+	})
+}
+
 func TestTheManualStaysShort(t *testing.T) {
 	testName, words := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`), 0
 	texts(t, func(path, text string) {

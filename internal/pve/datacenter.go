@@ -167,13 +167,12 @@ func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Data
 		return nil, fmt.Errorf("read the datacenter's options from %s: %w", node, err)
 	}
 	a := answers.Get("datacenter")
+	text, why := a.Found()
 	switch {
 	case a.Hung():
 		return nil, fmt.Errorf("%s: /etc/pve does not respond (look: timeout 5 cat /etc/pve/datacenter.cfg)", node)
-	case a.RC != 0 && !strings.Contains(string(a.Text), "No such file or directory"):
-		return nil, fmt.Errorf("%s: /etc/pve/datacenter.cfg could not be read: %s", node, strings.TrimSpace(string(a.Text)))
-	case a.RC != 0:
-		return Datacenter{}, nil
+	case why != "":
+		return nil, fmt.Errorf("%s: /etc/pve/datacenter.cfg could not be read: %s", node, why)
 	}
-	return ParseDatacenter(a.Text), nil
+	return ParseDatacenter(text), nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -12,16 +13,11 @@ import (
 // Facts reads what expressions see as self.facts. It works on every Debian-like host; pve and cluster are null where
 // there is none.
 func Facts(ctx context.Context, conn transport.Conn) (cty.Value, error) {
-	command := FactsProbe()
-	result, err := conn.Run(ctx, command)
+	answers, err := frame.Ask(ctx, conn, FactsProbe())
 	if err != nil {
 		return cty.NilVal, fmt.Errorf("gather facts: %w", err)
 	}
-	s := ParseNode("", result)
-	if s.Err != nil {
-		return cty.NilVal, fmt.Errorf("gather facts: %w", s.Err)
-	}
-	return s.facts(), nil
+	return NodeOf("", answers).facts(), nil
 }
 
 // FactsType is the type of what Facts gives: it is the same for every host.

@@ -88,7 +88,7 @@ func FuzzLinks(f *testing.F) {
 func FuzzSnapshot(f *testing.F) {
 	seed(f, "snapshot-member.txt")
 	f.Fuzz(func(t *testing.T, text []byte) {
-		s := ParseNode("pve1", transport.Result{Stdout: text})
+		s := parseNode("pve1", transport.Result{Stdout: text})
 		if s.Err != nil && ClassifyJoin("lab", s, nil).Phase != PhaseUnknown {
 			t.Fatal("a conclusion from a snapshot that could not be read")
 		}

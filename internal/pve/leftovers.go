@@ -47,15 +47,15 @@ var LeftoversScript = frame.Script(
 	frame.Read{Name: "folder", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -d "/etc/pve/nodes/$1" ]; then echo there; ls "/etc/pve/nodes/$1/qemu-server" "/etc/pve/nodes/$1/lxc" 2>/dev/null || :; fi' sh "$1"`},
 	frame.Read{Name: "files", Seconds: readSeconds, Pmxcfs: true, Command: `ls "/etc/pve/nodes/$1"`},
 	frame.Read{Name: "hostkey", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'cat "/etc/pve/nodes/$1/ssh_known_hosts"' sh "$1"`},
-	frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/priv/authorized_keys`},
-	frame.Read{Name: "known", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/priv/known_hosts`},
-	frame.Read{Name: "groups", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/ha/groups.cfg`},
-	frame.Read{Name: "rules", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/ha/rules.cfg`},
-	frame.Read{Name: "storage", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/storage.cfg`},
-	frame.Read{Name: "replication", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/replication.cfg`},
-	frame.Read{Name: "jobs", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/jobs.cfg`},
-	frame.Read{Name: "ceph", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/ceph.conf`},
-	frame.Read{Name: "manager", Seconds: readSeconds, Pmxcfs: true, Command: `cat /etc/pve/ha/manager_status`},
+	frame.File("keys", "/etc/pve/priv/authorized_keys"),
+	frame.File("known", "/etc/pve/priv/known_hosts"),
+	frame.File("groups", "/etc/pve/ha/groups.cfg"),
+	frame.File("rules", "/etc/pve/ha/rules.cfg"),
+	frame.File("storage", "/etc/pve/storage.cfg"),
+	frame.File("replication", "/etc/pve/replication.cfg"),
+	frame.File("jobs", "/etc/pve/jobs.cfg"),
+	frame.File("ceph", "/etc/pve/ceph.conf"),
+	frame.File("manager", "/etc/pve/ha/manager_status"),
 	frame.Read{Name: "now", Seconds: readSeconds, Command: `date +%s`},
 )
 
@@ -65,17 +65,12 @@ func ParseLeftovers(node string, addrs []string, result transport.Result) ([]Lef
 	if err != nil {
 		return nil, fmt.Errorf("look for what %s left behind: %w", node, err)
 	}
-	for name, f := range frames.All() {
-		if f.Hung() || f.RC == 126 {
-			return nil, fmt.Errorf("look for what %s left behind: reading %q failed: %s", node, name, firstLine(f.Text))
+	for name := range frames.All() {
+		if why := frames.Missing(name); why != "" {
+			return nil, fmt.Errorf("look for what %s left behind: %s", node, why)
 		}
 	}
-	text := func(name string) []byte {
-		if f := frames.Get(name); f.RC == 0 {
-			return f.Text
-		}
-		return nil
-	}
+	text := frames.Text
 	var left []Leftover
 	for _, kind := range []struct{ name, file string }{{LeftGroup, "groups"}, {LeftRule, "rules"}, {LeftStorage, "storage"}} {
 		left = append(left, namedInLists(node, kind.name, text(kind.file))...)

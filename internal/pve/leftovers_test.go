@@ -65,7 +65,7 @@ func TestLeftovers(t *testing.T) {
 		})
 	}
 	_, err := ParseLeftovers("pve4", nil, transport.Result{Stdout: []byte("@@n begin\n@@n folder\n\n@@n rc 124\n@@n end\n")})
-	require.ErrorContains(t, err, `reading "folder" failed`)
+	require.ErrorContains(t, err, `reading folder failed`)
 	_, err = ParseLeftovers("pve4", nil, transport.Result{Stdout: []byte("@@n begin\n@@n folder\n")})
 	require.Error(t, err)
 }

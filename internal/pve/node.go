@@ -93,12 +93,11 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 
 // ReadNode reads a node. It returns a state in every case; Err in it is set when nothing could be read.
 func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) NodeState {
-	command := ProbeNode(o)
-	result, err := conn.Run(ctx, command)
+	answers, err := frame.Ask(ctx, conn, ProbeNode(o))
 	if err != nil {
 		return NodeState{Host: host, Err: fmt.Errorf("read the state of %s: %w", host, err)}
 	}
-	return ParseNode(host, result)
+	return NodeOf(host, answers)
 }
 
 // ReadCluster reads hosts at once. The states stand in the order of the hosts.
@@ -117,15 +116,6 @@ func ReadCluster(ctx context.Context, hosts []string, o Options, connect func(ct
 	}
 	p.Wait()
 	return states
-}
-
-// ParseNode reads the output of the command of ProbeNode.
-func ParseNode(host string, result transport.Result) NodeState {
-	frames, err := frame.Split(result)
-	if err != nil {
-		return NodeState{Host: host, Unread: map[string]string{}, Err: fmt.Errorf("read the state of %s: %w", host, err)}
-	}
-	return NodeOf(host, frames)
 }
 
 // NodeOf makes a state of the answers to NodeReads.

@@ -1,6 +1,7 @@
 package pve
 
 import (
+	"context"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -219,8 +220,22 @@ func TestSmallReads(t *testing.T) {
 		ParseOSRelease([]byte("PRETTY_NAME=\"Debian GNU/Linux 13 (trixie)\"\nVERSION_ID=\"13\"\nVERSION_CODENAME=trixie\nID=debian\nHOME_URL=https://example.org/?a=b\n")))
 }
 
+// printing is a node that prints the same to every command.
+type printing struct {
+	transport.Conn
+	result transport.Result
+}
+
+func (p printing) Run(context.Context, transport.Command) (transport.Result, error) {
+	return p.result, nil
+}
+
+func parseNode(host string, r transport.Result) NodeState {
+	return ReadNode(context.Background(), host, printing{result: r}, Options{})
+}
+
 func TestSnapshotOfAMember(t *testing.T) {
-	s := ParseNode("one", transport.Result{Stdout: data(t, "snapshot-member.txt")})
+	s := parseNode("one", transport.Result{Stdout: data(t, "snapshot-member.txt")})
 	require.NoError(t, s.Err)
 	require.Empty(t, s.Unread)
 	require.Equal(t, "pve1", s.Hostname)
@@ -253,20 +268,20 @@ func TestSnapshotOfAMember(t *testing.T) {
 func TestSnapshotThatIsCut(t *testing.T) {
 	whole := data(t, "snapshot-member.txt")
 	for _, n := range []int{0, 10, 200, len(whole) / 2, len(whole) - 3} {
-		s := ParseNode("pve1", transport.Result{Stdout: whole[:n]})
+		s := parseNode("pve1", transport.Result{Stdout: whole[:n]})
 		require.ErrorContains(t, s.Err, "read the state of pve1", "%d bytes", n)
 		require.Equal(t, PhaseUnknown, ClassifyJoin("lab", s, nil).Phase)
 	}
 }
 
 func TestSnapshotAfterABanner(t *testing.T) {
-	s := ParseNode("pve1", transport.Result{Stdout: append([]byte("Welcome!\n@@ not a marker\n"), data(t, "snapshot-member.txt")...)})
+	s := parseNode("pve1", transport.Result{Stdout: append([]byte("Welcome!\n@@ not a marker\n"), data(t, "snapshot-member.txt")...)})
 	require.NoError(t, s.Err)
 	require.Equal(t, "pve1", s.Hostname)
 }
 
 func TestSnapshotOfAHangingPmxcfs(t *testing.T) {
-	s := ParseNode("pve1", transport.Result{Stdout: []byte("@@n begin\n@@n id\nuid 0\nhostname pve1\n\n@@n rc 0\n@@n pmxcfs\n\n@@n rc 124\n@@n conf\n\n@@n rc 137\n@@n members\ncat: /etc/pve/.members: Transport endpoint is not connected\n\n@@n rc 1\n@@n end\n")})
+	s := parseNode("pve1", transport.Result{Stdout: []byte("@@n begin\n@@n id\nuid 0\nhostname pve1\n\n@@n rc 0\n@@n pmxcfs\n\n@@n rc 124\n@@n conf\n\n@@n rc 137\n@@n members\ncat: /etc/pve/.members: Transport endpoint is not connected\n\n@@n rc 1\n@@n end\n")})
 	require.NoError(t, s.Err)
 	require.Equal(t, frame.Unread{
 		"pmxcfs": "no answer within its time limit", "conf": "no answer within its time limit",

@@ -44,7 +44,7 @@ var sharedProbe = func() transport.Command {
 		{Name: "members", Seconds: fileSeconds, Command: "cat /etc/pve/.members", Pmxcfs: true},
 		{Name: "manager", Seconds: fileSeconds, Command: "cat /etc/pve/ha/manager_status", Pmxcfs: true},
 		{Name: "rrd", Seconds: fileSeconds, Command: "cat /etc/pve/.rrd", Pmxcfs: true},
-		{Name: "configs", Seconds: 3 * fileSeconds, Pmxcfs: true, Command: guest.ConfigsCommand(guestKeys)},
+		{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: guest.ConfigsCommand(guestKeys)},
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		command := "cat /etc/pve/" + files[name]
@@ -99,6 +99,10 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 		return nil, err
 	}
 	r.guests(guests)
+	if len(r.Guests) < len(first.Guests) {
+		return nil, fmt.Errorf("%s: the cluster has %d guests, and the configs of %d were read: try again (look: ls /etc/pve/nodes/*/*)",
+			host, len(first.Guests), len(r.Guests))
+	}
 	r.guestFiles(ctx, guests)
 	return r.Snapshot, r.askCeph(ctx, conn)
 }

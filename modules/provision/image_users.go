@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -21,11 +22,11 @@ type imageUser struct {
 	renews bool
 }
 
-const usersScript = `for d in /etc/pve/nodes/*; do
+var usersScript = `volume=$1
+for d in /etc/pve/nodes/*; do
 	[ -d "$d" ] || exit 2
-	set -- "$1"
-	for f in "$d"/qemu-server/*.conf "$d"/lxc/*.conf; do [ ! -e "$f" ] || set -- "$@" "$f"; done
-	[ $# = 1 ] || grep -HF -e "$@" || [ $? = 1 ] || exit 2
+	` + frame.Glob(`"$d"/qemu-server/*.conf "$d"/lxc/*.conf`) + `
+	[ $# = 0 ] || grep -HF -e "$volume" "$@" || [ $? = 1 ] || exit 2
 done`
 
 // readImageUsers lists the guests that use a volume, without those that an earlier task removes.

@@ -57,42 +57,24 @@ func ProbeCluster() transport.Command { return clusterProbe }
 
 // ReadCluster asks one node.
 func ReadCluster(ctx context.Context, host string, conn transport.Conn) (*Cluster, error) {
-	r, err := conn.Run(ctx, clusterProbe)
+	answers, err := frame.Ask(ctx, conn, clusterProbe)
 	if err != nil {
 		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
 	}
-	return ParseCluster(host, r)
+	return ParseCluster(host, answers), nil
 }
 
-// ParseCluster reads the output of ProbeCluster.
-func ParseCluster(host string, result transport.Result) (*Cluster, error) {
-	answers, err := frame.Split(result)
-	if err != nil {
-		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
+// ParseCluster reads the answers to ProbeCluster.
+func ParseCluster(host string, answers frame.Answers) *Cluster {
+	c := &Cluster{From: host, Unread: answers.Unread("conf", "keyring", "storages")}
+	if conf := answers.Get("conf"); conf.RC == 0 {
+		c.Conf = ParseConf(conf.Text)
 	}
-	c := &Cluster{From: host, Unread: map[string]string{}}
-	text := func(name string) ([]byte, bool) {
-		a := answers.Get(name)
-		switch {
-		case a.RC == 0:
-			return a.Text, true
-		case a.Hung():
-			c.Unread[name] = "no answer within its time limit"
-		case !strings.Contains(string(a.Text), "No such file or directory"):
-			c.Unread[name] = strings.TrimSpace(string(a.Text))
-		}
-		return nil, false
-	}
-	if t, ok := text("conf"); ok {
-		c.Conf = ParseConf(t)
-	}
-	_, c.Keyring = text("keyring")
-	if t, ok := text("storages"); ok {
-		c.Storages, _ = config.ParseSections(t)
-	}
-	c.Firewall = answers.Get("firewall").RC == 0 && len(answers.Get("firewall").Text) > 0
+	c.Keyring = answers.Get("keyring").RC == 0
+	c.Storages, _ = config.ParseSections(answers.Text("storages"))
+	c.Firewall = len(answers.Text("firewall")) > 0
 	c.conversation(answers.Get("ceph"))
-	return c, nil
+	return c
 }
 
 // conversation reads what the monitors said.

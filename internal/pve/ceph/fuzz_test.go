@@ -5,14 +5,14 @@ import (
 
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 func FuzzNode(f *testing.F) {
 	f.Add([]byte(nodeText(testNode{})))
 	f.Add([]byte("@@n begin\n@@n disks\n{\"blockdevices\":[{\"name\":\"sda\",\"size\":\"1\",\"children\":[{}]}]}\n@@n rc 0\n@@n end\n"))
 	f.Fuzz(func(_ *testing.T, out []byte) {
-		n := ceph.ParseNode("pve1", transport.Result{Stdout: out})
+		n := ceph.ParseNode("pve1", frame.Stored(frame.Answer{Text: out}))
 		n.Installed()
 		n.Release()
 		for i := range n.Disks {
@@ -34,10 +34,7 @@ func FuzzCluster(f *testing.F) {
 	f.Add([]byte(talk(conversation(), "0")))
 	f.Add([]byte(talk("\n#status\n", "124")))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		c, err := ceph.ParseCluster("pve1", transport.Result{Stdout: out})
-		if err != nil {
-			return
-		}
+		c := ceph.ParseCluster("pve1", frame.Stored(frame.Answer{Text: out}))
 		if !c.Answers {
 			if c.Silence == "" {
 				t.Error("silence without a reason")

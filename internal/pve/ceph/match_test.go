@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
 
@@ -54,7 +54,7 @@ func nodeText(n testNode) string {
 }
 
 func (n testNode) node() *ceph.Node {
-	return ceph.ParseNode("pve1", transport.Result{Stdout: []byte(nodeText(n))})
+	return ceph.ParseNode("pve1", frame.Stored(frame.Answer{Text: []byte(nodeText(n))}))
 }
 
 func TestNode(t *testing.T) {
@@ -75,7 +75,6 @@ func TestNode(t *testing.T) {
 	require.Equal(t, []string{"/dev/disk/by-id/ata-ACME_SSD_A1", "/dev/disk/by-id/wwn-0x5"}, n.Names(d))
 	_, ok = n.Disk("/dev/disk/by-id/ata-SYSTEM-part3")
 	require.False(t, ok, "a partition is no disk")
-	require.Error(t, ceph.ParseNode("pve1", transport.Result{Stdout: []byte("bash: command not found")}).Err)
 }
 
 const fsid = "6f1c"

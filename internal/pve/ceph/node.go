@@ -80,11 +80,11 @@ func ProbeNode() transport.Command { return nodeProbe }
 
 // ReadNode reads a node. It returns a Node in every case.
 func ReadNode(ctx context.Context, host string, conn transport.Conn) *Node {
-	r, err := conn.Run(ctx, nodeProbe)
+	answers, err := frame.Ask(ctx, conn, nodeProbe)
 	if err != nil {
 		return &Node{Host: host, Err: fmt.Errorf("read Ceph on %s: %w", host, err)}
 	}
-	return ParseNode(host, r)
+	return ParseNode(host, answers)
 }
 
 // ReadNodes reads hosts at once, in their order.
@@ -105,14 +105,9 @@ func ReadNodes(ctx context.Context, hosts []string, connect func(ctx context.Con
 	return nodes
 }
 
-// ParseNode reads the output of ProbeNode.
-func ParseNode(host string, result transport.Result) *Node {
+// ParseNode reads the answers to ProbeNode.
+func ParseNode(host string, answers frame.Answers) *Node {
 	n := &Node{Host: host, Unread: map[string]string{}, Daemons: map[string]Daemon{}, Links: map[string]string{}}
-	answers, err := frame.Split(result)
-	if err != nil {
-		n.Err = fmt.Errorf("read Ceph on %s: %w", host, err)
-		return n
-	}
 	text := func(name string, okay ...int) []byte {
 		a := answers.Get(name)
 		if a.RC != 0 && !slices.Contains(okay, a.RC) {
@@ -132,6 +127,7 @@ func ParseNode(host string, result transport.Result) *Node {
 	n.Repository = RepositoryOf(n.Sources)
 	n.daemons(text("daemons"))
 	if t := text("disks"); t != nil {
+		var err error
 		if n.Disks, err = ParseDisks(t); err != nil {
 			n.Unread["disks"] = err.Error()
 		}

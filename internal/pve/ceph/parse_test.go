@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
 
@@ -184,8 +184,7 @@ func conversation() string {
 }
 
 func TestCluster(t *testing.T) {
-	c, err := ceph.ParseCluster("pve1", transport.Result{Stdout: []byte(talk(conversation(), "0"))})
-	require.NoError(t, err)
+	c := ceph.ParseCluster("pve1", frame.Stored(frame.Answer{Text: []byte(talk(conversation(), "0"))}))
 	require.True(t, c.Answers, c.Silence)
 	require.True(t, c.Keyring)
 	o, _ := c.Map.OSD(0)
@@ -216,14 +215,11 @@ func TestSilence(t *testing.T) {
 		"half":         {"\n#status\n" + healthy + "\n", "0", "ceph failed (exit 0)"},
 		"nonsense":     {strings.Replace(conversation(), tree, "{nodes", 1), "0", "the monitors' answer makes no sense"},
 	} {
-		c, err := ceph.ParseCluster("pve1", transport.Result{Stdout: []byte(talk(tt.said, tt.rc))})
-		require.NoError(t, err, name)
+		c := ceph.ParseCluster("pve1", frame.Stored(frame.Answer{Text: []byte(talk(tt.said, tt.rc))}))
 		require.False(t, c.Answers, name)
 		require.Contains(t, c.Silence, tt.want, name)
 		require.NotNil(t, c.Conf, "what is a file is read all the same")
 	}
-	_, err := ceph.ParseCluster("pve1", transport.Result{Stdout: []byte("Connection closed")})
-	require.Error(t, err)
 }
 
 func TestVolumes(t *testing.T) {

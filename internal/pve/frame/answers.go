@@ -16,6 +16,8 @@ type Answer struct {
 // absent is the status of a read that is not in the answer. No program exits with it.
 const absent = -1
 
+const longestReason = 2 << 10
+
 // Hung reports whether the read was ended by its time limit: a process that waits for a wedged pmxcfs, mostly.
 func (a Answer) Hung() bool { return a.RC == 124 || a.RC == 137 }
 
@@ -34,8 +36,10 @@ func (a Answer) Found() (text []byte, why string) {
 		return nil, ""
 	case len(said) == 0:
 		return nil, fmt.Sprint("exit ", a.RC)
-	case !bytes.Contains(said, []byte("No such file or directory")):
-		return nil, string(said)
+	case len(said) > longestReason: // what it had read before it failed
+		return nil, fmt.Sprintf("exit %d after %d bytes of output", a.RC, len(a.Text))
+	case bytes.Count(said, []byte("No such file or directory")) <= bytes.Count(said, []byte("\n")):
+		return nil, string(said) // also if only one of several files is gone
 	}
 	return nil, ""
 }

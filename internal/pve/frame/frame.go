@@ -14,6 +14,7 @@ package frame
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -32,6 +33,25 @@ type Read struct {
 // File reads a file of /etc/pve.
 func File(name, path string) Read {
 	return Read{Name: name, Seconds: 10, Command: "cat " + path, Pmxcfs: true}
+}
+
+// GuestSeconds is the time limit of a read that opens a file of each guest. pmxcfs serves them one at a time.
+const GuestSeconds = 60
+
+// Glob is shell text that sets "$@" to the existing files that match some patterns, which are shell words separated by
+// spaces. A loop that appends one file at a time would take seconds for thousands of guests.
+func Glob(patterns string) string {
+	script := "set --; "
+	for _, pattern := range slices.Backward(strings.Fields(patterns)) {
+		script += "set -- " + pattern + ` "$@"; [ -e "$1" ] || shift; `
+	}
+	return script
+}
+
+// Grep is the command of a read that prints lines of the files that Glob finds, each behind its file's name. options
+// are shell words, the expression among them. Its status is 2 unless grep has read every file.
+func Grep(options, patterns string) string {
+	return "sh -c " + shellescape.Quote(Glob(patterns)+"grep -aH "+options+` /dev/null "$@" || [ $? = 1 ] || exit 2`)
 }
 
 // Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. What

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,6 +42,50 @@ func pmxcfs(name, command string) frame.Read {
 func split(out []byte) (map[string]frame.Answer, error) {
 	answers, err := frame.Split(transport.Result{Stdout: out})
 	return maps.Collect(answers.All()), err
+}
+
+func TestOnlyAWholeAnswerIsSplit(t *testing.T) {
+	const whole = "@@n begin\n@@n a\nx\n@@n rc 0\n@@n end\n"
+	_, err := frame.Split(transport.Result{Stdout: []byte(whole), Dropped: 9})
+	require.ErrorContains(t, err, "9 bytes of it are missing")
+	for n := range len(whole) - 1 {
+		answers, err := frame.Split(transport.Result{Stdout: []byte(whole[:n])})
+		require.Error(t, err, n)
+		require.False(t, answers.Has("a"), n)
+	}
+}
+
+func TestWhatIsNotThereDiffersFromWhatIsUnread(t *testing.T) {
+	const gone = "cat: /a: No such file or directory\n"
+	answers := frame.Of(map[string]frame.Answer{
+		"empty": answer("", 0), "gone": answer(gone, 1), "no match": answer("", 1),
+		"partly gone": answer("text\n"+gone, 1), "killed": answer("", 143), "long": answer(strings.Repeat("secret ", 999), 2),
+	})
+	require.Empty(t, answers.Missing("empty", "gone", "no match"))
+	for _, name := range []string{"absent", "partly gone", "killed", "long"} {
+		require.Contains(t, answers.Missing("empty", name), "reading "+name+" failed")
+		require.NotContains(t, answers.Missing(name), "secret")
+		require.NotZero(t, answers.Get(name).RC)
+		require.Nil(t, answers.Text(name))
+	}
+}
+
+func TestGrepReadsEveryFileOrFails(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"1.a", "2 2.a", "3.c"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("x\ny\n"), 0o600))
+	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "unreadable.d"), 0o700))
+	grep := func(options, patterns string) frame.Answer {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", frame.Grep(options, patterns))
+		cmd.Dir = dir
+		out, _ := cmd.Output()
+		return answer(string(out), cmd.ProcessState.ExitCode())
+	}
+	require.Equal(t, answer("1.a:x\n2 2.a:x\n3.c:x\n", 0), grep("x", "*.a *.b none 3.c"))
+	require.Equal(t, answer("", 0), grep("z", "*.a"))
+	require.Equal(t, answer("", 0), grep("x", "*.b"))
+	require.Equal(t, 2, grep("x", "*.a *.d").RC)
 }
 
 func answer(text string, rc int) frame.Answer { return frame.Answer{Text: []byte(text), RC: rc} }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 func FuzzConfigs(f *testing.F) {
@@ -46,7 +46,7 @@ func FuzzPreconditions(f *testing.F) {
 func FuzzNode(f *testing.F) {
 	f.Add("@@n begin\n@@n running\nvm:100\nend\n\n@@n rc 0\n@@n end\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if n := ParseNode("pve1", transport.Result{Stdout: []byte(text)}); n.Err == nil && !strings.Contains(text, "end") {
+		if n := ParseNode("pve1", frame.Stored(frame.Answer{Text: []byte(text)})); n.Err == nil && !strings.Contains(text, "end") {
 			t.Fatalf("%+v", n)
 		}
 	})
@@ -55,10 +55,9 @@ func FuzzNode(f *testing.F) {
 func FuzzSite(f *testing.F) {
 	f.Add("@@n begin\n@@n ha_guests\n{\"ids\":{\"100\":{\"node\":\"pve1\",\"type\":\"qemu\"}}}\n@@n rc 0\n@@n configs\n\n@@n rc 0\n@@n end\n")
 	f.Fuzz(func(_ *testing.T, text string) {
-		if s, err := ParseSite("pve1", transport.Result{Stdout: []byte(text)}); err == nil {
-			for _, g := range s.Guests {
-				CanMove(s, g, "pve2", Options{})
-			}
+		s := siteOf("pve1", frame.Stored(frame.Answer{Text: []byte(text)}))
+		for _, g := range s.Guests {
+			CanMove(s, g, "pve2", Options{})
 		}
 	})
 }

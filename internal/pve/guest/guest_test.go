@@ -10,8 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -144,7 +144,7 @@ pve-qemu-kvm 10.1.2-4
 @@n rc 0
 @@n end
 `
-	n := ParseNode("pve1", transport.Result{Stdout: []byte(out)})
+	n := ParseNode("pve1", frame.Stored(frame.Answer{Text: []byte(out)}))
 	require.NoError(t, n.Err)
 	require.Equal(t, map[int]Kind{100: VM, 201: CT}, n.Running)
 	require.EqualValues(t, 16<<30, n.Memory)
@@ -152,8 +152,8 @@ pve-qemu-kvm 10.1.2-4
 	require.Equal(t, "GenuineIntel Lab CPU vmbr0 10.1.2-4 9.1.8", strings.Join([]string{n.Vendor, n.Model, n.Interfaces[0], n.QEMU, n.Manager}, " "))
 	require.Len(t, n.Interfaces, 1)
 	require.True(t, n.Flags["aes"])
-	require.Error(t, ParseNode("pve1", transport.Result{Stdout: []byte(strings.Replace(out, "end\n\n@@n rc 0\n@@n memory", "\n@@n rc 124\n@@n memory", 1))}).Err, "a list that is cut is none")
-	require.Error(t, ParseNode("pve1", transport.Result{Stdout: nil}).Err)
+	require.Error(t, ParseNode("pve1", frame.Stored(frame.Answer{Text: []byte(strings.Replace(out, "end\n\n@@n rc 0\n@@n memory", "\n@@n rc 124\n@@n memory", 1))})).Err, "a list that is cut is none")
+	require.Error(t, ParseNode("pve1", frame.Stored(frame.Answer{Text: nil})).Err)
 }
 
 // OSDs that were just started take little, and soon as much as the others; the cache of ZFS gives way above a tenth.
@@ -169,7 +169,7 @@ func TestMemoryThatIsNotForGuests(t *testing.T) {
 
 func TestWhatTheClusterSaysOfMoves(t *testing.T) {
 	s := Site{}
-	s.datacenter("crs: ha=static,ha-rebalance-on-start=1\nmigration: type=insecure,network=10.0.5.0/24\nbwlimit: default=5000,migration=102400\nmax_workers: 3\n")
+	s.datacenter(pve.ParseDatacenter([]byte("crs: ha=static,ha-rebalance-on-start=1\nmigration: type=insecure,network=10.0.5.0/24\nbwlimit: default=5000,migration=102400\nmax_workers: 3\n")))
 	require.Equal(t, []any{"static", "insecure", "10.0.5.0/24", 102400, 3}, []any{s.Scheduler, s.MigrationType, s.MigrationNetwork, s.MigrationLimit, s.MaxWorkers})
 	require.Equal(t, map[string]map[string]int64{"pve1": {"local-lvm": 60, "full": 0}, "pve2": {"tank": 5}}, parseSpace(
 		"pve-node-9.0/pve1:1:2\npve-storage-9.0/pve1/local-lvm:1732292083:100:40\npve-storage-9.0/pve1/full:1732292083:100:110\npve-storage-9.0/pve1/away:1732292083:U:U\npve2-storage/pve2/tank:1732292083:10:5\n\x00"))
@@ -327,7 +327,7 @@ func TestCanMove(t *testing.T) {
 		{name: "content", guest: stopped(vm("scsi0: local-lvm:vm-100-disk-0,size=1G")), o: Options{Storages: map[string]string{"": "isos"}}, want: []Code{StorageContent}},
 		{name: "type", guest: stopped(vm("scsi0: odd:vm-100-disk-0,size=1G")), want: []Code{StorageKind}},
 		{name: "replicated elsewhere", guest: func() Guest { g := vm(); g.Jobs = []Job{{ID: "100-0", Target: "pve3"}}; return g }(), want: []Code{NotReplicated}},
-		{name: "job goes", guest: func() Guest { g := vm(); g.Jobs = []Job{{ID: "100-0", Target: "pve2", Removed: true}}; return g }(), want: []Code{JobRemoved}},
+		{name: "job goes", guest: func() Guest { g := vm(); g.Jobs = []Job{{ID: "100-0", Target: "pve2", Removing: "full"}}; return g }(), want: []Code{JobRemoved}},
 		{name: "bridge", guest: vm("net0: virtio,bridge=vmbr7"), want: []Code{BridgeMissing}},
 		{name: "bridge of a stopped one", guest: stopped(vm("net0: virtio,bridge=vmbr7")), way: Offline},
 		{name: "older target", guest: vm(), change: func(s *Site) { s.Nodes["pve2"].QEMU = "9.2.0-5" }, want: []Code{OlderTarget}},
@@ -412,12 +412,9 @@ func TestChoosing(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestMappingsPoolsAndJobs(t *testing.T) {
+func TestMappings(t *testing.T) {
 	mappings, _ := parseMappings("#pci\ngpu1\n\tdescription x\n\tmap id=10de:2204,node=pve1,path=0000:01:00\n\tmap id=10de:2204,node=pve2\n\n#usb\nkey\n\tmap id=1,node=pve3\n\n#directory\n\n")
 	require.Equal(t, map[string][]string{"pci/gpu1": {"pve1", "pve2"}, "usb/key": {"pve3"}}, mappings)
-	require.Equal(t, map[string][]int{"web": {100, 101}, "empty": {}}, parsePools("user:root@pam:1:0:::::\npool:web::100,101::\npool:empty:a comment:::\n"))
-	require.Equal(t, map[int][]Job{100: {{ID: "100-0", Target: "pve2"}, {ID: "100-1", Target: "pve3", Disabled: true, Removed: true}}},
-		parseJobs([]byte("local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\tdisable\n\tremove_job full\n\ttarget pve3\n")))
 }
 
 // Whatever a move is asked, more leave never makes it less possible.

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // Kind is what a guest is.
@@ -121,12 +122,8 @@ func (v Volume) Name() string {
 // Device is a device that a resource mapping provides.
 type Device struct{ Key, Mapping string }
 
-// Job is a replication job of a guest.
-type Job struct {
-	ID, Target string
-	Disabled   bool
-	Removed    bool // it is about to be removed
-}
+// Job is a replication job.
+type Job = storage.Job
 
 // Managed is what the HA manager does with a guest.
 type Managed struct {

@@ -3,9 +3,9 @@ package guest
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -107,8 +107,8 @@ func TestHostCPUComparesWhatGuestsSee(t *testing.T) {
 		{"", known, "6330", "106", false},
 	} {
 		node := func(name, model, flags string) *Node {
-			return ParseNode("", transport.Result{Stdout: []byte("@@n begin\n@@n running\nvm:100\nend\n\n@@n rc 0\n@@n cpu\ncpu family\t: 6\nmodel\t\t: " + model +
-				"\nmodel name\t: Xeon " + name + "\nflags\t\t: sse4_1 " + flags + "\n\n@@n rc 0\n@@n qemu_flags\n" + tt.qemu + "\n@@n rc 0\n@@n end\n")})
+			return ParseNode("", frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n running\nvm:100\nend\n\n@@n rc 0\n@@n cpu\ncpu family\t: 6\nmodel\t\t: " + model +
+				"\nmodel name\t: Xeon " + name + "\nflags\t\t: sse4_1 " + flags + "\n\n@@n rc 0\n@@n qemu_flags\n" + tt.qemu + "\n@@n rc 0\n@@n end\n")}))
 		}
 		g := vm("cpu: host")
 		s := cluster(g)

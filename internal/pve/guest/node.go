@@ -36,11 +36,11 @@ func NodeProbe() transport.Command { return nodeProbe }
 // ReadNode reads what a node alone knows: which guests run on it, and what it can run. It takes one round trip. What went
 // wrong is in Node.Err.
 func ReadNode(ctx context.Context, node string, conn transport.Conn) *Node {
-	r, err := conn.Run(ctx, nodeProbe)
+	answers, err := frame.Ask(ctx, conn, nodeProbe)
 	if err != nil {
 		return &Node{Name: node, Err: fmt.Errorf("read guests of %s: %w", node, err)}
 	}
-	return ParseNode(node, r)
+	return ParseNode(node, answers)
 }
 
 // ReadNodes reads several nodes at once into the site.
@@ -82,14 +82,9 @@ func (s *Site) keep() {
 	}
 }
 
-// ParseNode reads the output of NodeProbe. A node whose running guests cannot be told is an error: nothing may be decided on it.
-func ParseNode(name string, result transport.Result) *Node {
+// ParseNode reads the answers to NodeProbe. A node whose running guests cannot be told is an error: nothing may be decided on it.
+func ParseNode(name string, answers frame.Answers) *Node {
 	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
-	answers, err := frame.Split(result)
-	if err != nil {
-		n.Err = fmt.Errorf("read guests of %s: %w", name, err)
-		return n
-	}
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
 	fields(answers.Get("memory").Text, ":", func(key, value string) {
 		kib, _ := strconv.ParseInt(strings.TrimSuffix(value, " kB"), 10, 64)

@@ -170,8 +170,8 @@ func keyPattern(keys []string) string { return wildcards.Replace(strings.Join(ke
 var wildcards = strings.NewReplacer(".", "[.]", "#", "[0-9]+", "*", "[^:= ]*")
 
 // ConfigsCommand prints all guests' configs as ParseConfigs reads them. Harmless options stay on the node, except for
-// those that match also, an extended regular expression: the answer for a thousand guests must fit in a connection's
-// output. Of opaque and unknown options only the names leave it.
+// those that match also, an extended regular expression: that keeps the answer for thousands of guests short.
+// Of opaque and unknown options only the names leave it.
 func ConfigsCommand(also string) string {
 	needed, harmless := map[string]bool{}, map[string]bool{}
 	for _, table := range knownOptions {

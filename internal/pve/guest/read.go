@@ -19,6 +19,8 @@ import (
 const (
 	readSeconds  = 10
 	probeTimeout = 60 * time.Second
+	// siteTimeout bounds a probe that reads the configs of all guests.
+	siteTimeout = (3*readSeconds + frame.GuestSeconds) * time.Second
 )
 
 // reads are beside those of the HA manager, which bring the resources, the manager's status, .vmlist and .rrd.
@@ -29,26 +31,17 @@ var reads = append(ha.Reads(),
 	frame.File("replication", "/etc/pve/replication.cfg"),
 	frame.File("users", "/etc/pve/user.cfg"),
 	frame.Read{Name: "mappings", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'for k in pci usb directory; do echo "#$k"; cat "/etc/pve/mapping/$k.cfg" 2>/dev/null; echo; done'`},
-	frame.Read{Name: "configs", Seconds: 3 * readSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
+	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
 )
 
-var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
+var probe = transport.Command{Timeout: siteTimeout, Script: frame.Script(reads...)}
 
 // Probe is the command that Read runs: the same text each time.
 func Probe() transport.Command { return probe }
 
 // Read reads the guests of a cluster from one of its nodes, in one round trip. The files are the same on all quorate nodes.
 func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) {
-	r, err := conn.Run(ctx, probe)
-	if err != nil {
-		return nil, fmt.Errorf("read guests from %s: %w", node, err)
-	}
-	return ParseSite(node, r)
-}
-
-// ParseSite reads the output of Probe.
-func ParseSite(node string, result transport.Result) (*Site, error) {
-	answers, err := frame.Split(result)
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
@@ -67,46 +60,37 @@ func siteOf(node string, answers frame.Answers) *Site {
 		s.Unread["members"] = err.Error()
 	}
 	s.Storages = storage.ParseStorages(answers.Text("storages"))
-	s.datacenter(string(answers.Text("datacenter")))
-	s.Pools = parsePools(string(answers.Text("users")))
+	s.datacenter(pve.ParseDatacenter(answers.Text("datacenter")))
+	s.Pools = storage.ParsePools(answers.Text("users"))
 	s.Mappings, s.LiveMappings = parseMappings(string(answers.Text("mappings")))
 	s.Guests = ParseConfigs(answers.Text("configs"))
 	s.Space = parseSpace(string(answers.Get("ha_rrd").Text))
-	s.join(parseJobs(answers.Text("replication")), parseUptimes(string(answers.Get("ha_rrd").Text)))
+	s.join(storage.ParseJobs(answers.Text("replication")), parseUptimes(string(answers.Get("ha_rrd").Text)))
 	return s
 }
 
-// datacenter reads what concerns guests.
-func (s *Site) datacenter(text string) {
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		value = strings.TrimSpace(value)
-		switch key {
-		case "migration":
-			options := config.ParseProperties(value, "type")
-			s.MigrationNetwork, s.MigrationType = options["network"], options["type"]
-		case "crs":
-			crs := config.ParseProperties(value, "ha")
-			s.Scheduler, s.AutoRebalance = crs["ha"], config.Bool(crs["ha-auto-rebalance"])
-		case "bwlimit":
-			limits := config.ParseProperties(value, "default")
-			s.MigrationLimit = number(cmp.Or(limits["migration"], limits["default"]), 0)
-		case "tag-style":
-			s.TagStyle = value
-		case "max_workers":
-			s.MaxWorkers = number(value, 0)
-		}
-	}
+// datacenter takes the options that concern guests.
+func (s *Site) datacenter(options pve.Datacenter) {
+	migration, crs := config.ParseProperties(options["migration"], "type"), config.ParseProperties(options["crs"], "ha")
+	s.MigrationNetwork, s.MigrationType = migration["network"], migration["type"]
+	s.Scheduler, s.AutoRebalance = crs["ha"], config.Bool(crs["ha-auto-rebalance"])
+	limits := config.ParseProperties(options["bwlimit"], "default")
+	s.MigrationLimit = number(cmp.Or(limits["migration"], limits["default"]), 0)
+	s.TagStyle, s.MaxWorkers = options["tag-style"], number(options["max_workers"], 0)
 }
 
 // join brings together what the files say of each guest. A guest that .vmlist has and whose config was not seen moved or came
 // while the node was read: it is told as unread, so that nobody takes it for absent.
-func (s *Site) join(jobs map[int][]Job, uptimes map[string]time.Duration) {
+func (s *Site) join(replication []Job, uptimes map[string]time.Duration) {
 	pools := map[int]string{}
 	for name, ids := range s.Pools {
 		for _, id := range ids {
 			pools[id] = name
 		}
+	}
+	jobs := map[int][]Job{}
+	for _, j := range replication {
+		jobs[j.Guest] = append(jobs[j.Guest], j)
 	}
 	seen := map[string]bool{}
 	for i := range s.Guests {
@@ -163,39 +147,6 @@ func parseSpace(text string) map[string]map[string]int64 {
 			out[node] = map[string]int64{}
 		}
 		out[node][id] = max(total-used, 0)
-	}
-	return out
-}
-
-// parseJobs reads replication.cfg by guest.
-func parseJobs(text []byte) map[int][]Job {
-	out := map[int][]Job{}
-	sections, _ := config.ParseSections(text)
-	for _, s := range sections {
-		first, _, _ := strings.Cut(s.ID, "-")
-		id, err := strconv.Atoi(first)
-		if err != nil {
-			continue
-		}
-		out[id] = append(out[id], Job{ID: s.ID, Target: s.Values["target"], Disabled: s.Is("disable"), Removed: s.Values["remove_job"] != ""})
-	}
-	return out
-}
-
-// parsePools reads the resource pools of user.cfg: pool:NAME:COMMENT:GUESTS:STORAGES:
-func parsePools(text string) map[string][]int {
-	out := map[string][]int{}
-	for line := range strings.Lines(text) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		if len(f) < 4 || f[0] != "pool" {
-			continue
-		}
-		out[f[1]] = []int{}
-		for _, word := range config.SplitList(f[3]) {
-			if id, err := strconv.Atoi(word); err == nil {
-				out[f[1]] = append(out[f[1]], id)
-			}
-		}
 	}
 	return out
 }

@@ -60,7 +60,7 @@ func (d *decision) eject(v Volume) string {
 
 // bytes is how much of a volume has to be sent: of one that is replicated to the target, next to nothing.
 func (d *decision) bytes(v Volume) int64 {
-	if v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && !j.Removed }) {
+	if v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && j.Removing == "" }) {
 		return v.Size / 100
 	}
 	return v.Size
@@ -122,7 +122,7 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 
 // local looks at a volume that only its node has: whether it can be copied (qemu-server 9.2.6, QemuMigrate.pm, scan_local_volumes).
 func (d *decision) local(v Volume, from config.Section) {
-	replicated := v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && !j.Removed })
+	replicated := v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && j.Removing == "" })
 	carries := from.Type == "zfspool" || from.Type == "btrfs" || v.Format == "qcow2" && !from.Is("snapshot-as-volume-chain")
 	live := d.running && d.g.Kind == VM
 	switch {
@@ -166,7 +166,7 @@ func (d *decision) replication() {
 	}
 	look := "cat /etc/pve/replication.cfg"
 	for _, j := range d.g.Jobs {
-		if j.Removed {
+		if j.Removing != "" {
 			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "no pending removal of the job", look, "wait until pvescheduler has removed it")
 		}
 	}

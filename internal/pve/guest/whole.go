@@ -47,11 +47,11 @@ func WholeProbe(ids ...int) transport.Command {
 		files += fmt.Sprintf(" /etc/pve/nodes/*/qemu-server/%[1]s.conf /etc/pve/nodes/*/lxc/%[1]s.conf", name)
 	}
 	left := []string{"configs", "replication", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
-	return transport.Command{Timeout: probeTimeout, Script: frame.Script(append(
+	return transport.Command{Timeout: siteTimeout, Script: frame.Script(append(
 		slices.DeleteFunc(slices.Clone(reads), func(r frame.Read) bool { return slices.Contains(left, r.Name) }),
 		frame.Read{Name: "listed", Seconds: readSeconds, Pmxcfs: true, Command: `grep -oE '"` + pattern + `":' /etc/pve/.vmlist`},
 		frame.Read{
-			Name: "configs", Seconds: 3 * readSeconds, Pmxcfs: true,
+			Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true,
 			Command: `sh -c 'head -v -n 100000` + files + ` 2>/dev/null; echo; echo "==> end"'`,
 		},
 	)...)}

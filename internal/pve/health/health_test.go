@@ -249,9 +249,10 @@ func FuzzParseNode(f *testing.F) {
 	f.Add(printed(answers("pve1")))
 	f.Add([]byte("@@n begin\n@@n h_df\nx\n@@n rc 0\n@@n end\n"))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		n := health.ParseNode("pve1", transport.Result{Stdout: out})
-		r := health.Judge(health.Snapshot{Nodes: []health.Node{n}}, pve.Wanted{Cluster: "lab"})
-		if n.Err != nil && len(r.Findings) == 0 {
+		connect := func(context.Context, string) (transport.Conn, error) { return node{out: out}, nil }
+		s := health.Read(t.Context(), []string{"pve1"}, connect)
+		r := health.Judge(s, pve.Wanted{Cluster: "lab"})
+		if s.Nodes[0].Err != nil && len(r.Findings) == 0 {
 			t.Error("a node that cannot be read is not found")
 		}
 	})

@@ -175,18 +175,9 @@ func readNode(ctx context.Context, host string, command transport.Command, conne
 	if err != nil {
 		return failed(err)
 	}
-	r, err := conn.Run(ctx, command)
+	answers, err := frame.Ask(ctx, conn, command)
 	if err != nil {
 		return failed(fmt.Errorf("read the state of %s: %w", host, err))
-	}
-	return ParseNode(host, r)
-}
-
-// ParseNode reads the output of a probe.
-func ParseNode(host string, result transport.Result) Node {
-	answers, err := frame.Split(result)
-	if err != nil {
-		return Node{NodeState: pve.NodeState{Host: host, Err: fmt.Errorf("read the state of %s: %w", host, err)}}
 	}
 	return Node{NodeState: pve.NodeOf(host, answers), answers: answers}
 }

@@ -24,7 +24,7 @@ func scriptRead(name string, seconds int, script string) frame.Read {
 
 // grepRead reads the matching lines of those files that exist. files is shell text, and may hold patterns.
 func grepRead(name, flags, pattern, files string) frame.Read {
-	r := scriptRead(name, 30, `set --; for f in `+files+`; do [ ! -e "$f" ] || set -- "$@" "$f"; done; [ $# = 0 ] || grep -aE `+flags+` `+shellescape.Quote(pattern)+` "$@" || [ $? = 1 ]`)
+	r := scriptRead(name, 30, frame.Glob(files)+`[ $# = 0 ] || grep -aE `+flags+` `+shellescape.Quote(pattern)+` "$@" || [ $? = 1 ]`)
 	r.Pmxcfs = strings.HasPrefix(files, "/etc/pve/")
 	return r
 }

@@ -39,7 +39,7 @@ type Site struct {
 	frame.Unread
 }
 
-var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
+var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Second, Script: frame.Script(
 	frame.Read{Name: "time", Seconds: readSeconds, Command: "date +%s"},
 	frame.File("storages", "/etc/pve/storage.cfg"),
 	frame.Read{Name: "changed", Seconds: readSeconds, Command: "stat -c %Y /etc/pve/storage.cfg", Pmxcfs: true},
@@ -48,7 +48,10 @@ var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 	frame.File("rrd", "/etc/pve/.rrd"),
 	frame.File("guests", "/etc/pve/.vmlist"),
 	frame.File("users", "/etc/pve/user.cfg"),
-	frame.Read{Name: "drives", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'grep -HE "^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:" /etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf 2>/dev/null; :'`},
+	frame.Read{Name: "drives", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: frame.Grep(
+		`-E '^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:'`,
+		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
+	)},
 )}
 
 // Probe is the command that Read runs: the same text each time.
@@ -56,19 +59,18 @@ func Probe() transport.Command { return probe }
 
 // Read reads the site from one node, in one round trip.
 func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) {
-	r, err := conn.Run(ctx, probe)
+	answers, err := frame.Ask(ctx, conn, probe)
+	for try := 1; err == nil && try < 3 && answers.Get("drives").RC == 2; try++ { // a guest has moved meanwhile, mostly
+		answers, err = frame.Ask(ctx, conn, probe)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read storages from %s: %w", node, err)
 	}
-	return Parse(node, r)
+	return Parse(node, answers), nil
 }
 
-// Parse reads the output of Probe.
-func Parse(node string, result transport.Result) (*Site, error) {
-	a, err := frame.Split(result)
-	if err != nil {
-		return nil, fmt.Errorf("read storages from %s: %w", node, err)
-	}
+// Parse reads the answers to Probe.
+func Parse(node string, a frame.Answers) *Site {
 	s := &Site{From: node}
 	s.Unread = a.Unread("time", "changed", "storages", "replication", "rrd", "jobs", "drives", "users", "guests")
 	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.Text("time"))), 10, 64); err == nil {
@@ -85,11 +87,12 @@ func Parse(node string, result transport.Result) (*Site, error) {
 	s.Backups = ParseBackupJobs(a.Text("jobs"))
 	s.Drives, s.Pools = ParseReferences(a.Text("drives")), ParsePools(a.Text("users"))
 	if text := a.Text("guests"); len(text) > 0 {
+		var err error
 		if s.Guests, err = pve.ParseGuests(text); err != nil {
 			s.Unread["guests"] = err.Error()
 		}
 	}
-	return s, nil
+	return s
 }
 
 // Storage returns a storage by its name.
@@ -131,20 +134,17 @@ func LocalProbe() transport.Command { return local }
 
 // ReadLocal reads what a node alone knows, in one round trip.
 func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, error) {
-	r, err := conn.Run(ctx, local)
+	answers, err := frame.Ask(ctx, conn, local)
 	if err != nil {
 		return nil, fmt.Errorf("read the jobs' states from %s: %w", node, err)
 	}
-	return ParseLocal(node, r)
+	return ParseLocal(answers), nil
 }
 
-// ParseLocal reads the output of LocalProbe.
-func ParseLocal(node string, result transport.Result) (*Local, error) {
-	a, err := frame.Split(result)
-	if err != nil {
-		return nil, fmt.Errorf("read the jobs' states from %s: %w", node, err)
-	}
+// ParseLocal reads the answers to LocalProbe.
+func ParseLocal(a frame.Answers) *Local {
 	l := &Local{Unread: a.Unread("syncs", "jobs"), JobsSince: map[string]time.Time{}}
+	var err error
 	if l.Syncs, err = ParseSyncs(a.Text("syncs")); err != nil {
 		l.Unread["syncs"] = err.Error()
 	}
@@ -170,5 +170,5 @@ func ParseLocal(node string, result transport.Result) (*Local, error) {
 			l.JobsSince[name] = time.Unix(since, 0)
 		}
 	}
-	return l, nil
+	return l
 }

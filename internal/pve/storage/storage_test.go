@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -173,38 +174,32 @@ func snapshot(parts ...string) []byte {
 }
 
 func TestParseSite(t *testing.T) {
-	s, err := Parse("pve1", transport.Result{Stdout: snapshot("time", "1732291300", "storages", storageCfg, "users", "user:root@pam:1:\npool:prod:x:100,101:nas:\npool:empty::::\n", "drives", drives,
-		"guests", `{"version":1,"ids":{"100":{"node":"pve1","type":"qemu","version":1}}}`)})
-	require.NoError(t, err)
+	s := Parse("pve1", frame.Stored(frame.Answer{Text: snapshot("time", "1732291300", "storages", storageCfg, "users", "user:root@pam:1:\npool:prod:x:100,101:nas:\npool:empty::::\n", "drives", drives,
+		"guests", `{"version":1,"ids":{"100":{"node":"pve1","type":"qemu","version":1}}}`)}))
 	require.Len(t, s.Storages, 3)
 	require.Equal(t, map[string][]int{"prod": {100, 101}, "empty": {}}, s.Pools)
 	require.Equal(t, int64(1732291300), s.Now.Unix())
 	require.Empty(t, s.Missing("storages", "guests"))
-	s, err = Parse("pve1", transport.Result{Stdout: []byte("@@n begin\n@@n storages\n\n@@n rc 124\n@@n jobs\ncat: /etc/pve/jobs.cfg: No such file or directory\n@@n rc 1\n@@n end\n")})
-	require.NoError(t, err)
+	s = Parse("pve1", frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n storages\n\n@@n rc 124\n@@n jobs\ncat: /etc/pve/jobs.cfg: No such file or directory\n@@n rc 1\n@@n end\n")}))
 	require.Equal(t, "reading storages failed: no answer within its time limit", s.Missing("jobs", "storages"))
-	_, err = Parse("pve1", transport.Result{Stdout: []byte("sh: not found\n")})
-	require.ErrorContains(t, err, "read storages from pve1")
 
-	l, err := ParseLocal("pve1", transport.Result{Stdout: snapshot("syncs", "", "jobs", "#/var/lib/pve-manager/jobs/vzdump-nightly.json\n{\"state\":\"created\",\"time\":1000}\n#/var/lib/pve-manager/jobs/vzdump-weekly.json\n{\"state\":\"stopped\",\"time\":1000,\"updated\":2000}\n#/var/lib/pve-manager/jobs/vzdump-old.json\n{\"state\":\"stopped\",\"upid\":\"x\"}\n")})
-	require.NoError(t, err)
+	l := ParseLocal(frame.Stored(frame.Answer{Text: snapshot("syncs", "", "jobs", "#/var/lib/pve-manager/jobs/vzdump-nightly.json\n{\"state\":\"created\",\"time\":1000}\n#/var/lib/pve-manager/jobs/vzdump-weekly.json\n{\"state\":\"stopped\",\"time\":1000,\"updated\":2000}\n#/var/lib/pve-manager/jobs/vzdump-old.json\n{\"state\":\"stopped\",\"upid\":\"x\"}\n")}))
 	require.Equal(t, map[string]time.Time{"nightly": time.Unix(1000, 0), "weekly": time.Unix(2000, 0)}, l.JobsSince)
 }
 
 func FuzzSite(f *testing.F) {
 	f.Add(snapshot("time", "1732291300", "storages", storageCfg, "drives", drives, "users", "pool:prod:x:100:nas:\n", "rrd", "pve-storage-9.0/pve1/nas:200:1000:20\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if s, err := Parse("pve1", transport.Result{Stdout: text}); err == nil {
-			for _, one := range s.Storages {
-				Compare(one, map[string]string{"content": "iso", "nodes": "pve1"}, []string{"disable"})
-			}
-			for _, r := range s.Drives {
-				if r.Storage() == "" || r.Guest <= 0 {
-					t.Fatalf("reference %+v", r)
-				}
+		s := Parse("pve1", frame.Stored(frame.Answer{Text: text}))
+		for _, one := range s.Storages {
+			Compare(one, map[string]string{"content": "iso", "nodes": "pve1"}, []string{"disable"})
+		}
+		for _, r := range s.Drives {
+			if r.Storage() == "" || r.Guest <= 0 {
+				t.Fatalf("reference %+v", r)
 			}
 		}
-		_, _ = ParseLocal("pve1", transport.Result{Stdout: text})
+		ParseLocal(frame.Stored(frame.Answer{Text: text}))
 		for _, r := range ParseReferences(text) {
 			if r.Node == "" {
 				t.Fatalf("reference %+v", r)

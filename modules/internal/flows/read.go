@@ -32,9 +32,7 @@ type Files map[string]string
 
 // FilesRead reads the lines of all files that match some patterns in one process, for FilesOf.
 func FilesRead(patterns string) frame.Read {
-	script := `set --; for f in ` + patterns + `; do if [ -e "$f" ]; then set -- "$@" "$f"; fi; done
-grep -a -H "" /dev/null "$@"; [ $? -lt 2 ]`
-	return frame.Read{Name: "files", Seconds: 15, Command: "sh -c " + shellescape.Quote(script), Pmxcfs: true}
+	return frame.Read{Name: "files", Seconds: 15, Command: frame.Grep(`""`, patterns), Pmxcfs: true}
 }
 
 // FilesOf takes the answer to FilesRead apart. An error has none of the content.
