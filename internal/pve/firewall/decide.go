@@ -60,6 +60,7 @@ type Filter struct {
 	cluster File
 	own     File
 	steps   []step
+	sets    map[string]func(netip.Addr) answer
 	// local is the network that pve-firewall has found for the node.
 	local netip.Prefix
 }
@@ -82,6 +83,7 @@ func NewFilter(cluster, own File, host Host, hosts []Host) *Filter {
 
 func (f *Filter) compile(hosts []Host) *Filter {
 	cluster, own := f.cluster, f.own
+	f.sets = map[string]func(netip.Addr) answer{}
 	f.addInputFilters()
 	for _, file := range []File{own, cluster} {
 		of := "the cluster"
@@ -206,6 +208,9 @@ func (f *Filter) addresses(text string) func(netip.Addr) answer {
 
 // set matches as ipset does: the longest prefix decides.
 func (f *Filter) set(name string) func(netip.Addr) answer {
+	if compiled, ok := f.sets[name]; ok {
+		return compiled
+	}
 	member := map[netip.Prefix]bool{}
 	if i := slices.IndexFunc(f.cluster.Sets, func(s Set) bool { return s.Name == name }); i >= 0 {
 		for _, e := range f.cluster.Sets[i].Entries {
@@ -219,18 +224,25 @@ func (f *Filter) set(name string) func(netip.Addr) answer {
 	if name == "management" {
 		member[f.localNetwork()] = true
 	}
-	return func(a netip.Addr) answer {
+	var lengths []int
+	for network := range member {
+		if network.Bits() > 0 && !slices.Contains(lengths, network.Bits()) {
+			lengths = append(lengths, network.Bits())
+		}
+	}
+	slices.Sort(lengths)
+	f.sets[name] = func(a netip.Addr) answer {
 		if !a.IsValid() && len(member) > 0 {
 			return maybe
 		}
-		longest, in := 0, false
-		for network, is := range member {
-			if network.Bits() > longest && network.Contains(a) {
-				longest, in = network.Bits(), is
+		for _, bits := range slices.Backward(lengths) {
+			if is, ok := member[netip.PrefixFrom(a, bits).Masked()]; ok && bits <= a.BitLen() {
+				return known(is)
 			}
 		}
-		return known(in)
+		return no
 	}
+	return f.sets[name]
 }
 
 // Decide says what the node does to a packet. For a range of ports it tells of the first that is not open.

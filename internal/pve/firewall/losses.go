@@ -3,6 +3,7 @@ package firewall
 import (
 	"fmt"
 	"strings"
+	"sync"
 )
 
 // State is a cluster with the files of its firewall.
@@ -41,10 +42,7 @@ func Losses(before, after State) (losses []Loss) {
 			running[name] = (&Filter{host: f.host, cluster: f.cluster, own: f.own, local: old.local}).compile(after.Hosts)
 		}
 	}
-	needed := map[Flow]Flow{}
-	for _, flow := range before.Flows() {
-		needed[flow], needed[flow.purpose()] = flow, flow
-	}
+	needed := sync.OnceValue(before.needed)
 	for _, flow := range after.Flows() {
 		v := is[flow.Node].Decide(flow.Packet)
 		if stale := running[flow.Node]; v.Open && stale != nil {
@@ -55,9 +53,9 @@ func Losses(before, after State) (losses []Loss) {
 			continue
 		}
 		loss := Loss{Flow: flow, Verdict: v}
-		old, same := needed[flow]
+		old, same := needed()[flow]
 		if !same {
-			old = needed[flow.purpose()]
+			old = needed()[flow.purpose()]
 		}
 		if old.Name != "" {
 			then := was[old.Node].Decide(old.Packet)
@@ -66,6 +64,15 @@ func Losses(before, after State) (losses []Loss) {
 		losses = append(losses, loss)
 	}
 	return losses
+}
+
+// needed has each flow under itself and under its purpose.
+func (s State) needed() map[Flow]Flow {
+	all := map[Flow]Flow{}
+	for _, flow := range s.Flows() {
+		all[flow], all[flow.purpose()] = flow, flow
+	}
+	return all
 }
 
 func (s State) filters() map[string]*Filter {
