@@ -80,3 +80,25 @@ func TestARestartOfAHostLeavesNothingBehind(t *testing.T) {
 		}, 20*time.Second, 20*time.Millisecond, "%v, at first %v", made(t), first)
 	})
 }
+
+// sshd answers before pve-cluster has mounted /etc/pve with root's keys.
+func TestALoginEarlyInABootIsRefusedAndTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{{Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8"}}})
+		require.NoError(t, err)
+		defer l.Close()
+		d, m := labkit.SSH(t, l), l.Machine("pve1")
+		logIn := func() {
+			c, err := d.Dial(t.Context(), inventory.Host{Name: "pve1", Address: "192.0.2.11"})
+			require.NoError(t, err)
+			require.NoError(t, c.Close())
+		}
+		logIn()
+		m.PowerOff()
+		m.PowerOn()
+		require.Eventually(t, m.Accepting, time.Hour, 100*time.Millisecond)
+		_, err = m.FS.ReadFile("/root/.ssh/authorized_keys")
+		require.Error(t, err)
+		logIn()
+	})
+}

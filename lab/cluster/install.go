@@ -73,6 +73,7 @@ func (n *Node) addUnits() {
 		{
 			Name: "pve-cluster.service", Description: "The Proxmox VE cluster filesystem", Enabled: true, Command: "/usr/bin/pmxcfs",
 			OnStart: n.onClusterStart, OnStop: n.stopPmxcfs,
+			BootDelay: time.Second, // sshd answers by then, and refuses root's keys, which are in /etc/pve
 		},
 		{
 			Name: "corosync.service", Description: "Corosync Cluster Engine", Enabled: true, Command: "/usr/sbin/corosync -f",

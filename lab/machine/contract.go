@@ -61,6 +61,8 @@ type Unit struct {
 	Ports []int
 	// After holds names of units that are started first when this one is, as Requires= and After= together do.
 	After []string
+	// BootDelay is how long after the unit before it this one starts in a boot.
+	BootDelay time.Duration
 }
 
 // Interface is a network interface with its addresses and MTU.

@@ -141,6 +141,9 @@ func (m *Machine) boot(ctx context.Context) {
 	m.clearRun()
 	m.rereadUnitFiles()
 	for _, name := range m.units.enabled() {
+		if u := m.units.find(name); u != nil && u.BootDelay > 0 && m.clock.Sleep(ctx, u.BootDelay) != nil {
+			return
+		}
 		if ctx.Err() != nil || !m.Up() { // it may be up again by another boot
 			return
 		}
