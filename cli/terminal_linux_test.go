@@ -128,7 +128,7 @@ runbook "ask" {
 	apply.ends(130)
 	require.NotContains(t, apply.shown, "stopped waiting after")
 
-	p.must("exec", "-i", site, "--lab", "pve2,pve3", "--", "systemctl", "stop", "pve-cluster")
+	p.must("exec", "-i", site, "--lab", "pve2,pve3", "--", "rm", "/root/.ssh/authorized_keys")
 	resume := p.atTerminal("resume", "--auto-approve")
 	resume.ends(4)
 	require.Contains(t, resume.shown, "this login has worked before")
@@ -141,7 +141,7 @@ runbook "ask" {
 	require.Empty(t, plan.await("\r\n"), "something was drawn over the question")
 	plan.await("Password for root@pve")
 	plan.press("half a passw" + ctrlC)
-	plan.await("Interrupted")
+	plan.await("Interrupted while planning")
 	plan.ends(130)
 	require.NotContains(t, plan.shown, "the password")
 }

@@ -45,6 +45,44 @@ func TestPasswordLogin(t *testing.T) {
 	}
 }
 
+// A reconnect asks nothing: it repeats a typed password, and it takes a refused key for a refusal.
+func TestOnlyTheFirstLoginAsks(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name, user, sshd string
+		questions        int
+		refused          bool
+	}{
+		{"password", "ops", "PasswordAuthentication yes\n", 1, false},
+		{"keyboard-interactive", "ops", "KbdInteractiveAuthentication yes\n", 1, false},
+		{"key", "root", "PermitRootLogin yes\nPasswordAuthentication yes\nKbdInteractiveAuthentication yes\n", 0, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			h := newHost(t, hostSpec{name: "app", sshd: test.sshd, setup: "useradd -m -s /bin/bash ops; echo 'ops:pass word-7' | chpasswd"})
+			a := newAdmin(t, h)
+			a.write("site.hcl", h.block(fmt.Sprintf("user = %q", test.user))+`
+runbook "r" {
+  hosts = host.app
+  task "command" "look" {
+    read_only = true
+    run       = <<-END
+      test -e ~/cut && exit 0
+      touch ~/cut; rm -f ~/.ssh/authorized_keys
+      pid=$$; until grep -q ^sshd /proc/$pid/comm; do pid=$(ps -o ppid= -p $pid | tr -d ' '); done; kill -KILL $pid
+    END
+  }
+}
+`)
+			out, exit := a.atTerminal([]string{"apply", "site.hcl", "--auto-approve"}, "Password", "pass word-7\n")
+			require.Equal(t, test.questions, strings.Count(out, "Password"), "%s", out)
+			require.Equal(t, test.refused, exit != 0, "%s", out)
+			require.Equal(t, test.refused, strings.Contains(out, "this login has worked before"), "%s", out)
+			h.sh("test -e ~" + test.user + "/cut")
+		})
+	}
+}
+
 func TestKeysOfAnAgent(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, hostSpec{name: "app"})

@@ -62,7 +62,8 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 	case event.StageDone:
 		return append(t.opening(event.StepStarted{}), t.stageDone(b))
 	case event.Interrupted:
-		if t.planning && !t.acted {
+		connecting := len(t.steps) == 0 && t.start.Tasks > 0 && t.start.Command != "release"
+		if !t.acted && (t.planning || connecting) {
 			return t.remark(e, caution, "Interrupted while planning; nothing was changed.")
 		}
 		const finishing = "Interrupted: finishing the running changes, reverting what is safe to revert, then stopping."
