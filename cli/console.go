@@ -83,7 +83,15 @@ func (a *app) screen() io.Writer {
 	if info, err := file.Stat(); err != nil || info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
 		return errs // its reader may show it, as tee does
 	}
-	return io.MultiWriter(errs, tty)
+	return copied{errs, tty}
+}
+
+// copied writes to the terminal too, which fails if that was opened only for reading.
+type copied struct{ errs, tty io.Writer }
+
+func (c copied) Write(p []byte) (int, error) {
+	_, _ = c.tty.Write(p)
+	return c.errs.Write(p)
 }
 
 // discard drops what was typed and not read yet.
