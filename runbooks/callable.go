@@ -163,6 +163,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster, hosts: bu.hosts,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
+		own: bu.own,
 	}
 	inner.objectPrefix, inner.plainNames = bu.objectPrefix, l.plainNames(called, content)
 	if !bu.plainNames {
@@ -173,6 +174,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocate(len(l.diags), call)
 	inner.bind(declared, values, missing, called.Labels[0])
+	if refused := bu.allowCall(inner, called, b); refused != nil {
+		l.report(refused)
+		return nil, wrong
+	}
 	inner.collectTasks(content.Blocks)
 	if l.taskCount += len(inner.all); l.taskCount > maxExpandedTasks {
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))

@@ -33,9 +33,6 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 		return nil, nil
 	}
 	own, _, _ := called.Body.PartialContent(runbookSchema)
-	if attr := own.Attributes["cluster"]; attr != nil && bu.cluster != nil && l.clusterReference(attr) != bu.cluster {
-		l.report(diag.Error("Runbook of another cluster", fmt.Sprintf("The runbook %q is not for the cluster %q.", name, bu.cluster.name), attr.Range))
-	}
 	l.askForSecrets(called.Body)
 	caller := *bu
 	caller.hosts = own.Attributes["hosts"]

@@ -37,6 +37,8 @@ type builder struct {
 	cluster      *clusterDecl
 	env          *environment
 	content      *hcl.BodyContent
+	// own is the cluster that the runbook names, or else the nearest of its callers.
+	own ownCluster
 	// hosts is the runbook's own hosts attribute; nil without one.
 	hosts *hcl.Attribute
 	// defaultHosts evaluates it, once for all tasks.
@@ -137,8 +139,9 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	}
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.blockNames, bu.plainNames = map[string]bool{}, l.plainNames(b, content)
-	bu.cluster = cmp.Or(l.runbookCluster(content, b.Body), fallback)
+	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
+		bu.checks = append(bu.checks, func() { l.report(bu.allowTargets(b, []string{chosen.name}, "this run", b.DefRange)) })
 		bu.cluster = chosen
 	}
 	if bu.cluster != nil {

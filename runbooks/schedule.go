@@ -146,13 +146,18 @@ func (l *loader) nameReference(expr hcl.Expression, kind string, known []string,
 
 // cluster is the cluster that a schedule names, else that of its runbook.
 func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
+	b, own := l.decls.runbooks.get(s.Runbook)
 	if attr != nil {
-		if c := l.clusterReference(attr); c != nil {
-			return c.name
+		c := l.clusterReference(attr)
+		if c == nil {
+			return ""
 		}
-		return ""
+		if own {
+			l.report(l.ownClusterOf(b).allow(c.name, "this schedule", attr.Range))
+		}
+		return c.name
 	}
-	if b, own := l.decls.runbooks.get(s.Runbook); own {
+	if own {
 		content, _ := contentOf(b, runbookSchema) // reported with the runbook
 		var c *clusterDecl
 		if l.quietly(func() { c = l.runbookCluster(content, b.Body) }); c != nil {
@@ -171,7 +176,7 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 }
 
 // quietly reads something again whose problems were reported already.
-func (l scheduleLoader) quietly(read func()) {
+func (l *loader) quietly(read func()) {
 	known := len(l.diags)
 	read()
 	l.diags = l.diags[:known]

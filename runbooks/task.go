@@ -127,7 +127,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 		if len(names) != 1 && !diags.HasErrors() {
 			diags = diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), at)
 		}
-		bu.l.report(diags)
+		bu.l.report(append(diags, bu.allowHosts(names, content.Attributes["delegate_to"])...))
 		if !diags.HasErrors() {
 			t.DelegateTo = names[0]
 		}
@@ -205,7 +205,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if names == nil {
 			names = []string{} // none; nil would leave it to a rolling block
 		}
-		return names, nil, diags
+		return names, nil, append(diags, bu.allowHosts(names, attr)...)
 	}
 	if u.constant() {
 		names, unknown, diags := evaluate(engine.Scope{})

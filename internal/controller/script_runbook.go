@@ -18,6 +18,9 @@ import (
 func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
 	r := s.req
 	r.Runbook, r.SecretsOf, r.Arguments, r.ArgumentsInFile = name, []string{name}, nil, true
+	if s.book.Cluster != nil {
+		r.Cluster = s.book.Cluster.Name
+	}
 	for argument, v := range args {
 		text, err := argumentText(v)
 		if err != nil {
@@ -33,9 +36,6 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 	if !problems.HasErrors() {
 		book, more := doc.Runbook(name)
 		if problems = more; !problems.HasErrors() {
-			if book.Cluster != nil && (s.book.Cluster == nil || book.Cluster.Name != s.book.Cluster.Name) {
-				return nil, fmt.Errorf("%s is for the cluster %s, and this run is not", name, book.Cluster.Name)
-			}
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
 			if err := s.bindBlocks(ctx, engine.RollingBlocks(book.Steps)); err != nil {
 				return nil, err

@@ -77,7 +77,14 @@ func changing(t module.Target) func(ctx context.Context, host string) (transport
 		if !t.Selected(host) {
 			return looking(t)(ctx, host)
 		}
-		return t.Conn(ctx, host)
+		conn, err := t.Conn(ctx, host)
+		if h, _ := t.Site().Host(host); err == nil && t.Cluster() != nil && h.Cluster != "" && h.Cluster != t.Cluster().Name {
+			conn = transport.Refusing(conn, func(command string) error {
+				return fmt.Errorf("%s would change a node of the cluster %q, and this runbook is for the cluster %q: "+
+					"move the task to a runbook of that cluster", command, h.Cluster, t.Cluster().Name)
+			})
+		}
+		return conn, err
 	}
 }
 

@@ -1,0 +1,78 @@
+package runbooks_test
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/stretchr/testify/require"
+)
+
+const twoClusters = `cluster "a" {
+  node "a1" { address = "192.0.2.11" }
+}
+cluster "b" {
+  node "b1" { address = "192.0.2.21" }
+}
+runbook "of_b" {
+  cluster = cluster.b
+  task "command" "t" { run = "true" }
+}
+runbook "on_b" {
+  hosts = cluster.b.nodes
+  task "command" "t" { run = "true" }
+}
+runbook "of_none" {
+  hosts = [host.web]
+  task "command" "t" { run = "true" }
+}
+host "web" { address = "192.0.2.30" }
+`
+
+// site is a runbook whose head is in line 21, and whose step is in line 22.
+func site(head, step string) string { return "runbook \"site\" {\n" + head + "\n" + step + "\n}\n" }
+
+func TestARunbookIsKeptFromOtherClusters(t *testing.T) {
+	const ofA, ofB, onB, siteOfA = "cluster = cluster.a", `"b" (site.hcl:8)`, `"b" (site.hcl:12)`, `"a" (site.hcl:21)`
+	command := func(attribute string) string { return "task \"command\" \"t\" {\n" + attribute + "\nrun = \"true\"\n}" }
+	between := func(step string) string { return "runbook \"between\" {\nhosts = [host.web]\n" + step + "\n}\n" }
+	schedule := "schedule \"s\" {\nrunbook = runbook.of_b\ncluster = cluster.a\ncron = \"0 2 * * *\"\n}\n"
+	for name, c := range map[string]struct {
+		text, runbook, named string
+		line                 int
+	}{
+		"as a task":          {text: site(ofA, `task "of_b" "t" {}`), named: ofB, line: 22},
+		"nested":             {text: site(ofA, `task "between" "t" {}`) + between(`task "of_b" "t" {}`), named: ofB, line: 26},
+		"applied":            {text: site(ofA, `task "apply_runbook" "t" { name = "of_b" }`), named: ofB, line: 22},
+		"the caller's hosts": {text: site("hosts = cluster.a.nodes", `task "of_b" "t" {}`), named: ofB, line: 22},
+		"its own hosts":      {text: site(ofA, `task "on_b" "t" {}`), named: onB, line: 22},
+		"a runbook's hosts":  {text: site(ofA+"\nhosts = cluster.b.nodes", command("")), named: siteOfA, line: 22},
+		"a task's hosts":     {text: site(ofA, command(`hosts = ["a1", "b1"]`)), named: siteOfA, line: 23},
+		"a used task's":      {text: site(ofA, `task "between" "t" {}`) + between(command(`hosts = ["b1"]`)), named: siteOfA, line: 27},
+		"delegated":          {text: site(ofA, command(`delegate_to = "b1"`)), named: siteOfA, line: 23},
+		"a rolling block":    {text: site(ofA, "rolling \"r\" {\nover = cluster.b.nodes\n"+command("")+"\n}"), named: siteOfA, line: 23},
+		"a schedule":         {text: schedule, named: ofB, line: 22},
+		"a run":              {runbook: "of_b", named: ofB, line: 7},
+		"a run, by hosts":    {runbook: "on_b", named: onB, line: 11},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, diags := load(t, twoClusters+c.text, runbooks.Options{Runbook: c.runbook, Cluster: "a"})
+			require.Len(t, diags, 1)
+			require.Equal(t, "Runbook of another cluster", diags[0].Summary)
+			require.Contains(t, diags[0].Detail, c.named)
+			require.Equal(t, c.line, diags[0].Subject.Start.Line)
+		})
+	}
+}
+
+func TestARunbookWorksOnItsOwnClusterOrItsCallers(t *testing.T) {
+	for _, used := range []string{"of_b", "on_b", "of_none"} {
+		for _, head := range []string{"cluster = cluster.b", "hosts = cluster.b.nodes"} {
+			doc, diags := load(t, twoClusters+site(head, `task "`+used+`" "t" {}`), runbooks.Options{})
+			require.Empty(t, diags)
+			book, _ := doc.Runbook("site")
+			hosts, _, _ := book.Tasks()[0].Hosts(engine.Scope{})
+			require.Equal(t, []string{"b1"}, hosts)
+		}
+	}
+}
