@@ -51,7 +51,9 @@ func (a *app) showDrift(
 	case a.global.json:
 		err = report.WriteObject(a.Out, driftObject{"drift", found})
 	case !a.global.quiet || found.ExitCode() != exitOK:
-		err = report.Drift(a.Out, found, a.look())
+		look := a.look()
+		look.Whole = a.level() >= report.Verbose
+		err = report.Drift(a.Out, found, look)
 	}
 	if err != nil {
 		return err

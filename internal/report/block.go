@@ -104,7 +104,7 @@ func (v *planView) idle(b engine.BlockPlan) {
 		byReason[b.Idle[host]] = append(byReason[b.Idle[host]], host)
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+hostList(byReason[reason], 8)+": "+reason)
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+v.hosts(byReason[reason], 8)+": "+reason)
 	}
 }
 

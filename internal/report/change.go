@@ -7,15 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	udiff "github.com/aymanbagabas/go-udiff"
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/textdiff"
 )
 
-// diffLines is how many lines of one diff are shown before the rest is only counted.
+// diffLines is how many lines of one diff are shown without -v.
 const diffLines = 60
 
-// objectEntries is how many differing entries of an object are listed. More, such as the packages of a major upgrade, would bury the plan.
+// objectEntries is how many differing entries of an object are listed without -v.
+// More, such as the packages of a major upgrade, would bury the plan.
 const objectEntries = 300
 
 // symbol is one character for what a change does: + create, ~ update, - delete, > run, ! reboot.
@@ -114,20 +115,44 @@ func jsonValue(v any) any {
 }
 
 func (l Look) textDiff(before, after string) []string {
-	unified := udiff.Unified("before", "after", before, after)
-	lines := strings.Split(strings.TrimSuffix(unified, "\n"), "\n")
+	lines := textdiff.Unified(before, after)
+	tabs := onlyBlanksDiffer(lines)
 	var shown []string
 	for i, line := range lines {
-		if strings.HasPrefix(line, "--- ") || strings.HasPrefix(line, "+++ ") {
-			continue
+		if i == diffLines && !l.Whole {
+			return append(shown, l.paint(caution, restOfDiff(lines[i:])))
 		}
-		if len(shown) == diffLines {
-			shown = append(shown, l.paint(dim, fmt.Sprintf("(%s more)", Count(len(lines)-i, "line"))))
-			break
-		}
-		shown = append(shown, l.diffLine(Clean(line)))
+		shown = append(shown, l.diffLine(line[:1]+textdiff.Visible(line[1:], tabs)))
 	}
 	return shown
+}
+
+// onlyBlanksDiffer reports whether a diff replaces a line by one with the same words. Its tabs must then be seen.
+func onlyBlanksDiffer(diff []string) bool {
+	gone := map[string]string{}
+	for _, line := range diff {
+		switch text := line[1:]; line[0] {
+		case '-':
+			gone[spaced(text)] = text
+		case '+':
+			if old, ok := gone[spaced(text)]; ok && old != text {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// spaced is a text as it may look after wrapping.
+func spaced(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// restOfDiff stands for the lines that are left out.
+func restOfDiff(lines []string) string {
+	count := map[byte]int{}
+	for _, line := range lines {
+		count[line[0]]++
+	}
+	return fmt.Sprintf("(%s: %d added, %d removed; -v shows them)", Count(len(lines), "more line"), count['+'], count['-'])
 }
 
 func (l Look) diffLine(line string) string {
@@ -160,21 +185,21 @@ func (l Look) objectDiff(before, after map[string]any, room int) []string {
 		is, has := after[key]
 		return had && has && compact(was) == compact(is)
 	})
-	if len(keys) > objectEntries {
-		return []string{l.paint(dim, fmt.Sprintf("(%d entries; pxrun plan --json lists them)", len(keys)))}
+	if len(keys) > objectEntries && !l.Whole {
+		return []string{l.paint(caution, fmt.Sprintf("(%d entries; -v shows them)", len(keys)))}
 	}
 	var lines []string
 	for _, key := range keys {
 		was, is := before[key], after[key]
 		wasText, isText, multi := texts(was, is)
 		if multi {
-			lines = append(lines, Clean(key)+":")
+			lines = append(lines, show(key)+":")
 			for _, line := range l.textDiff(wasText, isText) {
 				lines = append(lines, "  "+line)
 			}
 			continue
 		}
-		lines = append(lines, hang(pad(Clean(key)+":", width+1)+" "+l.arrow(was, is), room, width+2)...)
+		lines = append(lines, hang(pad(show(key)+":", width+1)+" "+l.arrow(was, is), room, width+2)...)
 	}
 	return lines
 }
@@ -196,6 +221,8 @@ func (l Look) arrow(before, after any) string {
 		return l.paint(good, show(after))
 	case after == nil:
 		return l.paint(bad, show(before)) + to + l.paint(dim, "nothing")
+	case spaced(show(before)) == spaced(show(after)) && compact(before) != compact(after):
+		return l.paint(dim, show(compact(before))) + to + show(compact(after))
 	default:
 		return l.paint(dim, show(before)) + to + show(after)
 	}
@@ -204,7 +231,7 @@ func (l Look) arrow(before, after any) string {
 func show(v any) string {
 	switch v := v.(type) {
 	case string:
-		return Clean(v)
+		return textdiff.Visible(v, false)
 	case []any:
 		words := make([]string, len(v))
 		for i := range v {
@@ -212,7 +239,16 @@ func show(v any) string {
 		}
 		return "[" + strings.Join(words, ", ") + "]"
 	}
-	return Clean(compact(v))
+	return show(compact(v))
+}
+
+// summaryLines are those of a change's text, which may be a script.
+func summaryLines(c module.Change) []string {
+	lines := strings.Split(c.Summary, "\n")
+	for i, line := range lines {
+		lines[i] = show(strings.TrimRight(line, " "))
+	}
+	return lines
 }
 
 // hang wraps a styled line to the room; what follows is indented.

@@ -12,6 +12,6 @@ func TestHundredsOfEntriesAreCounted(t *testing.T) {
 	for i := range 301 {
 		after["lib"+strconv.Itoa(i)] = "2"
 	}
-	require.Equal(t, []string{"(301 entries; pxrun plan --json lists them)"}, Look{}.objectDiff(nil, after, 80))
+	require.Equal(t, []string{"(301 entries; -v shows them)"}, Look{}.objectDiff(nil, after, 80))
 	require.Len(t, Look{}.objectDiff(map[string]any{"lib0": "2"}, after, 80), 300, "an unchanged entry does not count")
 }

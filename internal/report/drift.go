@@ -111,8 +111,8 @@ func (v *driftView) unknown(all []drift.Unknown) {
 	const few = 6
 	for _, reason := range reasons {
 		names := places[reason]
-		if len(names) > few {
-			names = append(names[:few], fmt.Sprintf("and %d more", len(names)-few))
+		if len(names) > few && !v.Whole {
+			names = append(names[:few], fmt.Sprintf("and %d more (-v shows them)", len(names)-few))
 		}
 		v.text(2, bad, strings.Join(names, ", "))
 		v.text(4, plain, reason)

@@ -17,6 +17,7 @@ type Look struct {
 	Color   bool // colours are wanted and understood
 	Unicode bool // more than ASCII is understood
 	Width   int  // columns; 0 means that lines are never cut
+	Whole   bool // no diff, script or list of a plan is shortened
 }
 
 // role is what a piece of text means. Colours follow from it; meaning never rests on colour alone.

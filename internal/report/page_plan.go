@@ -79,7 +79,7 @@ func NewPlanPage(p *engine.Plan) PlanPage {
 
 // planText is a part of a plan in the terminal's words, without colour or wrapping.
 func planText(p *engine.Plan, write func(*planView)) string {
-	v := planView{Look: Look{Unicode: true}, plan: p, saved: true}
+	v := planView{Look: Look{Unicode: true, Whole: true}, plan: p, saved: true}
 	write(&v)
 	return strings.TrimSpace(v.String())
 }
@@ -94,8 +94,8 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 	for _, g := range groupChanges(changes) {
 		mark, r := symbol(g.Change)
 		task.Changes = append(task.Changes, pagePlanChange{
-			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "), Summary: Clean(g.Summary),
-			Notes: pageNotes(g.Change), Detail: Look{Unicode: true}.detail(g.Change, 0),
+			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "), Summary: strings.Join(summaryLines(g.Change), "\n"),
+			Notes: pageNotes(g.Change), Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
 		})
 	}
 	return task

@@ -13,7 +13,10 @@ import (
 )
 
 // Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
-func Plan(w io.Writer, p *engine.Plan, l Look) error { return (&planView{Look: l, plan: p}).write(w) }
+func Plan(w io.Writer, p *engine.Plan, l Look) error {
+	l.Whole = true
+	return (&planView{Look: l, plan: p}).write(w)
+}
 
 // manyTasks is how many tasks may say the same before it is said once for all of them.
 const manyTasks = 5
@@ -23,7 +26,7 @@ type planView struct {
 	Look
 	strings.Builder
 	plan    *engine.Plan
-	limited bool // long scripts are cut
+	counted bool // a list of hosts was shortened
 	short   bool // see ShortPlan
 	// common are the forecasts of many tasks, and whether each has been told.
 	common map[string]bool
@@ -52,6 +55,12 @@ func (v *planView) write(w io.Writer) error {
 func (v *planView) line(format string, args ...any) {
 	fmt.Fprintf(v, format, args...)
 	v.WriteByte('\n')
+}
+
+// hosts is that of Look. The last line of the plan says if it has left any out.
+func (v *planView) hosts(hosts []string, most int) string {
+	v.counted = v.counted || !v.Whole && len(hosts) > most
+	return v.Look.hosts(hosts, most)
 }
 
 // paragraph leaves one empty line.
@@ -262,7 +271,10 @@ func (v *planView) changes(changes []module.Change) {
 	}
 	for _, g := range groups {
 		mark, r := symbol(g.Change)
-		hosts := pad(hostList(g.hosts, 3), width)
+		hosts, notes := pad(hostList(g.hosts, 3), width), changeNotes(g.Change)
+		if all := v.hosts(g.hosts, 3); all != hostList(g.hosts, 3) { // too many for the column
+			notes = slices.Insert(notes, 0, "on "+all)
+		}
 		text := v.changeText(g.Change)
 		room := v.Width - 4 - 2 - width - 2
 		lines := wrap(text, room)
@@ -271,7 +283,7 @@ func (v *planView) changes(changes []module.Change) {
 		for _, more := range lines[1:] {
 			v.line("%s%s", indent, more)
 		}
-		for _, note := range changeNotes(g.Change) {
+		for _, note := range notes {
 			for _, line := range wrap(note, room) {
 				v.line("%s%s", indent, v.paint(caution, line))
 			}
@@ -328,7 +340,7 @@ func (v *planView) deferred(t engine.TaskPlan) {
 		byReason[h.Deferred] = appendNew(byReason[h.Deferred], h.Host) // once, however many items it has
 	}
 	for _, reason := range reasons {
-		hosts := hostList(byReason[reason], 3)
+		hosts := v.hosts(byReason[reason], 3)
 		for i, line := range wrap(deferredText(reason), v.Width-len(hosts)-8) {
 			if i == 0 {
 				v.line("    %s %s  %s", v.paint(caution, "?"), hosts, line)
@@ -431,10 +443,11 @@ func (v *planView) total() {
 		text += Count(unknown, "task") + verb + " planned when earlier results are known"
 	}
 	o := outlookOf(v.plan)
+	o.hosts = v.hosts
 	switch text += "."; {
 	case v.short && o.forecast:
 		text += " Some are forecasts; -v shows all."
-	case v.short:
+	case v.short || v.counted:
 		text += " -v shows all."
 	}
 	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)

@@ -37,7 +37,7 @@ func (v *planView) gates(t engine.TaskPlan) bool {
 		if a.mark == good {
 			mark = v.pick("✓", "=")
 		}
-		who := hostList(hosts[a], 3)
+		who := v.hosts(hosts[a], 3)
 		for i, line := range wrap(a.text, v.Width-len(who)-8) {
 			if i > 0 {
 				mark, who = " ", pad("", len(who))

@@ -18,7 +18,7 @@ func (v *planView) taskBody(t engine.TaskPlan) {
 	alike := map[string][]engine.HostPlan{}
 	kinds := make([]string, len(t.Hosts))
 	for i, h := range t.Hosts {
-		if v.limited {
+		if !v.Whole {
 			kinds[i] = likeness(h)
 			alike[kinds[i]] = append(alike[kinds[i]], h)
 		}

@@ -89,7 +89,7 @@ func (v *planView) list(title, mark string, items []PlanItem, detailWidth int) {
 	for _, item := range items {
 		head := cmp.Or(item.Name, item.Text)
 		if len(item.Hosts) > 0 {
-			head += " (" + hostList(item.Hosts, 5) + ")"
+			head += " (" + v.hosts(item.Hosts, 5) + ")"
 		}
 		v.line("  %s %s", mark, strings.Join(wrap(Clean(head), v.Width-4), "\n    "))
 		if item.Name != "" {

@@ -39,10 +39,11 @@ type outlook struct {
 	forecast        bool     // some changes are planned anew in the run
 	final           []PlanItem
 	worthAttention  bool
+	hosts           func(hosts []string, most int) string
 }
 
 func outlookOf(p *engine.Plan) outlook {
-	o := outlook{stops: map[string]time.Duration{}}
+	o := outlook{stops: map[string]time.Duration{}, hosts: Look{Whole: true}.hosts}
 	timed := map[string]bool{}
 	for _, b := range p.Blocks {
 		if len(b.Order) == 0 {
@@ -122,9 +123,9 @@ func (o outlook) sequence() string {
 	case len(o.order) == 1:
 		return o.order[0] + " only"
 	case o.atOnce:
-		return hostList(o.order, 4) + ", several at a time"
+		return o.hosts(o.order, 4) + ", several at a time"
 	}
-	return hostList(o.order, 4) + ", one at a time"
+	return o.hosts(o.order, 4) + ", one at a time"
 }
 
 func (o outlook) what() string {
@@ -223,7 +224,7 @@ func (o outlook) irreversible() []string {
 	lines := make([]string, len(o.final))
 	for i, item := range o.final {
 		all := slices.Equal(slices.Sorted(slices.Values(item.Hosts)), slices.Sorted(slices.Values(o.order)))
-		switch names := hostList(item.Hosts, 3); {
+		switch names := o.hosts(item.Hosts, 3); {
 		case len(item.Hosts) == 0:
 			lines[i] = item.Text
 		case len(item.Hosts) > 1 && len(names) > longHostList && all && len(o.order) <= 4: // sequence names four
@@ -305,7 +306,7 @@ func (v *planView) warnings() {
 	}
 	for _, item := range items {
 		if len(item.Hosts) > 0 {
-			item.Text = hostList(item.Hosts, 3) + ": " + item.Text
+			item.Text = v.hosts(item.Hosts, 3) + ": " + item.Text
 		}
 		v.hanging(v.paint(caution, "!")+" ", plain, item.Text)
 	}

@@ -79,7 +79,7 @@ func (v *planView) packages() {
 			v.hanging("", caution, "Removed: "+strings.Join(removed, ", "))
 		}
 	} else {
-		v.line("%s on %s", v.paint(strong, title), hostList(p.hosts, 5))
+		v.line("%s on %s", v.paint(strong, title), v.hosts(p.hosts, 5))
 		v.packageTable(p)
 	}
 	if len(p.effects) > 0 {

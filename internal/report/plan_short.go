@@ -19,10 +19,10 @@ const (
 )
 
 // ShortPlan is Plan without -v. If the plan has a rollout, each change gets one line, and the placement of guests and the
-// reasons for forecasts are left out. Problems, warnings, diffs and what cannot be undone are always shown.
+// reasons for forecasts are left out. Problems, warnings, the start of each diff and what cannot be undone are always shown.
 func ShortPlan(w io.Writer, p *engine.Plan, l Look) error {
 	rollout := slices.ContainsFunc(p.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
-	return (&planView{Look: l, plan: p, limited: true, short: rollout}).write(w)
+	return (&planView{Look: l, plan: p, short: rollout}).write(w)
 }
 
 // shortTasks lists the changes of all tasks, and names the other tasks in one line.
@@ -111,8 +111,8 @@ func (v *planView) hanging(label string, r role, text string) (indent string) {
 
 // changeText is the text of a change; without -v, the beginning of a long script.
 func (v *planView) changeText(c module.Change) string {
-	lines := strings.Split(Clean(c.Summary), "\n")
-	if v.limited && len(lines) > scriptLines+1 {
+	lines := summaryLines(c)
+	if !v.Whole && len(lines) > scriptLines+1 {
 		lines = append(lines[:scriptLines], fmt.Sprintf("(%s; -v shows them)", Count(len(lines)-scriptLines, "more line")))
 	}
 	return strings.Join(lines, "\n")

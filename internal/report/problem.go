@@ -58,7 +58,7 @@ func (l Look) Problems(problems []Problem) string {
 	for _, g := range groupProblems(problems) {
 		hosts := g.Hosts[0]
 		if len(g.Hosts) > 1 {
-			hosts = Count(len(g.Hosts), "host") + " (" + hostList(g.Hosts, 6) + ")"
+			hosts = Count(len(g.Hosts), "host") + " (" + l.hosts(g.Hosts, 6) + ")"
 		}
 		b.WriteString(l.block(hosts, g.Text))
 	}

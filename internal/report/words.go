@@ -32,6 +32,14 @@ func hostList(hosts []string, most int) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(hosts[:most], ", "), len(hosts)-most)
 }
 
+// hosts is hostList, unless all is to be shown.
+func (l Look) hosts(hosts []string, most int) string {
+	if l.Whole {
+		most = len(hosts)
+	}
+	return hostList(hosts, most)
+}
+
 // eachFor replaces the name of a host in a text about it, so that what is alike on several hosts can be told once.
 func eachFor(text, host string) string {
 	words := strings.Split(text, " ")
