@@ -16,7 +16,12 @@ func (a *app) tell(problems diag.List) error { return controller.Check(&view{app
 
 // writeProblems writes them with excerpts on standard error, or as JSON on standard output.
 func (a *app) writeProblems(problems diag.List) error {
+	files := map[string]bool{}
 	for _, p := range problems {
+		if at := p.Subject; at != nil && !files[at.Filename] { // an excerpt may be one line of a key
+			files[at.Filename] = true
+			a.secrets.Recognize(string(a.source(at.Filename)))
+		}
 		p.Summary, p.Detail = a.secrets.Redact(p.Summary), a.secrets.Redact(p.Detail)
 	}
 	if !a.global.json {

@@ -181,6 +181,12 @@ func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host st
 			_, _ = a.Err.Write(text)
 		}
 	}
+	if show, recognize := command.Output, a.secrets.Follow(); show != nil {
+		command.Output = func(stream transport.Stream, block string) {
+			recognize(block)
+			show(stream, block)
+		}
+	}
 	result, err := conn.Run(ctx, command)
 	return execResult{host: host, result: result, err: err}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // approved is what the plan announced, by task, host and item.
@@ -113,20 +114,20 @@ func (h *HostPlan) unplannedFields(was *module.Change, c module.Change) []string
 	return slices.DeleteFunc(changedFields(c), func(field string) bool { return slices.Contains(planned, field) })
 }
 
-// hide takes the values out of the changes of a sensitive task, and keeps the names of their fields for the approval.
-func (h *HostPlan) hide(n *node) {
-	if !n.task.Sensitive {
-		return
+// hide takes what must not be shown out of the changes. Of a sensitive task it keeps the names of their fields for the approval.
+func (h *HostPlan) hide(n *node, secrets *secret.Redactor) {
+	if n.task.Sensitive {
+		h.hiddenFields = map[string][]string{}
+		for _, c := range h.Changes {
+			h.hiddenFields[c.ID] = changedFields(c)
+		}
 	}
-	h.hiddenFields = map[string][]string{}
-	for _, c := range h.Changes {
-		h.hiddenFields[c.ID] = changedFields(c)
-	}
-	h.Changes = n.shown(h.Changes)
+	h.Changes = n.shown(h.Changes, secrets)
 }
 
 // changedFields are the keys in which Before and After differ, sorted; nil if the change shows no values.
 func changedFields(c module.Change) []string {
+	c = actual(c)
 	before, after := fieldsOf(c.Before), fieldsOf(c.After)
 	if before == nil && after == nil {
 		return nil

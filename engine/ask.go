@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // plan asks the module what it would change.
@@ -55,24 +56,31 @@ func (n *node) read(ctx context.Context, t *target, args any) (any, error) {
 	return outputs, n.conceal(err)
 }
 
-// shown is what may be told of changes: without their contents if the task is sensitive.
-func (n *node) shown(changes []module.Change) []module.Change {
-	if !n.task.Sensitive {
-		return changes
-	}
+// shown is what may be told of changes: without old secrets, and without their contents if the task is sensitive.
+func (n *node) shown(changes []module.Change, secrets *secret.Redactor) []module.Change {
 	changes = slices.Clone(changes)
 	for i := range changes {
-		changes[i] = n.shownOne(changes[i])
+		changes[i] = n.shownOne(changes[i], secrets)
 	}
 	return changes
 }
 
-func (n *node) shownOne(c module.Change) module.Change {
+func (n *node) shownOne(c module.Change, secrets *secret.Redactor) module.Change {
 	if n.task.Sensitive {
-		c.Before, c.After, c.Shown = nil, nil, ""
+		if c.Before != nil || c.After != nil || c.Shown != "" {
+			c.Shown = c.Summary + " (details withheld: the task is sensitive)"
+		}
+		c.Before, c.After = nil, nil
 		c.Facts = nil // without the values, the summary is all that a saved plan can compare
 		c.Impact.Packages, c.Impact.Effects = nil, nil
 	}
+	c.Before = secrets.WithholdOld(c.Before, c.After)
+	return c
+}
+
+// actual is a change with the values that it has, whatever is shown of them.
+func actual(c module.Change) module.Change {
+	c.Before, c.After = secret.Actual(c.Before), secret.Actual(c.After)
 	return c
 }
 

@@ -62,7 +62,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		return err
 	}
 	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Changes[0].Predicted != "") {
-		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes)})
+		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})
 	}
 	if err := r.converge(ctx, unbounded, c, look, act, hp, changes, o); err != nil {
 		o.notDone = append(o.notDone, promises(after)...)
@@ -95,7 +95,7 @@ func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item)
 
 // change makes one change: first it is written down, with the way back if it is temporary.
 func (r *run) change(ctx context.Context, n *node, act *target, c module.Change) error {
-	shown := n.shownOne(c)
+	shown := n.shownOne(c, r.e.cfg.Secrets)
 	leave, err := r.occupy(ctx, n, c)
 	if err != nil {
 		return err

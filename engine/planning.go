@@ -133,7 +133,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	p.told.follow(path, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
-		tp.Hosts[i].hide(n)
+		tp.Hosts[i].hide(n, p.e.cfg.Secrets)
 	}
 	p.plan.Tasks = append(p.plan.Tasks, tp)
 	return planned
@@ -436,7 +436,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 		case h.Error != "":
 			p.tell(ctx, tp.Step, h.Host, event.HostDone{Status: h.status(), Error: h.Error})
 		case len(h.Changes) > 0 || h.Deferred != "" || h.Skipped != "":
-			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes), Deferred: h.Deferred, Skipped: h.Skipped})
+			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes, p.e.cfg.Secrets), Deferred: h.Deferred, Skipped: h.Skipped})
 		}
 		for _, c := range h.Changes {
 			if p.buildsOn(n, c) {

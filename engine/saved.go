@@ -127,7 +127,7 @@ func (h HostPlan) sum(digest func(module.Change) string) string {
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", h.Host, h.Item, h.status())
 	for _, c := range h.Changes {
-		fmt.Fprintf(sum, "%s\x00", digest(c))
+		fmt.Fprintf(sum, "%s\x00", digest(actual(c)))
 	}
 	return hex.EncodeToString(sum.Sum(nil))
 }

@@ -119,7 +119,9 @@ func (t *target) listen(host string, also func(transport.Stream, string)) func(t
 	if t.n.task.Sensitive {
 		return also
 	}
+	recognize := t.Secrets().Follow()
 	return func(s transport.Stream, line string) {
+		recognize(line)
 		name := "stdout"
 		if s == transport.Stderr {
 			name = "stderr"
@@ -302,6 +304,8 @@ func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
 	c.Secrets = a.t.Secrets()
 	if c.Mutates {
 		a.k.mutating()
+	}
+	if c.Mutates && !c.Quiet {
 		c.OutputBlocks = c.Output == nil // a module reads line by line
 		c.Output = a.t.listen(a.k.host.Name, c.Output)
 	}
@@ -314,7 +318,7 @@ func (a *acting) Batch(ctx context.Context, cs []command) ([]transport.Result, e
 		cs = slices.Clone(cs)
 		for i := range cs {
 			cs[i].Secrets = a.t.Secrets()
-			if cs[i].Mutates {
+			if cs[i].Mutates && !cs[i].Quiet {
 				cs[i].OutputBlocks = cs[i].Output == nil
 				cs[i].Output = a.t.listen(a.k.host.Name, cs[i].Output)
 			}

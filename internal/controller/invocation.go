@@ -205,12 +205,12 @@ func unconfirmed(m journal.Meta, entries []string) error {
 func (s *session) withheld() []string {
 	var entries []string
 	for _, v := range s.req.Vars {
-		if sensitive(s.doc, assignedName(v)) {
+		if sensitive(s.doc, v) {
 			entries = append(entries, flagVar+assignedName(v))
 		}
 	}
 	for _, arg := range slices.Concat(s.req.Arguments, s.c.environmentArguments()) {
-		if s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) {
+		if s.sensitiveArgument(arg) {
 			entries = append(entries, flagArg+assignedName(arg))
 		}
 	}

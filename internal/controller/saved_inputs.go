@@ -6,6 +6,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -17,9 +18,12 @@ func assignedName(assignment string) string {
 
 // publicArguments are the values of --arg that may be stored and shown.
 func (s *session) publicArguments() []string {
-	return slices.DeleteFunc(slices.Clone(s.req.Arguments), func(arg string) bool {
-		return s.doc.SensitiveArgument(s.book.Name, assignedName(arg))
-	})
+	return slices.DeleteFunc(slices.Clone(s.req.Arguments), s.sensitiveArgument)
+}
+
+// sensitiveArgument reports whether the NAME=VALUE of an argument must not be stored.
+func (s *session) sensitiveArgument(arg string) bool {
+	return s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) || secret.HasKey(arg)
 }
 
 // describe is a line with the flags that a plan was made with; "" if there were none. Values of variables are left out.
@@ -55,12 +59,12 @@ func (p SavedPlan) describe() string {
 func (s *session) applyWords(file string) string {
 	words := shellescape.Quote(file) + s.c.Flags
 	for _, arg := range s.req.Arguments {
-		if name := assignedName(arg); s.doc.SensitiveArgument(s.book.Name, name) {
+		if name := assignedName(arg); s.sensitiveArgument(arg) {
 			words += " --arg " + name + "=..."
 		}
 	}
 	for _, v := range s.req.Vars {
-		if name := assignedName(v); sensitive(s.doc, name) {
+		if name := assignedName(v); sensitive(s.doc, v) {
 			words += " --var " + name + "=..."
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -83,7 +83,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
 	}
 	for _, v := range s.req.Vars {
-		if name, _, _ := strings.Cut(v, "="); !sensitive(s.doc, strings.TrimSpace(name)) {
+		if !sensitive(s.doc, v) {
 			saved.Vars = append(saved.Vars, v)
 		}
 	}
@@ -112,10 +112,11 @@ func (c *Controller) withholdPlan(file string) error {
 	return nil
 }
 
-func sensitive(doc *runbooks.Document, name string) bool {
+// sensitive reports whether the NAME=VALUE of a variable must not be stored.
+func sensitive(doc *runbooks.Document, assignment string) bool {
 	for _, v := range doc.Variables {
-		if v.Name == name {
-			return v.Sensitive
+		if v.Name == assignedName(assignment) {
+			return v.Sensitive || secret.HasKey(assignment)
 		}
 	}
 	return false

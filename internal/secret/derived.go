@@ -33,6 +33,15 @@ func (r *Redactor) addDerived(line string) {
 	}
 }
 
+// AddFound learns secrets that nobody has declared. They are masked as derived values are.
+func (r *Redactor) AddFound(texts ...string) {
+	if r != nil {
+		for _, text := range texts {
+			r.addDerived(strings.TrimSpace(text))
+		}
+	}
+}
+
 // AddMarked learns every line of the marked texts and numbers in a value. Like the other methods for derived values, it does
 // nothing on a nil Redactor.
 func (r *Redactor) AddMarked(v cty.Value) {

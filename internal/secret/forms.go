@@ -14,6 +14,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/textdiff"
 )
 
 // form is one way in which a secret is written.
@@ -30,8 +31,10 @@ func forms(text string) []form {
 	if len(text) < shortest {
 		return all // its encodings are too short to tell from anything else
 	}
-	// Messages put a text on one line, and terminals get spaces for tabs.
-	for _, spaced := range []string{strings.Join(strings.Fields(text), " "), strings.ReplaceAll(text, "\t", "    ")} {
+	// Messages put a text on one line, and terminals get spaces for tabs. Plans name what cannot be seen.
+	for _, spaced := range []string{
+		strings.Join(strings.Fields(text), " "), strings.ReplaceAll(text, "\t", "    "), textdiff.Visible(text, false), textdiff.Visible(text, true),
+	} {
 		if spaced != text && len(spaced) >= shortest {
 			all = append(all, form{text: spaced})
 		}

@@ -39,6 +39,9 @@ func (r *Redactor) watch(f function.Function, reads bool) function.Function {
 			if err == nil && (!reads || result.IsMarked()) {
 				r.addResult(args, result)
 			}
+			if reads && err == nil {
+				eachText(result, true, r.Recognize)
+			}
 			return result, err
 		},
 	}

@@ -13,6 +13,7 @@ type Redactor struct {
 	commands *matcher // see RedactCommand
 	known    map[needle]bool
 	public   map[string]bool
+	learned  sync.Map // see Once
 }
 
 // NewRedactor makes a redactor that knows some secrets.
@@ -77,6 +78,15 @@ func (r *Redactor) Public(texts ...string) {
 	}
 }
 
+// Once calls learn for a source of secrets until it reports success. Other callers wait for it.
+func (r *Redactor) Once(source string, learn func() bool) {
+	open := make(chan bool, 1)
+	open <- false
+	stored, _ := r.learned.LoadOrStore(source, open)
+	done := stored.(chan bool) //nolint:forcetypeassert // nothing else is stored
+	done <- <-done || learn()
+}
+
 // Empty reports whether no secret is known.
 func (r *Redactor) Empty() bool {
 	r.mu.RLock()
@@ -84,8 +94,9 @@ func (r *Redactor) Empty() bool {
 	return r.all == nil
 }
 
-// Redact replaces every secret in a text. Secrets that overlap become one mask.
+// Redact replaces every secret in a text, also those that it recognizes there. Secrets that overlap become one mask.
 func (r *Redactor) Redact(text string) string {
+	r.Recognize(text)
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.all.mask(text, r.public)

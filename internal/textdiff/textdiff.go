@@ -99,6 +99,18 @@ func Fold(before, after string, context int) (foldedBefore, foldedAfter string) 
 	return strings.Join(a, ""), strings.Join(b, "")
 }
 
+// Moves reports whether a line goes in one place and comes in another.
+func Moves(before, after string) bool {
+	went, came := map[string]bool{}, []string{}
+	walk(before, after, func(gone, come, _ []string) {
+		for _, line := range gone {
+			went[line] = true
+		}
+		came = append(came, come...)
+	})
+	return slices.ContainsFunc(came, func(line string) bool { return went[line] })
+}
+
 var names = map[rune]string{'\r': "<CR>", '\t': "<TAB>", '\n': "<LF>", ' ': "<SP>"}
 
 // Visible names the characters of a line that cannot be seen, which also makes it safe for a terminal. A tab before the

@@ -46,6 +46,8 @@ type Command struct {
 	Output func(stream Stream, line string)
 	// OutputBlocks allows one call of Output for many lines, separated by newlines, when they arrive together.
 	OutputBlocks bool
+	// Quiet keeps the output of a command that mutates out of the events of a run, where it is the content of a file.
+	Quiet bool `json:"-"`
 	// Secrets, if set, keeps a cut of the output from splitting one: in a long line, and around what a Result leaves out.
 	Secrets *secret.Redactor `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.

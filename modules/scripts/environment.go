@@ -46,7 +46,13 @@ func environment(t module.Target, a access) lua.Environment {
 		env.HTTP = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
 	}
 	for _, h := range t.Site().Hosts {
-		env.Hosts = append(env.Hosts, host(h, connect))
+		env.Hosts = append(env.Hosts, host(h, func(ctx context.Context, name string) (transport.Conn, error) {
+			conn, err := connect(ctx, name)
+			if err == nil { // a script may print what it reads
+				pve.LearnSecrets(ctx, conn, module.SecretsOf(t), h.Cluster, t.Run())
+			}
+			return conn, err
+		}))
 	}
 	if t.Cluster() != nil {
 		c := clusterOf(t)

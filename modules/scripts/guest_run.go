@@ -36,7 +36,10 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 			return nil, err
 		}
 		return &guestChange{
-			Change: module.Change{ID: d.SID() + "/run", Host: d.Node, Summary: fmt.Sprintf("run in %s: %s", d, OneLine(c)), Action: module.Run, Imperative: true},
+			Change: module.Change{
+				ID: d.SID() + "/run", Host: d.Node, Action: module.Run, Imperative: true,
+				Summary: fmt.Sprintf("run in %s: %s", d, OneLine(c)), Shown: whole(fmt.Sprintf("run in %s: ", d), c),
+			},
 			apply: func(ctx context.Context, a actor) (err error) {
 				ran = true
 				if out, err = execute(ctx, a.Conn, d, c); err == nil && c.Check {

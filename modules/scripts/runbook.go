@@ -1,6 +1,7 @@
 package scripts
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -67,7 +68,7 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 			host := t.Host().Name
 			return []module.Change{{
 				ID: host + "/run", Host: host, Summary: "run " + OneLine(c), Action: module.Run, Imperative: true,
-				Impact: module.Impact{Opaque: true},
+				Shown: whole("run ", c), Impact: module.Impact{Opaque: true},
 				Apply: func(ctx context.Context, t module.Target) (err error) {
 					remote := lua.Remote{Info: lua.HostInfo{Name: host}, Connect: func(ctx context.Context) (transport.Conn, error) { return t.Conn(ctx, host) }}
 					*out, err = remote.Run(ctx, c)
@@ -79,6 +80,18 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 			}}, nil
 		},
 	})
+}
+
+// whole is the text of a change that runs a command, if OneLine leaves something of it out.
+func whole(lead string, c lua.Command) string {
+	switch text := cmp.Or(strings.TrimSpace(c.Script), transport.Words(c.Argv)); {
+	case text == OneLine(c):
+		return ""
+	case strings.Contains(text, "\n"):
+		return lead + "the script:\n  " + strings.ReplaceAll(text, "\n", "\n  ")
+	default:
+		return lead + text
+	}
 }
 
 // OneLine is a command for people: a list of words with its quoting, or the beginning of a script.

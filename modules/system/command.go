@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -97,6 +98,9 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	if !a.ReadOnly {
 		return commandResult{}, nil
 	}
+	if err := learnSecrets(ctx, t); err != nil {
+		return commandResult{}, err
+	}
 	c := a.command()
 	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)
 	r, err := look(ctx, t, c)
@@ -156,6 +160,9 @@ func (a commandArgs) command() transport.Command {
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
 func perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
+	if err := learnSecrets(ctx, t); err != nil {
+		return err
+	}
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
 	var r transport.Result
 	var err error
@@ -172,6 +179,15 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 		return failed(r, name)
 	}
 	return nil
+}
+
+// learnSecrets precedes a command of the user, which may print what the host's cluster holds.
+func learnSecrets(ctx context.Context, t module.Target) error {
+	conn, err := t.Conn(ctx, t.Host().Name)
+	if err == nil {
+		pve.LearnSecrets(ctx, conn, module.SecretsOf(t), t.Host().Cluster, t.Run())
+	}
+	return err
 }
 
 // failed is the error of a status that is not wanted, which may be 0.

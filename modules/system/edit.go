@@ -93,7 +93,7 @@ mv -f "$t" "$1"
 // apply reads the file again while the change holds its slot: another task or node may have written it since the plan.
 func (e edit) apply(ctx context.Context, t module.Target) error {
 	fresh := e.as(textProbe(e.path))
-	fresh.Mutates = true // never answered from what was fetched before
+	fresh.Mutates, fresh.Quiet = true, true // never answered from what was fetched before
 	have, err := readText(ctx, t, e.path, fresh)
 	if err != nil {
 		return module.Untouched(err)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/textdiff"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -116,11 +118,18 @@ func keepLine(lines []string, ours func(string) bool, line string) []string {
 	return slices.Insert(lines, at, line)
 }
 
-// changedLines are the lines that go and those that come. The rest of a file is not shown: it may hold secrets.
+// changedLines are the lines that go and those that come, and are shown with those that move.
+// The rest of a file is not shown: it may hold secrets.
 func changedLines(before, after string) (gone, come any) {
 	gone, come = linesOnlyIn(before, after), linesOnlyIn(after, before)
 	if gone == nil && come == nil {
 		come = "(the same lines in another order)"
+	}
+	plain := func(text string) string {
+		return strings.TrimSuffix(strings.ReplaceAll(text, "\r\n", "\n"), "\n") + "\n"
+	}
+	if was, is := textdiff.Fold(plain(before), plain(after), 0); textdiff.Moves(was, is) {
+		return secret.ShowAs(gone, was), secret.ShowAs(come, is)
 	}
 	return gone, come
 }

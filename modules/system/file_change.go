@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
 )
 
 // fileWork is what has to be done to one path.
@@ -115,21 +114,26 @@ func (w fileWork) shown(ctx context.Context, t module.Target, have state, a file
 	if !w.content {
 		return orNone(w.properties(have, a, want)), orNone(w.wanted(have, a, want)), nil
 	}
-	old, err := w.oldText(ctx, t, have, a, want)
+	text := want.whole()
+	old, err := oldText(ctx, t, have, a, text)
 	if err != nil {
 		return nil, nil, err
 	}
 	beforeMap, afterMap := w.properties(have, a, want), w.wanted(have, a, want)
-	if !want.secret && want.text != nil && showable(want.text) && (old != nil || have.kind != "file") {
-		if old != nil {
-			beforeMap["content"] = string(old)
+	if !want.secret && want.text != nil && showable(want.text) && (old.text != nil && showable(old.text) || have.kind != "file") {
+		if old.text != nil {
+			beforeMap["content"] = string(old.text)
 		}
 		afterMap["content"] = string(want.text)
 	}
+	before, after = orNone(beforeMap), afterMap
 	if len(afterMap) == 1 && (have.kind == "file" || have.kind == "absent") {
-		return beforeMap["content"], afterMap["content"], nil
+		before, after = beforeMap["content"], afterMap["content"]
 	}
-	return orNone(beforeMap), afterMap, nil
+	if !want.secret {
+		before, after = old.visible(before, after, have.kind == "file", text)
+	}
+	return before, after, nil
 }
 
 func orNone(m map[string]any) any {
@@ -141,18 +145,11 @@ func orNone(m map[string]any) any {
 
 // oldText fetches what is overwritten, where that can be shown. A file that changed since its digest was read is not
 // worth an error: it is planned anew before anything is done.
-func (w fileWork) oldText(ctx context.Context, t module.Target, have state, a fileArgs, want content) ([]byte, error) {
-	if want.secret || want.text == nil || !showable(want.text) || have.kind != "file" || have.size > diffLimit {
-		return nil, nil
+func oldText(ctx context.Context, t module.Target, have state, a fileArgs, text []byte) (oldFile, error) {
+	if text == nil || have.kind != "file" || have.size > compareLimit {
+		return oldFile{}, nil
 	}
-	r, err := run(ctx, t, transport.Command{Argv: []string{"cat", a.Path}})
-	if err != nil {
-		return nil, fmt.Errorf("read %s for the diff: %w", a.Path, err)
-	}
-	if !showable(r.Stdout) {
-		return nil, nil
-	}
-	return append([]byte{}, r.Stdout...), nil
+	return readOld(ctx, t, a.Path, true)
 }
 
 // properties are those of what is there, as far as they will change.

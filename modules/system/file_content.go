@@ -8,10 +8,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf8"
 )
 
-// diffLimit is up to which size contents are fetched and shown as a diff.
+// diffLimit is up to which size a change has a content itself. Of a larger one it has the digest, and shows the difference.
 const diffLimit = 64 << 10
 
 // content is what a file must hold. Large local files are streamed, never held.
@@ -96,7 +95,7 @@ func (r *checked) Close() error { return r.f.Close() }
 
 // showable reports whether a text can be shown as a diff.
 func showable(text []byte) bool {
-	return len(text) <= diffLimit && utf8.Valid(text) && !bytes.ContainsRune(text, 0)
+	return len(text) <= diffLimit && isText(text)
 }
 
 // digest names a content that is not shown.

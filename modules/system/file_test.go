@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
@@ -108,7 +109,7 @@ func TestFile(t *testing.T) {
 			}
 			require.Len(t, changes, 1)
 			require.Equal(t, tt.plan, strings.ReplaceAll(changes[0].Summary, dir+"/", ""))
-			require.Equal(t, tt.shown, asJSON(t, changes[0].Before)+" "+asJSON(t, changes[0].After))
+			require.Equal(t, tt.shown, asJSON(t, secret.Actual(changes[0].Before))+" "+asJSON(t, secret.Actual(changes[0].After)))
 		})
 	}
 }

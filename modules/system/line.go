@@ -86,6 +86,9 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		}
 	}
 	changes, err := e.plan(t, have)
+	if err == nil && len(changes) > 0 {
+		err = withholdLines(ctx, t, &changes[0], have.path, a.Line.Reveal())
+	}
 	if err == nil && len(changes) == 0 && coming != "" {
 		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
 	}

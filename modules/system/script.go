@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/input"
@@ -65,8 +66,8 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts:  []any{a.name(), map[string]any{"args": a.Args, "interpreter": a.Interpreter, "env": a.Env, "dir": a.Dir}},
-		Impact: module.Impact{Opaque: true},
+		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": a.Interpreter, "env": a.Env, "dir": a.Dir}},
+		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
 		},
@@ -93,6 +94,21 @@ func (a scriptArgs) name() string {
 	default:
 		return "the script: " + oneLine(a.Content.Reveal())
 	}
+}
+
+// shown is the whole script and its arguments, where name does not show them. Saved plans digest name, so it stays as it is.
+func (a scriptArgs) shown() string {
+	text, script, with := "run "+a.name(), strings.TrimSpace(a.Content.Reveal()), ""
+	if len(a.Args) > 0 {
+		with = " with " + transport.Words(a.Args)
+	}
+	switch {
+	case a.Source == "" && !a.Content.Sensitive() && (with != "" || script != oneLine(script)):
+		return "run the script" + with + ":\n  " + strings.ReplaceAll(script, "\n", "\n  ")
+	case with != "":
+		return text + with
+	}
+	return ""
 }
 
 // runScript writes its input to a file that only its user can read, runs it and removes it: a script may hold secrets,

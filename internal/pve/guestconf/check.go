@@ -122,9 +122,7 @@ func (b *builder) check(path, key string, w wish) {
 	case key == "tags":
 		b.each(path, split(text), tagForm, "a tag: use letters, digits and _ + . -")
 	case key == "sshkeys":
-		if slices.ContainsFunc(lines(config.DecodeText(text)), func(line string) bool { return !keyLine.MatchString(line) }) {
-			b.fail(path, "a line is not a public SSH key. Use the content of a .pub file")
-		}
+		b.checkKeys(path, config.DecodeText(text))
 	case key == "cicustom":
 		b.each(path, sorted(w.props), snippetParts, "one of user, network, meta and vendor")
 	case key == "startup":
@@ -142,6 +140,13 @@ var (
 	snippetParts = lazy.Compile(`^(?:user|network|meta|vendor)$`)
 	startupParts = lazy.Compile(`^(?:order|up|down)$`)
 )
+
+// checkKeys does not quote a wrong line, which may be of a private key.
+func (b *builder) checkKeys(path, text string) {
+	if slices.ContainsFunc(lines(text), func(line string) bool { return !keyLine.MatchString(line) }) {
+		b.fail(path, "a line is not a public SSH key. Use the content of a .pub file")
+	}
+}
 
 func (b *builder) each(path string, words []string, form *lazy.Regexp, what string) {
 	for _, word := range words {

@@ -193,6 +193,7 @@ func (c Container) Want() (Want, error) {
 	c.Further = Further{}
 	arguments(b, "", c)
 	b.password, b.rootKeys = c.Password, lines(strings.Join(c.SSHKeys, "\n"))
+	b.checkKeys("ssh_keys", strings.Join(b.rootKeys, "\n"))
 	if c.RootFS != nil {
 		b.checkProperties("rootfs", "rootfs", c.RootFS.Properties)
 		b.add("rootfs", "rootfs", wish{props: valuesOf(*c.RootFS), Space: c.RootFS.Space})

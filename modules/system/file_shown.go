@@ -1,0 +1,140 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/textdiff"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+const (
+	// compareLimit is up to which size texts are compared, and foldedLimit how much of them a plan carries.
+	compareLimit = 8 << 20
+	foldedLimit  = 1 << 20
+	noDiff       = " (binary or too large for a diff; fetch the file to compare it)"
+)
+
+// readOldFile prints a file's real path, then in one line its mode and those of the directories above it, and with $2 its content.
+const readOldFile = `# read a file for the diff
+p=$(readlink -m -- "$1") || exit
+[ -f "$p" ] || exit 0
+text=$2 d=$p
+set --
+while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
+printf '%s\n' "$p" && stat --printf '%a ' "$@" && echo && if [ "$text" = yes ]; then cat "$p"; fi
+`
+
+var (
+	privateToPVE = lazy.Compile(`^/etc/pve/(?:nodes/[^/]+/)?priv/`)
+	// forAll matches the modes of a file that others may read, in directories that they may enter.
+	forAll = lazy.Compile(`^\d*[4-7] (?:\d*[1357] )*$`)
+)
+
+// oldFile is what a change overwrites.
+type oldFile struct {
+	text []byte // nil if it is not text, or was not read
+	// private says why its text is not shown; "" if it is.
+	private string
+}
+
+// readOld inspects a file, and reads its text if that is wanted. One that does not exist has nothing private.
+func readOld(ctx context.Context, t module.Target, path string, withText bool) (oldFile, error) {
+	r, err := run(ctx, t, transport.Command{Script: readOldFile, Argv: []string{path, yes(withText)}, Timeout: probeLimit})
+	if err != nil {
+		return oldFile{}, fmt.Errorf("read %s for the diff: %w", path, err)
+	}
+	if len(r.Stdout) == 0 {
+		return oldFile{}, nil
+	}
+	resolved, rest, _ := strings.Cut(string(r.Stdout), "\n")
+	modes, text, found := strings.Cut(rest, "\n")
+	var old oldFile
+	if privateToPVE.MatchString(resolved) || !onPmxcfs(resolved) && !forAll.MatchString(modes) { // all of /etc/pve is closed to others
+		old.private = "not all users can read this file"
+	}
+	if found && isText([]byte(text)) {
+		old.text = append([]byte{}, text...)
+	}
+	return old, nil
+}
+
+func isText(text []byte) bool { return utf8.Valid(text) && !bytes.ContainsRune(text, 0) }
+
+// without is an old text of the file without the private lines that the site does not declare.
+func (o oldFile) without(text, declared string) string {
+	return secret.Withhold(text, declared, func(string) string { return o.private })
+}
+
+// whole is the content if it is text that can be compared, and else nil.
+func (c content) whole() []byte {
+	if c.secret || c.size > compareLimit {
+		return nil
+	}
+	from, err := c.open()
+	if err != nil {
+		return nil
+	}
+	defer from.Close() //nolint:errcheck // only read
+	if text, err := io.ReadAll(from); err == nil && isText(text) {
+		return text
+	}
+	return nil
+}
+
+// visible has people see the difference of two texts where a change has only their digests, and no private line.
+// What saved plans compare stays as it is.
+func (o oldFile) visible(before, after any, exists bool, text []byte) (shownBefore, shownAfter any) {
+	was, is := o.without(string(o.text), string(text)), string(text)
+	if !showable(o.text) || !showable(text) {
+		was, is = textdiff.Fold(was, is, 2)
+	}
+	if text == nil || exists && o.text == nil || len(was)+len(is) > foldedLimit {
+		return before, withContent(after, func(digest string) string { return digest + noDiff })
+	}
+	if exists {
+		before = withContent(before, func(string) string { return was })
+	}
+	return before, withContent(after, func(string) string { return is })
+}
+
+// withContent shows the Before or After of a file with another content.
+func withContent(value any, change func(content string) string) any {
+	fields, several := value.(map[string]any)
+	content, _ := value.(string)
+	if several {
+		content, _ = fields["content"].(string)
+	}
+	switch shown := change(content); {
+	case shown == content:
+		return value
+	case several:
+		fields = maps.Clone(fields)
+		fields["content"] = shown
+		return secret.ShowAs(value, fields)
+	default:
+		return secret.ShowAs(value, shown)
+	}
+}
+
+// withholdLines takes the lines of a private file out of the change of an edit, unless the site declares them.
+func withholdLines(ctx context.Context, t module.Target, c *module.Change, path, declared string) error {
+	gone, ok := secret.Shown(c.Before).(string)
+	if !ok {
+		return nil
+	}
+	old, err := readOld(ctx, t, path, false)
+	come, _ := secret.Shown(c.After).(string)
+	if shown := old.without(gone, come+declared); shown != gone {
+		c.Before = secret.ShowAs(c.Before, shown)
+	}
+	return err
+}
