@@ -22,8 +22,8 @@ func (h *host) cable() error {
 	return h.startup.Cable(hardware.Surroundings{
 		NICs: h.spec.NICs, Bonds: h.bonds, Reloading: h.reloading, Changed: h.rewired,
 		Taps: func() (taps []hardware.Tap) {
-			h.lab.guests.Host(h.spec.Name).Ports(func(name, bridge string, since time.Duration) {
-				taps = append(taps, hardware.Tap{Name: name, Bridge: bridge, Since: since})
+			h.lab.guests.Host(h.spec.Name).TaggedPorts(func(name, bridge, tag string, since time.Duration) {
+				taps = append(taps, hardware.Tap{Name: name, Bridge: bridge, Tag: tag, Since: since})
 			})
 			return taps
 		},

@@ -36,6 +36,8 @@ type Surroundings struct {
 type Tap struct {
 	Name, Bridge string
 	Since        time.Duration
+	// Tag is its VLAN; "" if it has none.
+	Tag string
 }
 
 // Cable connects the node's NICs. From then on ifreload works, and the configuration decides which addresses are reached.
@@ -57,7 +59,9 @@ func (s *Startup) Cable(around Surroundings) (err error) {
 		s.adopt()
 	}
 	s.m.Register("/usr/sbin/ifreload", s.ifreload)
+	s.m.Register("/usr/sbin/ifdown", s.ifdown)
 	s.m.DescribeLinks(s.describe)
+	s.m.EditLinks(s.ip)
 	return err
 }
 
@@ -237,6 +241,9 @@ func (w wiring) linkMTU(name string) int {
 
 // describe adds the layers to the machine's interfaces, and with ports the NICs and the guests' ports.
 func (s *Startup) describe(list []machine.Interface, ports bool) []machine.Link {
+	if ports {
+		s.plugGuests()
+	}
 	w := s.wiring()
 	has := func(name string) bool {
 		return slices.ContainsFunc(list, func(i machine.Interface) bool { return i.Name == name })
@@ -247,22 +254,26 @@ func (s *Startup) describe(list []machine.Interface, ports bool) []machine.Link 
 			list = append(list, machine.Interface{Name: name, MTU: w.linkMTU(name), Down: w.of(name).name == ""})
 		}
 	}
+	for _, one := range w.config {
+		if ports && one.origin == byGuest && !has(one.name) {
+			list = append(list, machine.Interface{Name: one.name, MTU: one.mtu})
+		}
+	}
 	var out []machine.Link
 	for _, i := range list {
 		one, master := w.of(i.Name), w.master(i.Name)
 		l := machine.Link{Interface: i, Kind: one.kind, Master: master.name, MasterKind: master.kind, Gateways: one.gateways}
+		l.MAC, l.Routes = w.mac(i.Name), one.routes
 		l.NoCarrier = !s.AsInstalled() && (len(one.lower) > 0 || slices.Contains(w.cards, i.Name)) && !w.carrier(i.Name)
-		switch slot := slices.Index(w.cards, i.Name); {
-		case slot >= 0:
-			l.MAC = cardMAC(slot)
-		case one.kind == kindBridge:
+		switch one.kind {
+		case kindBridge:
 			l.Data = map[string]any{"vlan_filtering": digit(one.aware)}
-		case one.kind == kindBond:
+		case kindBond:
 			l.Data = map[string]any{"mode": one.mode, "xmit_hash_policy": one.hashPolicy}
 			if slices.Contains(one.lower, one.primary) {
 				l.Data["primary"] = one.primary
 			}
-		case one.kind == kindVLAN:
+		case kindVLAN:
 			l.Parent, l.Data = one.lower[0], map[string]any{"protocol": "802.1Q", "id": one.tag}
 		}
 		out = append(out, l)
@@ -279,6 +290,9 @@ func (s *Startup) taps(exists func(string) bool) (out []machine.Link) {
 		l := machine.Link{Interface: machine.Interface{Name: tap.Name}, Kind: "veth"}
 		if strings.HasPrefix(tap.Name, "tap") {
 			l.Kind = "tun"
+		}
+		if bridge, ok := s.plugged.Load(tap); ok {
+			tap.Bridge, _ = bridge.(string)
 		}
 		stored, _ := s.removed.Load(tap.Bridge)
 		if removed, ok := stored.(time.Duration); exists(tap.Bridge) && (!ok || removed < tap.Since) {

@@ -31,6 +31,9 @@ func (s *Startup) commitNetwork() error {
 // interface stays.
 func (s *Startup) startNetwork() error {
 	next := s.configured()
+	s.mu.Lock()
+	s.running = slices.DeleteFunc(slices.Clone(s.running), func(one stanza) bool { return one.origin == byGuest })
+	s.mu.Unlock()
 	if reflect.DeepEqual(next, s.wiring().config) {
 		return nil
 	}
@@ -108,34 +111,85 @@ func possible(wanted config, cards []string) (c config, messages []string) {
 	return c, messages
 }
 
-// apply makes a configuration the running one. Without all, it leaves the interfaces alone whose stanzas are as they were.
+// apply makes a configuration the running one. Without all, as at a boot, it leaves the interfaces alone whose stanzas are
+// as they were, and removes those that the configuration lacks.
 func (s *Startup) apply(wanted config, all bool) (messages []string, err error) {
+	if all {
+		s.plugGuests()
+	}
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	old := s.wiring()
+	old, list := s.wiring(), s.m.Interfaces()
 	next := old
 	next.config, messages = possible(wanted, old.cards)
-	for at, one := range next.config {
-		if was := old.of(one.name); all && was.kind == kindBond && was.primary == "" {
-			next.config[at].primary = "" // ifupdown2 takes a value that the kernel does not show for one that it cannot set
-		}
+	configured := len(next.config)
+	if all {
+		next.config = append(next.config, s.leftovers(old, next.config)...)
 	}
-	list := s.m.Interfaces()
-	for _, gone := range old.config {
-		if now := next.of(gone.name); now.name == "" || now.kind != gone.kind {
-			list = slices.DeleteFunc(list, func(i machine.Interface) bool { return i.Name == gone.name })
-			s.removed.Store(gone.name, s.m.Clock().Elapsed())
-		}
-	}
-	for _, one := range next.config {
+	for at, one := range next.config[:configured] {
+		was := old.of(one.name)
+		i := slices.IndexFunc(list, func(i machine.Interface) bool { return i.Name == one.name })
 		made := machine.Interface{Name: one.name, MTU: next.linkMTU(one.name), Addrs: one.addrs}
-		switch at := slices.IndexFunc(list, func(i machine.Interface) bool { return i.Name == one.name }); {
-		case !all && reflect.DeepEqual(one, old.of(one.name)):
-		case at >= 0:
-			list[at] = made
+		if all && was.kind == one.kind {
+			next.inherit(&next.config[at], old)
+		}
+		if all && i >= 0 && len(one.addrs) > 0 && slices.Index(list[i].Addrs, one.addrs[0]) == 0 {
+			next.config[at].routes = was.routes // with another first address all are removed, and the routes go with them
+		}
+		switch was.mac = ""; {
+		case !all && reflect.DeepEqual(one, was):
+		case i >= 0:
+			list[i] = made
 		case one.kind != "" || one.auto:
 			list = append(list, made)
 		}
+	}
+	return messages, s.commit(old, next, list, true)
+}
+
+// leftovers are the running devices that a reload does not touch. It takes down only what has lost its stanza and was
+// marked auto, or never had one. The others stay as they are, with addresses, MTU and routes.
+func (s *Startup) leftovers(old wiring, next config) (left config) {
+	lines := s.lines(interfacesFile, 0)
+	exists := func(name string) bool { return next.of(name).name != "" || left.of(name).name != "" }
+	for _, one := range old.config {
+		inFile := slices.ContainsFunc(lines, func(f []string) bool { return f[0] == "iface" && f[1] == one.name })
+		if exists(one.name) || !inFile && (one.auto || one.origin == byName) || one.kind == kindVLAN && !exists(one.lower[0]) {
+			continue
+		}
+		if one.kind != kindVLAN {
+			one.lower = slices.DeleteFunc(slices.Clone(one.lower), func(l string) bool { return next.master(l).name != "" || !exists(l) })
+		}
+		one.mtu = old.linkMTU(one.name)
+		left = append(left, one)
+	}
+	return left
+}
+
+// inherit keeps in a device what a reload does not change.
+func (w wiring) inherit(one *stanza, old wiring) {
+	was, mac := old.of(one.name), old.mac(one.name)
+	if was.kind == kindBond && was.primary == "" {
+		one.primary = "" // ifupdown2 takes a value that the kernel does not show for one that it cannot set
+	}
+	one.mac = was.mac
+	switch ofPort := slices.ContainsFunc(one.lower, func(l string) bool { return w.mac(l) == mac }); {
+	case one.kind == kindBond, one.kind == kindBridge && (ofPort || len(one.lower) == 0):
+		one.mac = mac
+	case one.kind == kindBridge:
+		one.mac = "" // Proxmox's policy gives it that of its first port
+	}
+}
+
+// commit replaces the running devices.
+func (s *Startup) commit(old, next wiring, list []machine.Interface, rewired bool) error {
+	for _, gone := range old.config {
+		if now := next.of(gone.name); now.name == "" {
+			list = slices.DeleteFunc(list, func(i machine.Interface) bool { return i.Name == gone.name })
+		} else if now.kind == gone.kind {
+			continue
+		}
+		s.removed.Store(gone.name, s.m.Clock().Elapsed())
 	}
 	// The machine takes its first address for its main one.
 	slices.SortStableFunc(list, func(a, b machine.Interface) int {
@@ -145,9 +199,11 @@ func (s *Startup) apply(wanted config, all bool) (messages []string, err error) 
 	s.running = next.config
 	s.mu.Unlock()
 	s.m.SetInterfaces(list)
-	err = s.publish(old, next)
-	s.changed()
-	return messages, err
+	if !rewired {
+		return nil
+	}
+	defer s.changed()
+	return s.publish(old, next)
 }
 
 // publish shows the running devices in /sys/class/net and /proc/net/bonding.

@@ -79,7 +79,21 @@ type stanza struct {
 	vids          []string
 	mode, primary string
 	hashPolicy    string
+	origin        origin
+	// mac and routes are only in what runs. An empty mac follows from the devices below.
+	mac    string
+	routes []machine.Route
 }
+
+// origin is what has made a device.
+type origin int
+
+const (
+	byStanza origin = iota
+	byName          // another stanza names it
+	byHand
+	byGuest // Proxmox VE made it for a guest's tag
+)
 
 // config is the interfaces that are brought up, each after those below it.
 type config []stanza
@@ -161,6 +175,9 @@ func (s *Startup) configured() (c config) {
 func stanzaOf(name string, options map[string][]string) stanza {
 	first := func(key string) string { return cmp.Or(options[key]...) }
 	s := stanza{name: name, primary: first("bond-primary")}
+	if options == nil {
+		s.origin = byName
+	}
 	s.vids = strings.Fields(strings.ReplaceAll(strings.Join(options["bridge-vids"], " "), ",", " "))
 	s.hashPolicy = cmp.Or(first("bond-xmit-hash-policy"), "layer2")
 	s.mtu, _ = strconv.Atoi(first("mtu"))

@@ -36,6 +36,7 @@ type Startup struct {
 	cables   []map[int][]netip.Prefix // by slot, as NIC.Networks
 	astray   sync.Map                 // whether a cable leads nowhere, by slot
 	removed  sync.Map                 // when an interface was last removed, by name
+	plugged  sync.Map                 // the bridge of each guest's port with a tag, by Tap
 	rewired  atomic.Bool
 	applying sync.Mutex
 

@@ -18,6 +18,21 @@ type Link struct {
 	MAC       string
 	NoCarrier bool
 	Gateways  []netip.Addr
+	// Routes are those that were added by hand.
+	Routes []Route
+}
+
+// Route leads to a network through a gateway.
+type Route struct {
+	To  netip.Prefix
+	Via netip.Addr
+}
+
+// EditLinks lets edit carry out the calls of ip that change a link, an address or a route.
+func (m *Machine) EditLinks(edit func(object, verb string, args []string) error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.edit = edit
 }
 
 // DescribeLinks lets describe say what ip shows of the machine's interfaces. With ports, ip asks also for the devices that have no
@@ -71,4 +86,24 @@ func (l ipLink) head() string {
 	}
 	return fmt.Sprintf("%d: %s: <%s> mtu %d qdisc %s%s state %s group default qlen 1000",
 		l.Index, l.title(), strings.Join(l.Flags, ","), l.MTU, l.Qdisc, master, l.State)
+}
+
+// details is what `ip -d -o` adds to a link's line.
+func (l ipLink) details() string {
+	text := " promiscuity 0 "
+	if l.Info == nil {
+		return text
+	}
+	if l.Info.Kind != "" {
+		text += `\    ` + l.Info.Kind + " "
+	}
+	for _, key := range []string{"protocol", "id", "mode", "vlan_filtering"} {
+		if value, ok := l.Info.Data[key]; ok {
+			text += fmt.Sprint(key, " ", value, " ")
+		}
+	}
+	if l.Info.SlaveKind != "" {
+		text += `\    ` + l.Info.SlaveKind + "_slave "
+	}
+	return text
 }

@@ -44,6 +44,7 @@ type Machine struct {
 	builtins   map[string]builtin // never changes
 	interfaces []Interface
 	describe   func([]Interface, bool) []Link
+	edit       func(object, verb string, args []string) error
 	skew       time.Duration
 	random     *rand.Rand
 	power      power

@@ -228,10 +228,10 @@ func runIP(_ context.Context, p *Proc) int {
 		fmt.Fprintf(p.Stderr, "Device \"%s\" does not exist.\n", device)
 		return 1
 	}
-	return p.showLinks(list, addresses, asJSON, brief, one, four, six)
+	return p.showLinks(list, addresses, asJSON, brief, one, four, six, details)
 }
 
-func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six bool) int {
+func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six, details bool) int {
 	out := make([]ipLink, len(list))
 	for i, l := range list {
 		out[i] = p.Machine.ipLink(l, four, six)
@@ -258,6 +258,8 @@ func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six b
 				words = []string{l.Address, "<" + strings.Join(l.Flags, ",") + ">"}
 			}
 			p.Printf("%-16s %-14s %s \n", l.title(), l.State, strings.Join(words, " "))
+		case one && !addresses && details:
+			p.Printf("%s\\    link/%s %s brd %s%s\n", l.head(), l.Type, l.Address, l.Broadcast, l.details())
 		case one && !addresses:
 			p.Printf("%s\\    link/%s %s brd %s\n", l.head(), l.Type, l.Address, l.Broadcast)
 		case one:
@@ -282,6 +284,19 @@ func (p *Proc) ipChange(object, verb string, args []string) int {
 	if p.UID != 0 {
 		io.WriteString(p.Stderr, "RTNETLINK answers: Operation not permitted\n")
 		return 2
+	}
+	p.Machine.mu.Lock()
+	edit := p.Machine.edit
+	p.Machine.mu.Unlock()
+	if edit != nil {
+		if err := edit(object, verb, args); err != nil {
+			fmt.Fprintln(p.Stderr, err)
+			return 1
+		}
+		return 0
+	}
+	if strings.HasPrefix("route", object) {
+		return p.Fail(1, "route %s is not simulated", verb)
 	}
 	list := p.Machine.Interfaces()
 	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "dev" })
@@ -343,10 +358,10 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 		return 2
 	}
 	if len(args) > 0 && !isListVerb(args[0]) {
-		return p.Fail(1, "route %s is not simulated", args[0])
+		return p.ipChange("route", args[0], args[1:])
 	}
 	onlyDefault := len(args) == 2 && args[1] == "default"
-	if len(args) > 1 && !onlyDefault {
+	if len(args) > 1 && !onlyDefault && !slices.Equal(args[1:], []string{"table", "all"}) {
 		return p.Fail(1, "the route selector %q is not simulated", strings.Join(args[1:], " "))
 	}
 	routes := []route{}
@@ -356,6 +371,11 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 				routes = append(routes, route{Dst: "default", Gw: gateway.String(), Dev: i.Name})
 			}
 		}
+		for _, r := range i.Routes {
+			if r.Via.Is6() == six {
+				routes = append(routes, route{Dst: r.To.String(), Gw: r.Via.String(), Dev: i.Name})
+			}
+		}
 		for _, a := range i.Addrs {
 			if i.Down || a.Addr().Is6() != six {
 				continue
@@ -363,7 +383,7 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 			routes = append(routes, route{Dst: a.Masked().String(), Dev: i.Name, Source: a.Addr().String()})
 		}
 	}
-	routes = slices.DeleteFunc(routes, func(r route) bool { return onlyDefault && r.Gw == "" })
+	routes = slices.DeleteFunc(routes, func(r route) bool { return onlyDefault && r.Dst != "default" })
 	if asJSON {
 		text, err := json.Marshal(routes)
 		if err != nil {
@@ -373,11 +393,14 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 		return 0
 	}
 	for _, r := range routes {
-		if r.Gw != "" {
+		switch {
+		case r.Dst == "default":
 			p.Printf("default via %s dev %s proto kernel onlink \n", r.Gw, r.Dev)
-			continue
+		case r.Gw != "":
+			p.Printf("%s via %s dev %s \n", r.Dst, r.Gw, r.Dev)
+		default:
+			p.Printf("%s dev %s proto kernel scope link src %s \n", r.Dst, r.Dev, r.Source)
 		}
-		p.Printf("%s dev %s proto kernel scope link src %s \n", r.Dst, r.Dev, r.Source)
 	}
 	return 0
 }

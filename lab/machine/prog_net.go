@@ -14,7 +14,8 @@ import (
 // netPrograms look at the network.
 func netPrograms() map[string]Program {
 	return map[string]Program{
-		"/usr/sbin/ip": runIP, "ping": runPing, "nc": runNc, "netcat": runNc, "ss": runSs, "chronyc": runChronyc, "/usr/sbin/ethtool": runQuiet,
+		"/usr/sbin/ip": runIP, "ping": runPing, "python3": runPython,
+		"nc": runNc, "netcat": runNc, "ss": runSs, "chronyc": runChronyc, "/usr/sbin/ethtool": runQuiet,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -150,6 +151,35 @@ func (g *ping) probe(from, to netip.Addr) (time.Duration, bool) {
 		return 0, false
 	}
 	return max(20*time.Microsecond, path.RTT+time.Duration((jitter-0.5)*0.1*float64(path.RTT))), true
+}
+
+// runPython interprets no Python. It recognizes the program that sends ARP and neighbour discovery, which pass a firewall.
+// Announcing has no effect, since no machine of the lab remembers a MAC address.
+func runPython(_ context.Context, p *Proc) int {
+	args := p.Args()
+	if len(args) < 3 || args[0] != "-c" || !strings.Contains(args[1], "AF_PACKET") {
+		return p.Fail(1, "this call is not simulated")
+	}
+	if args[2] != "probe" || len(args) != 6 {
+		return 0
+	}
+	size, _ := strconv.Atoi(args[5])
+	other, from, to, path := p.Machine.reach(args[4])
+	if own, err := netip.ParseAddr(args[3]); err == nil && other != nil && p.Machine.network != nil {
+		from, path = own, p.Machine.network.Path(own, to)
+	}
+	near := slices.ContainsFunc(p.Machine.Interfaces(), func(i Interface) bool {
+		return slices.ContainsFunc(i.Addrs, func(a netip.Prefix) bool { return a.Addr() == from && a.Contains(to) })
+	})
+	switch {
+	case !near || !path.Reachable:
+		p.Println("silent")
+	case size > path.MTU:
+		p.Println("dropped")
+	default:
+		p.Println("passed")
+	}
+	return 0
 }
 
 func milliseconds(d time.Duration) string {
