@@ -80,7 +80,7 @@ func TestLabLinksBehindTheFirewall(t *testing.T) {
 			target.Eventually(host, `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && grep -q '"quorate": 1' /etc/pve/.members`)
 		}
 		require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
-		require.Contains(t, target.warned(), "its latency, loss and MTU were not measured")
+		require.Contains(t, target.warned(), "its latency and loss were not measured")
 	})
 }
 

@@ -8,6 +8,7 @@ package reach
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,13 +22,18 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
+// Neighbours is a Python program that sends ARP and neighbour discovery. Its head says how to call it.
+//
+//go:embed neighbours.py
+var Neighbours string
+
 // Probe is what a node is to find out about one address.
 type Probe struct {
 	// From is the node's own address; the zero value leaves it to the routing table.
 	From, To netip.Addr
 	// Ping asks whether the address answers at all, and how fast.
 	Ping bool
-	// Size is that of a whole packet that must pass unfragmented; 0 tries none. It needs Ping.
+	// Size is that of a whole packet that must pass unfragmented; 0 tries none.
 	Size int
 	// Ports are TCP ports to connect to.
 	Ports []int
@@ -53,13 +59,13 @@ func (p Probe) Payload() int {
 }
 
 // Script reads lines "N OWN PEER PING PAYLOAD LOGIN PORT…", with "-" for what is not asked, and answers all at once with
-// lines that begin with N. $1 is the number of pings, $2 the seconds between them. Lines that begin with "link",
-// "before" and "after" are corosync's links, and its counters around the measurement.
+// lines that begin with N. $1 is the number of pings, $2 the seconds between them, $3 is Neighbours. Lines that begin
+// with "link", "before" and "after" are corosync's links, and its counters around the measurement.
 //
 // The kernel needs up to 8 s to confirm or give up a neighbour that it has known, and only does so while packets are sent.
 // Corosync sends four heartbeats in a token timeout, and one at least must fall between the two reads of its counters.
 const Script = `# probe the network
-count=$1 every=$2
+count=$1 every=$2 neighbours=$3
 counters() {
 	[ "$count" -gt 0 ] || return 0
 	timeout 5 corosync-cmapctl -m stats 2>/dev/null |
@@ -95,6 +101,12 @@ answers() {
 	port 22
 	neighbour
 }
+size() {
+	if said=$(send -c 2 -i 0.2 -M do -s "$payload"); then tell size "$said"; return; fi
+	tell size "$said"
+	case $peer in *:*) headers=48 ;; *) headers=28 ;; esac
+	tell frame "$(timeout 10 python3 -c "$neighbours" probe "$own" "$peer" $((payload + headers)) 2>/dev/null)"
+}
 login() {
 	known=/etc/pve/nodes/$node/ssh_known_hosts
 	set -- -e none -o BatchMode=yes -o ConnectTimeout=10 -o "HostKeyAlias=$node"
@@ -108,7 +120,7 @@ printf '%s\n' "$links" | sed 's/^/link /'
 counters before
 while read -r n own peer ping payload node ports; do
 	[ "$ping" = - ] || { answers & }
-	[ "$payload" = - ] || { tell size "$(send -c 2 -i 0.2 -M do -s "$payload")" & }
+	[ "$payload" = - ] || { size & }
 	[ "$node" = - ] || { login & }
 	for p in $ports; do port "$p" & done
 done
@@ -140,7 +152,7 @@ func Command(probes []Probe, pace Pace) transport.Command {
 		lines.WriteByte('\n')
 	}
 	return transport.Command{
-		Script: Script, Argv: []string{strconv.Itoa(pace.Count), strconv.FormatFloat(pace.Every.Seconds(), 'f', -1, 64)},
+		Script: Script, Argv: []string{strconv.Itoa(pace.Count), strconv.FormatFloat(pace.Every.Seconds(), 'f', -1, 64), Neighbours},
 		Stdin: []byte(lines.String()), Timeout: time.Duration(pace.Count)*pace.Every + scriptTime,
 	}
 }

@@ -51,6 +51,8 @@ func TestSignsOfLife(t *testing.T) {
 		{name: "corosync", out: dropped + up(1397), answer: "corosync's heartbeats", timed: true},
 		{name: "corosync with SHA-512", out: dropped + up(1365), answer: "corosync's heartbeats", timed: true},
 		{name: "corosync on a small path", out: dropped + up(1285), answer: "corosync's heartbeats", timed: true, tooBig: true},
+		{name: "large ARP is lost", out: dropped + "0 frame dropped\n0 port 22 0\n", answer: "on TCP port 22", tooBig: true},
+		{name: "corosync lags behind", out: dropped + "0 frame passed\n" + up(1285), answer: "corosync's heartbeats", timed: true},
 		{name: "SSH", out: dropped + "0 port 22 0\n", answer: "on TCP port 22"},
 		{name: "sshd stopped", out: dropped + "0 port 22 1 bash: connect: Connection refused\n", answer: "on TCP port 22"},
 		{name: "only ARP", out: dropped + "0 port 22 124\n0 neighbour 10.0.1.2 dev eth1 lladdr 52:54:00:00:00:01 REACHABLE\n", answer: "ARP"},

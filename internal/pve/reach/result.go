@@ -29,11 +29,12 @@ type Result struct {
 	// It reads well after "answers".
 	Answer string
 	// Trips are the round trips of pings or, without those, of corosync's heartbeats. Trips.Timed is false if neither
-	// came back: then latency, loss and packet size are not known, even if the address answers.
+	// came back: then latency and loss are not known, even if the address answers.
 	Trips pve.Ping
-	// TooBig says that packets of the probe's size were found not to pass.
-	TooBig bool
-	TCP    map[int]Port
+	// Fits and TooBig say that packets of the probe's size were found to pass, or not to. Where pings are dropped, a
+	// padded request of ARP or neighbour discovery tells.
+	Fits, TooBig bool
+	TCP          map[int]Port
 	// LoginError is why the login failed.
 	LoginError string
 
@@ -46,7 +47,7 @@ const allowPing = `allow ping between the nodes: "IN Ping(ACCEPT)" under [RULES]
 
 // Unmeasured is the warning for a link that answers, but has no round trips.
 func Unmeasured(link int) string {
-	return fmt.Sprintf("link %d works, but pings are dropped, so its latency, loss and MTU were not measured; "+
+	return fmt.Sprintf("link %d works, but pings are dropped, so its latency and loss were not measured; "+
 		"run network_check once corosync uses it, or %s", link, allowPing)
 }
 
@@ -135,14 +136,15 @@ func (r *Result) read(said map[string]string, corosync Corosync) {
 	}
 	ping, sent := pve.ParsePing(said["ping"])
 	r.pinged, r.pingOutput, r.neighbour = sent, said["ping"], said["neighbour"]
-	r.TooBig = strings.Contains(strings.ToLower(said["size"]), "message too long")
+	sized, _ := pve.ParsePing(said["size"])
+	r.Fits = sized.Received > 0 || ping.Received == 0 && said["frame"] == "passed"
+	r.TooBig = strings.Contains(strings.ToLower(said["size"]), "message too long") || said["frame"] == "dropped"
 	if ping.Received > 0 {
-		sized, _ := pve.ParsePing(said["size"])
 		r.Answer, r.Trips, r.TooBig = "a ping", ping, r.Size > 0 && sized.Received == 0
 		return
 	}
 	if l, ok := corosync.connected(r.From, r.To); ok {
-		r.Answer, r.Trips, r.TooBig = "corosync's heartbeats", l.trips(), r.TooBig || l.smallerThan(r.Size, r.To)
+		r.Answer, r.Trips, r.TooBig = "corosync's heartbeats", l.trips(), r.TooBig || !r.Fits && l.smallerThan(r.Size, r.To)
 		return
 	}
 	for _, port := range slices.Sorted(maps.Keys(r.TCP)) {
