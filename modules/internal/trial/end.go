@@ -53,12 +53,13 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 	case err == nil:
 		err = r.verifyRevert(ctx)
 	}
+	answer := err == nil || !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.fresh == nil || !n.status.over() })
+	if _, cutOff := errors.AsType[*transport.UnreachableError](failure); cutOff && answer {
+		failure = errors.New(failure.Error()) // the node answers again, and must not count as unreachable
+	}
 	if err != nil {
 		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nLook on the node's console: sh %s/%s/guard status",
 			r.Name, failure, err, root, r.id)
-	}
-	if _, cutOff := errors.AsType[*transport.UnreachableError](failure); cutOff {
-		failure = errors.New(failure.Error()) // the node answers again, and must not count as unreachable
 	}
 	failure = fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)
 	return module.Untouched(&module.RevertedError{Cause: failure})
@@ -82,7 +83,11 @@ func (r *run) reconnect(ctx context.Context, stays bool) {
 func (r *run) verifyRevert(ctx context.Context) error {
 	r.hangUp()
 	err := r.until(ctx, "the old state is back", revertTime, func(ctx context.Context) error {
-		return r.holds(ctx, r.Reverted, false)
+		err := r.holds(ctx, r.Reverted, false)
+		if n := r.nodes[0]; r.Snapshot != "" && n.fresh != nil {
+			return errors.Join(n.compare(ctx, r.id), err)
+		}
+		return err
 	})
 	return errors.Join(err, each(r.nodes, func(n *node) error {
 		_, _ = n.send(ctx, verb(r.id, "seen")) // at worst the next plan tells of the revert again

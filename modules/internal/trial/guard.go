@@ -70,6 +70,9 @@ func (t Trial) stage(id, run, node string) []transport.Command {
 	if t.Make != nil {
 		add("save", []byte(t.Save+"\n"))
 	}
+	if t.Snapshot != "" {
+		add("snapshot", []byte(t.Snapshot))
+	}
 	for i, f := range t.Files {
 		if f.Old != nil {
 			add(fmt.Sprint("old.", i), f.Old)

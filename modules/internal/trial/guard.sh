@@ -30,16 +30,35 @@ put() {
 	if same "$@"; then return; fi
 	# The file is read once: another node may be replacing it.
 	if cat "$3" >found 2>/dev/null && ! same old "$2" found && ! same new "$2" found; then mv found "edited.$2"; fi
-	if [ ! -e "$1.$2" ]; then
-		rm -f "$3" || return
-	elif [ -n "$shared" ]; then
-		mkdir -p "${3%/*}" && cat "$1.$2" >"$ballot.$node.tmp" && mv -f "$ballot.$node.tmp" "$3" || return
+	if [ -z "$shared" ]; then
+		put_local "$@"
+	elif [ -e "$1.$2" ]; then
+		mkdir -p "${3%/*}" && cat "$1.$2" >"$ballot.$node.tmp" && mv -f "$ballot.$node.tmp" "$3"
 	else
-		tmp=${3%/*}/.pxrun-trial
-		mkdir -p "${3%/*}" && { [ ! -e "$3" ] || cp -p "$3" "$tmp"; } && cat "$1.$2" >"$tmp" && sync "$tmp" &&
-			mv -f "$tmp" "$3" || return
+		rm -f "$3"
 	fi
-	[ -n "$shared" ] || sync "${3%/*}"
+}
+
+# put_local writes through a symbolic link. The new file starts as a copy of the present one, for its mode, owner and ACL.
+# What the change removes is kept as removed.N, so that a link comes back as a link, and a file with its permissions.
+put_local() {
+	if [ "$1" = new ] && [ ! -e "new.$2" ]; then
+		cp -a "$3" "removed.$2" && sync . && rm -f "$3" && sync "${3%/*}"
+		return
+	fi
+	mkdir -p "${3%/*}" || return
+	if [ -L "removed.$2" ] && [ ! -e "$3" ]; then cp -a "removed.$2" "$3" && sync "${3%/*}" || return; fi
+	file=$(readlink -f "$3") || return
+	tmp=${file%/*}/.pxrun-trial
+	model=$file
+	[ -e "$model" ] || model=removed.$2
+	if [ -e "$1.$2" ]; then
+		rm -f "$tmp" && { [ ! -e "$model" ] || cp -a "$model" "$tmp"; } && cat "$1.$2" >"$tmp" && sync "$tmp" &&
+			mv -f "$tmp" "$file" || return
+	else
+		rm -f "$file" || return
+	fi
+	sync "${file%/*}/"
 }
 are_old() { each same old; }
 are_new() { each same new; }
@@ -74,6 +93,7 @@ arm() {
 
 write() {
 	are_old || { because "somebody has changed the file since it was read"; return 1; }
+	[ ! -s snapshot ] || sh snapshot note || { because "the running state could not be read"; return 1; }
 	touch written && sync written . || return
 	[ -z "$shared" ] || mv "$ballot.armed" "$ballot.open" || return
 	each put new || return
@@ -118,6 +138,7 @@ watch() {
 
 rescue() { [ -n "$rescued" ] || { hook 20 rescue && rescued=1; }; }
 restore() { hook 60 restore || hook 60 restore; }
+differences() { timeout -k 1 10 sh snapshot compare 2>/dev/null </dev/null || echo "the running state cannot be read"; }
 
 # settle succeeds once the files of /etc/pve are final. Only a node that can write has a current view of them.
 settle() {
@@ -153,7 +174,10 @@ finish_local() {
 		[ -z "$booting" ] || exit 1
 		sleep 1
 	done
-	if [ -n "$booting" ] || restore; then end reverted; else end failed; fi
+	[ -z "$booting" ] || end reverted
+	if restore; then outcome=reverted; else outcome=failed; fi
+	[ ! -s snapshot ] || differences >left
+	end "$outcome"
 }
 
 finish() {
@@ -220,6 +244,7 @@ status() {
 	if [ -e seen ]; then echo seen; fi
 	if [ -s why ]; then sed 's/^/why /' why; fi
 	for f in edited.*; do if [ -e "$f" ]; then echo "edited $dir/$f"; fi; done
+	if [ -s left ]; then differences | grep -Fx -f left | sed 's/^/left /'; fi
 	if [ -s log ]; then tail -n 5 log | sed 's/^/log /'; fi
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -91,6 +92,21 @@ func (n *node) send(ctx context.Context, c transport.Command) ([]byte, error) {
 		}
 	}
 	return out, err
+}
+
+// compare reads the running state over the new connection, and names how it differs from the snapshot.
+func (n *node) compare(ctx context.Context, id string) error {
+	c := verb(id, "differences")
+	c.Timeout = 2 * loginTime
+	out, err := output(ctx, n.fresh, c)
+	if err != nil {
+		n.hangUp()
+		return err
+	}
+	if left := strings.TrimSpace(string(out)); left != "" {
+		return fmt.Errorf("%s: %s", n.name, strings.ReplaceAll(left, "\n", "; "))
+	}
+	return nil
 }
 
 // look reads the guard's status in any way that works, and logs in again if need be. It proves nothing about the change.

@@ -34,6 +34,8 @@ type Status struct {
 	Why string
 	// Edited are the saved copies of files that somebody edited during the trial, and that the revert replaced.
 	Edited []string
+	// Left are the differences from the snapshot that the revert has left, and that are still there.
+	Left []string
 	// Log is the end of what the trial's commands printed.
 	Log []string
 }
@@ -64,6 +66,8 @@ func ParseStatus(out []byte) Status {
 			s.Why = value
 		case "edited":
 			s.Edited = append(s.Edited, value)
+		case "left":
+			s.Left = append(s.Left, value)
 		case "log":
 			s.Log = append(s.Log, value)
 		}
@@ -134,6 +138,8 @@ func (s Status) report(t module.Target, node string) error {
 			Want: "no unfinished change", Look: "sh " + root + "/open/guard status",
 			Fix: "restore quorum if it is lost, then run on the node: sh " + root + "/open/guard revert",
 		}
+	case len(s.Left) > 0:
+		t.Warn(node, what+" was reverted ("+s.Why+"), but not all is as it was: "+strings.Join(s.Left, "; "))
 	case s.Seen:
 	case s.State == reverted:
 		t.Warn(node, what+" was reverted: "+s.reason())

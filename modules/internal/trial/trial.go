@@ -50,6 +50,11 @@ type Trial struct {
 	Rescue string
 	// Restore puts the files that are there now into effect, and undoes Rescue. It must work whether or not Rescue has run.
 	Restore string
+	// Snapshot is a script that looks after running state which the files do not decide, if they are outside /etc/pve.
+	// The guard calls it with "note" right before the change. With "compare" it writes nothing, and prints a line for each
+	// difference from what it has noted. A revert is verified only if there is none. All scripts run in the trial's folder,
+	// where Restore finds this one as "snapshot".
+	Snapshot string
 	// Within is the time from the start to the confirmation; 0 means DefaultWithin.
 	Within time.Duration
 	// Address is where a node is reached after the change, if that moves.
@@ -86,6 +91,8 @@ func (t Trial) check() error {
 	switch {
 	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || (len(t.Files) == 0) == (t.Make == nil):
 		return errors.New("a guarded change needs a name, a node, and either files or a function")
+	case t.shared() && t.Snapshot != "":
+		return errors.New("a change in /etc/pve has no snapshot")
 	case !t.shared() && len(t.Nodes) > 1:
 		return fmt.Errorf("%s: nodes that do not share a file are changed one at a time", t.Name)
 	}

@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"errors"
+	"os"
 	"testing"
 	"time"
 
@@ -264,5 +265,40 @@ func TestCorosyncGetsItsTimeOnTheClockOfTheRun(t *testing.T) {
 		require.ErrorIs(b.t, before.Prove(ctx, fresh), errEarly)
 		require.Equal(b.t, 3250*time.Millisecond, slept, "three quarters of the token time, and a second")
 		require.NoError(b.t, before.Prove(ctx, fresh))
+	})
+}
+
+func TestFilesKeepTheirLinksAndPermissions(t *testing.T) {
+	onLab(t, "reverted", 1, func(b *bench) {
+		b.Must("pve1", "mkdir /srv/t; cd /srv/t; for f in a b c; do echo old >$f; chown 7:4 $f; chmod 640 $f; done; "+
+			"ln -s a to-a; ln -s b to-b; ln -s d to-d")
+		const look = "cd /srv/t; for f in $(ls -A); do echo $f $(readlink $f) $(stat -c '%a %u %g' $f) $(cat $f 2>/dev/null); done"
+		before, was, now := b.Must("pve1", look), []byte("old\n"), []byte("new\n")
+		trial := Trial{Name: "files", Nodes: []string{"pve1"}, Files: []File{
+			{"/srv/t/to-a", was, now}, {"/srv/t/to-b", was, nil}, {"/srv/t/c", was, nil}, {"/srv/t/to-d", nil, now},
+		}}
+		trial.Prove = func(context.Context, map[string]transport.Conn) error {
+			return module.Fatal(errors.New(b.Must("pve1", "cd /srv/t; echo $(ls -A) $(stat -c '%a %u %g' a) $(cat a b d)")))
+		}
+		err := b.apply(func(ctx context.Context, t module.Target) error { return Run(ctx, t, trial) })
+		isReverted(b.t, err, "a b d to-a to-d 640 7 4 new old new")
+		require.Equal(b.t, before, b.Must("pve1", look))
+	})
+}
+
+func TestTheOpenTrialOfAnEarlierVersionIsUnderstood(t *testing.T) {
+	earlier, err := os.ReadFile("testdata/guard-without-snapshot.sh")
+	require.NoError(t, err)
+	onLab(t, "network", 1, func(b *bench) {
+		b.dieAfter("pve1", "start")
+		trial := b.network(harmless)
+		require.Error(b.t, b.try(trial))
+		b.Must("pve1", "sleep 2; systemctl stop pxrun-guard-$(readlink "+root+"/open)")
+		require.NoError(b.t, b.Lab.Machine("pve1").FS.WriteFile(root+"/open/guard", earlier, 0o644))
+		b.Must("pve1", "cd "+root+"; id=$(readlink open); rm open $id/state; sh "+root+"/$id/guard start; sleep 2; sh open/guard go")
+		require.NoError(b.t, b.apply(check))
+		require.Contains(b.t, b.warnings(), "was reverted: no confirmation arrived")
+		b.after = nil
+		require.NoError(b.t, b.try(trial))
 	})
 }
