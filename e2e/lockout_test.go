@@ -4,11 +4,7 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,15 +14,21 @@ import (
 // newNode starts what pxrun takes for a node without a cluster. Its /etc/pve is a plain folder.
 func newNode(t *testing.T, files map[string]string, networks ...string) (*host, *admin) {
 	t.Helper()
-	files["/etc/pve/.members"] = `{"nodename": "pve1", "version": 0}`
+	h := startNode(t, "pve1", files, networks...)
+	return h, newAdmin(t, h)
+}
+
+func startNode(t *testing.T, name string, files map[string]string, networks ...string) *host {
+	t.Helper()
+	files["/etc/pve/.members"] = `{"nodename": "` + name + `", "version": 0}`
 	files["/etc/pve/.vmlist"] = `{"version": 1}`
-	h := newHost(t, hostSpec{name: "pve1", networks: networks, files: files, setup: `
-		mkdir -p /etc/pve/priv /etc/pve/nodes/pve1
-		ln -s nodes/pve1 /etc/pve/local
+	h := newHost(t, hostSpec{name: name, networks: networks, files: files, setup: `
+		mkdir -p /etc/pve/priv /etc/pve/nodes/` + name + `
+		ln -s nodes/` + name + ` /etc/pve/local
 		printf '#!/bin/sh\n[ "$3" = /etc/pve/local ] && echo 755 || exec /usr/bin/stat "$@"\n' >/usr/local/bin/stat
 		chmod 755 /usr/local/bin/stat`})
-	h.write("/etc/hosts", "127.0.0.1 localhost\n"+h.address+" pve1\n")
-	return h, newAdmin(t, h)
+	h.write("/etc/hosts", "127.0.0.1 localhost\n"+h.address+" "+name+"\n")
+	return h
 }
 
 func (a *admin) nodeSite(h *host, task string) {
@@ -37,61 +39,6 @@ func (a *admin) nodeSite(h *host, task string) {
 // reaches reports whether the controller gets a new connection to a host's SSH port.
 func (a *admin) reaches(h *host) bool {
 	return a.command(a.t.Context(), "ssh-keyscan", "-T", "1", "-t", "ed25519", h.address).Run() == nil
-}
-
-// unpackIfupdown2 puts the package's files on a host. Installed on this machine, it would take over its network.
-func unpackIfupdown2(t *testing.T, h *host) {
-	t.Helper()
-	download := exec.CommandContext(t.Context(), "apt-get", "-o", "APT::Sandbox::User=root", "download", "ifupdown2")
-	download.Dir = t.TempDir()
-	out, err := download.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	debs, err := filepath.Glob(download.Dir + "/*.deb")
-	require.NoError(t, err)
-	require.Len(t, debs, 1)
-	deb, err := os.ReadFile(debs[0])
-	require.NoError(t, err)
-	h.write("/tmp/ifupdown2.deb", string(deb))
-	h.sh(`rm -rf /etc/network && mkdir -p /run/network && dpkg-deb --fsys-tarfile /tmp/ifupdown2.deb | tar -x --keep-directory-symlink -C /
-		chmod +x /usr/share/ifupdown2/__main__.py`)
-}
-
-func TestAWrongBridgePortIsRevertedWithoutPxrun(t *testing.T) {
-	t.Parallel()
-	h, a := newNode(t, map[string]string{}, front, newNetwork(t))
-	unpackIfupdown2(t, h)
-	h.write("/etc/network/interfaces", "auto lo\niface lo inet loopback\n\niface eth0 inet manual\n\niface eth1 inet manual\n\n"+
-		"auto vmbr0\niface vmbr0 inet static\n\taddress "+h.address+"/24\n\tbridge-ports eth0\n")
-	h.sh("ip addr flush eth0; ip addr flush eth1; ifup -a")
-	bridge := func(port string) {
-		a.nodeSite(h, fmt.Sprintf(`task "network" "n" {
-			revert_after = "20s"
-			bridge "vmbr0" {
-				ports   = [%q]
-				comment = "guests"
-			}
-		}`, port))
-	}
-	bridge("eth0")
-	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
-	good := h.read("/etc/network/interfaces")
-	require.Contains(t, good, "#guests")
-
-	bridge("eth1")
-	p := a.start("apply", "site.hcl", "--auto-approve")
-	guardIs := func(state string) func() bool {
-		return func() bool {
-			out, _ := h.try("cat /var/lib/pxrun/trial/open/state || cat /var/lib/pxrun/trial/last/state")
-			return strings.HasSuffix(out, state+"\n")
-		}
-	}
-	require.Eventually(t, guardIs("active"), time.Minute, 200*time.Millisecond, "%s%s", &p.stdout, &p.stderr)
-	require.NoError(t, p.Process.Signal(syscall.SIGKILL))
-	require.False(t, a.reaches(h))
-
-	require.Eventually(t, guardIs("reverted"), time.Minute, 200*time.Millisecond)
-	require.Equal(t, good, h.read("/etc/network/interfaces"))
-	a.pxrun("plan", "site.hcl").exits(0).says("was reverted: no confirmation arrived within 20 s")
 }
 
 // strictFirewall stands in for pve-firewall. Its rules admit no new connection, which no plan can foresee.

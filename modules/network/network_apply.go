@@ -2,14 +2,17 @@ package network
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -23,11 +26,17 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return module.Untouched(err)
 	}
+	large := w.largePackets(ctx, t)
 	change := trial.Trial{
-		Name: "network", Nodes: []string{w.host}, Within: w.args.Within, Activate: "ifreload -a", Restore: "ifreload -a",
+		Name: "network", Nodes: []string{w.host}, Within: w.args.Within,
+		Snapshot: w.snapshot(), Activate: "ifreload -a\nsh snapshot announce", Restore: "sh snapshot restore",
 		Files: []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
 			conn := fresh[w.host]
+			// Large packets come first: where they are dropped, corosync and Ceph may hang, and would hide the cause.
+			if err := large.prove(ctx, conn); err != nil {
+				return err
+			}
 			return errors.Join(before.Prove(ctx, fresh), inEffect(ctx, conn, w.Change, w.declaredNames()), w.answer(ctx, conn, gateways))
 		},
 		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
@@ -39,15 +48,34 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	}
 	if w.restartsPmxcfs() {
 		change.Activate += "\nsystemctl restart pve-cluster"
-		change.Restore = "rc=0\nifreload -a || rc=$?\nsystemctl restart pve-cluster\nexit $rc"
+		change.Restore = "rc=0\nsh snapshot restore || rc=$?\nsystemctl restart pve-cluster\nexit $rc"
 	}
 	if w.moves {
 		change.Address = map[string]string{w.host: t.Host().Address}
 	}
-	return trial.Run(ctx, t, change)
+	if err := trial.Run(ctx, t, change); err != nil {
+		return err
+	}
+	for _, text := range large.unproved {
+		t.Warn(w.host, text)
+	}
+	return nil
 }
 
-// restored checks that what ran before the change runs again.
+//go:embed kernel.sh
+var kernelScript string
+
+// snapshot is the script with which the guard notes the kernel's state, and brings it back.
+func (w *rewiring) snapshot() string {
+	var had []string
+	for _, a := range w.Old.Addresses() {
+		had = append(had, a.String())
+	}
+	return fmt.Sprintf("names=%s\nhad=%s\nneighbours=%s\n\n%s", shellescape.Quote(strings.Join(w.Names(), " ")),
+		shellescape.Quote(strings.Join(had, " ")), shellescape.Quote(reach.Neighbours), kernelScript)
+}
+
+// restored checks what the snapshot lacks: the settings of bonds, and the VLANs of bridges' ports.
 func (w *rewiring) restored(ctx context.Context, conn transport.Conn) error {
 	now, err := readLinks(ctx, conn)
 	if err != nil {

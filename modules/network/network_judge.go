@@ -51,6 +51,9 @@ func (w *rewiring) judge(ctx context.Context) error {
 	for _, p := range w.Problems() {
 		w.refuse(p, "ip -br addr; cat "+interfaces.Path)
 	}
+	for _, text := range w.IdleUplinks() {
+		w.t.Warn(w.host, text)
+	}
 	w.judgeGained(states[1:])
 	w.newHosts, w.names = w.hosts, slices.Clone(w.state.HostnameAddrs)
 	for _, a := range w.Lost() {

@@ -3,8 +3,8 @@ package interfaces
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,25 +32,78 @@ func (c Change) Problems() []Problem {
 			problems = append(problems, p)
 		}
 	}
-	return problems
+	return append(problems, c.tagProblems(problems)...)
+}
+
+// Names are those of all interfaces that either configuration has or stands on.
+func (c Change) Names() (names []string) {
+	for _, i := range slices.Concat(c.Old, c.New) {
+		names = append(append(names, i.Name), i.lower()...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Resized are the interfaces from which the change alters how large a packet may be on its way to the cable, or leads
+// packets of an unusual size along another way.
+func (c Change) Resized() Config {
+	was, up := c.Old.up(), c.New.up()
+	return slices.DeleteFunc(slices.Clone(up), func(i Interface) bool {
+		before, after := map[string]int{}, map[string]int{}
+		was.sizes(i.Name, before)
+		up.sizes(i.Name, after)
+		all := slices.AppendSeq(slices.Collect(maps.Values(before)), maps.Values(after))
+		return maps.Equal(before, after) && slices.Equal(was.describe(i.Name).Addresses, i.Addresses) ||
+			slices.Min(all) == defaultMTU && slices.Max(all) == defaultMTU
+	})
+}
+
+// sizes collects the MTUs that are set for an interface and for all below it.
+func (c Config) sizes(name string, into map[string]int) {
+	if _, seen := into[name]; seen {
+		return
+	}
+	i := c.describe(name)
+	into[name] = cmp.Or(i.MTU, defaultMTU)
+	for _, lower := range i.lower() {
+		c.sizes(lower, into)
+	}
 }
 
 var guestPort = lazy.Compile(`^(?:tap|veth|fwpr|fwln)(\d+)[ip]\d+$`)
 
 func isGuestPort(name string) bool { return guestPort.MatchString(name) }
 
-// guestsOn lists the guests that are plugged into a bridge, or into one that Proxmox VE has made for a tag of it.
+// guestsOn lists the guests that are plugged into a bridge, or into one that stands on it.
 func (c Change) guestsOn(bridge string) (ids []string) {
-	own := regexp.MustCompile(`^` + regexp.QuoteMeta(bridge) + `(v\d+)?$`)
+	leads := map[string]bool{}
 	for _, l := range c.Links {
-		if m := guestPort.FindStringSubmatch(l.Name); m != nil && own.MatchString(l.Master) && !slices.Contains(ids, m[1]) {
+		m := guestPort.FindStringSubmatch(l.Name)
+		if _, known := leads[l.Master]; m != nil && !known && !strings.HasPrefix(l.Master, "fwbr") {
+			leads[l.Master] = c.leadsTo(l.Master, bridge)
+		}
+		if m != nil && leads[l.Master] && !slices.Contains(ids, m[1]) {
 			ids = append(ids, m[1])
 		}
 	}
 	return ids
 }
 
+// leadsTo reports whether a guests' bridge is an interface, or reaches the cable through it. Proxmox VE makes vmbr0v10 for
+// a tag of vmbr0, and SDN joins a VNet to that with the veth pair ln_VNET and pr_VNET.
+func (c Change) leadsTo(bridge, lower string) bool {
+	if peer, ok := c.Links.Get("pr_" + bridge); ok && peer.Master != "" && bridge != lower {
+		bridge = peer.Master
+	}
+	below := map[string]int{}
+	c.Old.sizes(bridge, below)
+	return below[lower] != 0 || taggedOf(bridge) == lower
+}
+
 func (c Change) guestProblem(old Interface) (Problem, bool) {
+	if old.Kind != Bridge && old.Kind != Other {
+		return Problem{}, false
+	}
 	guests := c.guestsOn(old.Name)
 	if len(guests) == 0 {
 		return Problem{}, false

@@ -213,3 +213,17 @@ func ranges(tags []int) string {
 	}
 	return strings.Join(words, ", ")
 }
+
+// Shared pairs the addresses that two links of different nodes have in the same networks: one pair for each IP version.
+func (l Link) Shared(other Link) (pairs [][2]netip.Addr) {
+	for _, a := range l.Addrs {
+		for _, b := range other.Addrs {
+			known := slices.ContainsFunc(pairs, func(p [2]netip.Addr) bool { return p[0].Is4() == a.Local.Is4() })
+			near := a.Prefix().Contains(b.Local) && b.Prefix().Contains(a.Local)
+			if near && !known && a.Local.IsGlobalUnicast() && !l.has(b.Prefix()) && other.Carrier() {
+				pairs = append(pairs, [2]netip.Addr{a.Local, b.Local})
+			}
+		}
+	}
+	return pairs
+}

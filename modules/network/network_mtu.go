@@ -1,0 +1,156 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/pve/reach"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// sizeProof sends the largest packets that both ends allow between a node and the others, in both directions. The nodes
+// change one at a time, so a larger MTU can first be tried when the second node gets it.
+type sizeProof struct {
+	w *rewiring
+	t module.Target
+	// resized are the interfaces to prove, peers the other nodes that could be read.
+	resized []string
+	peers   []peer
+	// unproved says what could not be tried, once the proof holds.
+	unproved []string
+	holds    bool
+	drops    int // how often large packets were dropped where small ones passed
+}
+
+type peer struct {
+	name  string
+	links interfaces.Links
+}
+
+// way is a pair of addresses in one network, seen from the node that changes.
+type way struct {
+	reach.Probe
+	own, peer string
+}
+
+func (w *rewiring) largePackets(ctx context.Context, t module.Target) *sizeProof {
+	p := &sizeProof{w: w, t: t}
+	var bare []string
+	for _, i := range w.Resized() {
+		switch {
+		case i.Kind == interfaces.Bridge && len(i.Ports) == 0 || slices.Contains(w.args.Allow, "mtu:"+i.Name):
+		case len(i.Addresses) > 0 || i.Dynamic4:
+			p.resized = append(p.resized, i.Name)
+		case i.Kind == interfaces.Bridge:
+			bare = append(bare, i.Name)
+		}
+	}
+	if len(p.resized) == 0 {
+		if p.holds = true; len(bare) > 0 {
+			p.unproved = []string{"the MTU of " + strings.Join(bare, ", ") + " is not proved: large packets need an address there"}
+		}
+		return p
+	}
+	if c := t.Cluster(); c != nil {
+		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(name string) bool { return name == w.host })
+		p.peers = iter.Mapper[string, peer]{MaxGoroutines: len(others)}.Map(others, func(name *string) peer {
+			other := peer{name: *name}
+			conn, err := t.Conn(ctx, *name)
+			if err == nil {
+				other.links, err = readLinks(ctx, conn)
+			}
+			if err != nil {
+				t.Warn(w.host, fmt.Sprintf("large packets to %s are not tried: %v", *name, err))
+			}
+			return other
+		})
+	}
+	return p
+}
+
+// ways lists what can be tried from an interface.
+func (p *sizeProof) ways(own interfaces.Link) (ways []way) {
+	for _, other := range p.peers {
+		for _, l := range other.links {
+			for _, pair := range own.Shared(l) {
+				ways = append(ways, way{reach.Probe{From: pair[0], To: pair[1], Size: min(own.MTU, l.MTU)}, own.Name, other.name})
+			}
+		}
+	}
+	return ways
+}
+
+func (p *sizeProof) prove(ctx context.Context, conn transport.Conn) error {
+	if p.holds {
+		return nil
+	}
+	links, err := readLinks(ctx, conn)
+	if err != nil {
+		return err
+	}
+	var ways []way
+	p.unproved = nil
+	for _, name := range p.resized {
+		own, _ := links.Get(name)
+		found := p.ways(own)
+		if !slices.ContainsFunc(found, func(w way) bool { return w.Size == own.MTU }) {
+			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s is not proved: no other node has it in that network yet. "+
+				"Large packets are tried when the next node gets it", own.MTU, name))
+		}
+		ways = append(ways, found...)
+	}
+	// Two probes of one address at a time could take each other's answers.
+	slices.SortStableFunc(ways, func(a, b way) int { return a.To.Compare(b.To) })
+	ways = slices.CompactFunc(ways, func(a, b way) bool { return a.To == b.To })
+	probes := map[string][]reach.Probe{}
+	for _, w := range ways {
+		probes[p.w.host] = append(probes[p.w.host], w.Probe)
+		probes[w.peer] = append(probes[w.peer], reach.Probe{From: w.To, To: w.From, Size: w.Size})
+	}
+	results, err := reach.Run(ctx, func(ctx context.Context, host string) (transport.Conn, error) {
+		if host == p.w.host {
+			return conn, nil
+		}
+		return p.t.Conn(ctx, host)
+	}, probes, reach.Pace{})
+	if err == nil {
+		err = p.judge(ways, results)
+	}
+	p.holds = err == nil
+	return err
+}
+
+// judge names the first way that fails. Silence may be a link that is still coming up; a second drop is final.
+func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
+	var silent error
+	for _, w := range ways {
+		for _, r := range slices.Concat(results[p.w.host], results[w.peer]) {
+			if r.Fits || (r.From != w.From || r.To != w.To) && (r.From != w.To || r.To != w.From) {
+				continue
+			}
+			override := p.w.allowing("mtu:" + w.own)
+			if !r.TooBig {
+				silent = fmt.Errorf("%s (%s) does not answer on %s, so packets of %d bytes cannot be tried; if that is right, set %s",
+					w.peer, w.To, w.own, w.Size, override)
+				continue
+			}
+			err := errors.New(w.dropped(r) + "; to keep the change all the same, set " + override)
+			if p.drops++; p.drops > 1 {
+				return module.Fatal(err)
+			}
+			return err
+		}
+	}
+	return silent
+}
+
+func (w way) dropped(r reach.Result) string {
+	return fmt.Sprintf("packets of %d bytes do not get from %s to %s: raise the MTU of the switch ports; or declare a "+
+		"smaller one for %s, also on %s, which keeps its own until then", w.Size, r.From, r.To, w.own, w.peer)
+}
