@@ -12,11 +12,11 @@ import (
 	"strings"
 
 	udiff "github.com/aymanbagabas/go-udiff"
-	"github.com/google/renameio/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
@@ -138,7 +138,7 @@ func formatFile(a *app, name string, o fmtOptions) (changed bool, problems diag.
 	if err != nil {
 		return true, nil, err
 	}
-	return true, nil, renameio.WriteFile(target, after, info.Mode().Perm())
+	return true, nil, safefile.WriteFile(target, after, info.Mode().Perm())
 }
 
 // formattedObject is a file that is not in the canonical form, or was not.

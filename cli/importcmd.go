@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/ansible"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/siteimport"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -173,7 +173,7 @@ func writeImported(a *app, file string, result importedObject, summary string) e
 	text := result.HCL
 	if file != "" {
 		const mode = 0o644
-		if err := renameio.WriteFile(file, []byte(text), mode); err != nil {
+		if err := safefile.WriteFile(file, []byte(text), mode); err != nil {
 			return err
 		}
 		result.File, result.HCL, text = file, "", fmt.Sprintf("Wrote %s: %s %s\n", file, summary, file)

@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -318,7 +318,7 @@ func (a *app) closeRehearsal(id, file string) error {
 		return err
 	}
 	const mode = 0o644 // it is made to be shown; secrets are masked in the journal already
-	return renameio.WriteFile(file, out.Bytes(), mode)
+	return safefile.WriteFile(file, out.Bytes(), mode)
 }
 
 // parseFaults reads the values of --fault.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/spf13/cobra"
 )
 
@@ -103,7 +103,7 @@ func runReport(a *app, o reportOptions) error {
 		return err
 	}
 	const mode = 0o644 // it is made to be shown; secrets are masked in the journal already
-	if err := renameio.WriteFile(o.out, out.Bytes(), mode); err != nil {
+	if err := safefile.WriteFile(o.out, out.Bytes(), mode); err != nil {
 		return err
 	}
 	if a.global.quiet || a.global.json {

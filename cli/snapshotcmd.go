@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/snapshot"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -103,7 +103,7 @@ func runSnapshot(ctx context.Context, a *app, o snapshotOptions) error {
 		return err
 	}
 	const mode = 0o600 // no secrets, but nobody's business either
-	if err := renameio.WriteFile(o.out, text.Bytes(), mode); err != nil {
+	if err := safefile.WriteFile(o.out, text.Bytes(), mode); err != nil {
 		return err
 	}
 	if a.global.quiet || a.global.json {

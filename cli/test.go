@@ -9,8 +9,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/testbench"
 	"github.com/spf13/cobra"
 )
@@ -187,7 +187,7 @@ func (a *app) writeTests(o testOptions, all report.Tests, took time.Duration) er
 	}
 	if o.out != "" {
 		const mode = 0o644 // others read it, such as the CI's server
-		return renameio.WriteFile(o.out, text.Bytes(), mode)
+		return safefile.WriteFile(o.out, text.Bytes(), mode)
 	}
 	_, err = io.Copy(a.Out, &text)
 	return err

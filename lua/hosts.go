@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/shellscan"
 )
@@ -276,11 +275,9 @@ func hostWrite() Func {
 				return nil, err
 			}
 			if mode, ok := args[3].(map[string]Value)["mode"].(string); ok {
-				bits, err := strconv.ParseUint(mode, 8, 12)
-				if err != nil {
+				if f.Mode, ok = safefile.ParseMode(mode); !ok {
 					return nil, fmt.Errorf("mode: %q is not an octal number such as \"0644\"", mode)
 				}
-				f.Mode = fs.FileMode(bits)
 			}
 			return nil, hostOf(args).Write(ctx, f)
 		},

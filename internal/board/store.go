@@ -64,7 +64,9 @@ else
 	flock -w 5 9 || exit 1
 fi
 if [ -z "$old" ]; then [ ! -s "$file" ]; else grep -qsF "$old" "$file"; fi || exit 75
-mv "$file.$new" "$file"
+[ "$place" != host ] || sync "$file.$new" || exit 1
+mv "$file.$new" "$file" || exit 1
+[ "$place" != host ] || sync "$dir"
 `
 
 const (

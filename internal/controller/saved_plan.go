@@ -14,6 +14,7 @@ import (
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -62,7 +63,7 @@ func (s *session) savePlan(plan *engine.Plan, file string) error {
 	if err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(file, append(content, '\n'), 0o600); err != nil {
+	if err := safefile.WriteFile(file, append(content, '\n'), 0o600); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
 	s.c.View.Info("\n" + saved.describe() + "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file))
@@ -200,6 +201,9 @@ func digestKey(file string) ([]byte, error) {
 	}
 	defer func() { _ = f.Cleanup() }()
 	if _, err := f.Write(key); err != nil {
+		return nil, err
+	}
+	if err := f.Sync(); err != nil {
 		return nil, err
 	}
 	if err := os.Link(f.Name(), file); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/outbox"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // reportExtensions keep a script from replacing site files, scripts or keys by mistake.
@@ -40,7 +41,10 @@ func writeReport(dir, path, text string) (err error) {
 	if err := root.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return renameio.WriteFile(path, []byte(text), 0o600, renameio.WithRoot(root))
+	if err := renameio.WriteFile(path, []byte(text), 0o600, renameio.WithRoot(root)); err != nil {
+		return err
+	}
+	return safefile.SyncDir(filepath.Join(dir, filepath.Dir(path)))
 }
 
 // saveReport is a script's report.save.

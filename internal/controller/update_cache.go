@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // updateCache loads apt's last answers for a cluster; save stores them if they have changed. A cache that cannot be read or written
@@ -29,7 +29,7 @@ func (c *Controller) updateCache(r Request, cluster string) (cache health.Update
 	return cache, func() {
 		after, err := json.Marshal(cache)
 		if err == nil && len(cache) > 0 && !bytes.Equal(before, after) && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-			_ = renameio.WriteFile(file, after, 0o600)
+			_ = safefile.WriteFile(file, after, 0o600)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // Question is what a run waits for: somebody must approve before it goes on.
@@ -126,7 +126,7 @@ func (s *Store) Waiting(id string) (Question, bool) {
 func writeJSON(dir, name string, v any) error {
 	data, err := json.Marshal(v)
 	if err == nil {
-		err = renameio.WriteFile(filepath.Join(dir, name), append(data, '\n'), 0o600, renameio.WithTempDir(dir))
+		err = safefile.WriteFile(filepath.Join(dir, name), append(data, '\n'), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)

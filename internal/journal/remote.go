@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // Remote is what the nodes last said of a run that another controller worked on.
@@ -77,7 +77,7 @@ func (s *Store) Import(m Meta, lines []byte, h event.History) (err error) {
 			}
 		}
 	}
-	if err := renameio.WriteFile(file, lines, 0o600, renameio.WithTempDir(dir)); err != nil {
+	if err := safefile.WriteFile(file, lines, 0o600); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	if h.Ended {

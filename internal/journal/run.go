@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -240,7 +240,7 @@ func (r *Run) Keep(name string, v secret.String) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	if err := renameio.WriteFile(filepath.Join(dir, fileName(name)), []byte(v.Reveal()), 0o600); err != nil {
+	if err := safefile.WriteFile(filepath.Join(dir, fileName(name)), []byte(v.Reveal()), 0o600); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	return nil
@@ -252,7 +252,7 @@ func (r *Run) SavePlan(save func(io.Writer) error) error {
 	if err := save(&text); err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(filepath.Join(r.Dir(), "plan.json"), text.Bytes(), 0o600); err != nil {
+	if err := safefile.WriteFile(filepath.Join(r.Dir(), "plan.json"), text.Bytes(), 0o600); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	return nil

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2"
 	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // Store is the state folder's collection of runs.
@@ -427,7 +427,7 @@ func (s *Store) writeMeta(m Meta) error {
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	if err := renameio.WriteFile(filepath.Join(s.folder(m.ID), "meta.json"), append(data, '\n'), 0o600, renameio.WithTempDir(s.folder(m.ID))); err != nil {
+	if err := safefile.WriteFile(filepath.Join(s.folder(m.ID), "meta.json"), append(data, '\n'), 0o600); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	return nil

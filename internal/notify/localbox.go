@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/outbox"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // localBox is the box of this machine. Its file exists only while it holds something.
@@ -91,5 +91,5 @@ func updateFile(file string, change func(*localBox)) (err error) {
 	case bytes.Equal(after, emptyBox):
 		return os.Remove(file)
 	}
-	return renameio.WriteFile(file, after, 0o600, renameio.WithTempDir(filepath.Dir(file)))
+	return safefile.WriteFile(file, after, 0o600)
 }

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schedule"
 )
 
@@ -86,7 +86,7 @@ func (c cursor) save(dir, name string) error {
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(filepath.Join(dir, name+".json"), text, 0o600)
+	return safefile.WriteFile(filepath.Join(dir, name+".json"), text, 0o600)
 }
 
 // workLock is held by the process of this machine that works on a schedule.

@@ -12,10 +12,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/notify"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // lastGood is the site as a tick last loaded it. When the files break, it still says whom to tell; nothing is ever run from it.
@@ -115,7 +115,7 @@ func (g lastGood) save(dir string, now time.Time) error {
 	file := filepath.Join(dir, lastGoodFile)
 	text, err := json.Marshal(g)
 	if old, _ := os.ReadFile(file); err == nil && !bytes.Equal(old, text) {
-		err = renameio.WriteFile(file, text, 0o600)
+		err = safefile.WriteFile(file, text, 0o600)
 	}
 	return errors.Join(err, os.Chtimes(file, now, now))
 }

@@ -1,15 +1,14 @@
 package schema
 
 import (
-	"io/fs"
 	"math/big"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -186,8 +185,8 @@ func (d *decoder) setText(k kind, into reflect.Value, text string) string {
 		}
 		into.Set(reflect.ValueOf(v))
 	case kindMode:
-		v, ok := parseMode(text)
-		if !ok {
+		v, ok := safefile.ParseMode(text)
+		if !ok || len(text) < 3 || len(text) > 5 {
 			return quote(text) + ` is not a valid file mode. Write three or four octal digits, such as "0644" or "4755"`
 		}
 		into.Set(reflect.ValueOf(v))
@@ -195,36 +194,6 @@ func (d *decoder) setText(k kind, into reflect.Value, text string) string {
 		return "it cannot be written in a file"
 	}
 	return ""
-}
-
-// parseMode reads octal digits. A mode of 0 can't be told from none and is refused.
-func parseMode(text string) (fs.FileMode, bool) {
-	if len(text) < 3 || len(text) > 5 {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(text, 8, 32)
-	if err != nil || n == 0 || n > 0o7777 {
-		return 0, false
-	}
-	mode := fs.FileMode(n & 0o777)
-	for bit, special := range map[uint64]fs.FileMode{0o4000: fs.ModeSetuid, 0o2000: fs.ModeSetgid, 0o1000: fs.ModeSticky} {
-		if n&bit != 0 {
-			mode |= special
-		}
-	}
-	return mode, true
-}
-
-// FormatMode writes a mode as chmod reads it: four octal digits.
-func FormatMode(m fs.FileMode) string {
-	n := uint64(m.Perm())
-	for bit, special := range map[uint64]fs.FileMode{0o4000: fs.ModeSetuid, 0o2000: fs.ModeSetgid, 0o1000: fs.ModeSticky} {
-		if m&special != 0 {
-			n |= bit
-		}
-	}
-	text := strconv.FormatUint(n, 8)
-	return strings.Repeat("0", max(0, 4-len(text))) + text
 }
 
 func setNumber(into reflect.Value, n *big.Float) string {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -50,7 +51,7 @@ func encode(body *Body, rv reflect.Value) cty.Value {
 	case kindFloat:
 		return encodeFloat(rv.Float())
 	case kindMode:
-		return cty.StringVal(FormatMode(rv.Interface().(fs.FileMode)))
+		return cty.StringVal(safefile.FormatMode(rv.Interface().(fs.FileMode)))
 	case kindDuration, kindAddr, kindPrefix:
 		return cty.StringVal(rv.Interface().(fmt.Stringer).String())
 	case kindTime:

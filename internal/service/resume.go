@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"golang.org/x/sys/unix"
 )
 
@@ -105,13 +106,16 @@ func (r Resume) Unit() Unit {
 // Install implements Booter. systemd reads the unit when it boots, so it is not told.
 func (Systemd) Install(r Resume) error {
 	file, link := resumePaths(r.Run)
-	if err := renameio.WriteFile(file, []byte(r.Unit().Text), 0o644, renameio.IgnoreUmask(), renameio.WithTempDir(UnitDir)); err != nil {
+	if err := safefile.WriteFile(file, []byte(r.Unit().Text), 0o644, renameio.IgnoreUmask()); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(link), 0o755); err != nil { //nolint:gosec // as systemctl makes it
 		return err
 	}
-	return renameio.Symlink(file, link)
+	if err := renameio.Symlink(file, link); err != nil {
+		return err
+	}
+	return safefile.SyncDir(filepath.Dir(link))
 }
 
 // Remove implements Booter.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 const (
@@ -75,7 +76,7 @@ func Install(ctx context.Context, s Spec) error {
 		}
 	}
 	for _, u := range units {
-		if err := renameio.WriteFile(filepath.Join(UnitDir, u.Name), []byte(u.Text), 0o644, renameio.IgnoreUmask(), renameio.WithTempDir(UnitDir)); err != nil {
+		if err := safefile.WriteFile(filepath.Join(UnitDir, u.Name), []byte(u.Text), 0o644, renameio.IgnoreUmask()); err != nil {
 			return err
 		}
 	}

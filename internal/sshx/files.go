@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,43 +19,10 @@ const (
 	transferTimeout = time.Hour
 )
 
-// put is the far end of Put: $1 is the temporary file, $2 the size, $3 the path, $4 the mode or "", $5 the owner
-// ("user:group") or "". umask keeps a secret from others until mode and owner are set. A short read, as after a lost
-// connection, changes nothing. Without a mode the old file's holds, or else the umask's.
-const put = `u=$(umask)
-umask 077
-trap 'rm -f -- "$1"' EXIT
-trap 'exit 1' HUP INT TERM PIPE
-cat >"$1" || exit
-n=$(wc -c <"$1")
-if [ "$n" -ne "$2" ]; then echo "only $n of $2 bytes arrived" >&2; exit 1; fi
-if [ -d "$3" ]; then echo "$3 is a directory" >&2; exit 1; fi
-case $3 in
-/etc/pve/*) ;;
-*)
-	m=$4 o=$5
-	if [ -e "$3" ]; then
-		[ -n "$m" ] || m=$(stat -c %a -- "$3") || exit
-		case $o in
-		'') o=$(stat -c %u:%g -- "$3") || exit;;
-		:*) o=$(stat -c %u -- "$3")$o || exit;;
-		*:) o=$o$(stat -c %g -- "$3") || exit;;
-		esac
-	fi
-	if [ -z "$m" ]; then m=$(printf %o $((0666 & ~$u))); fi
-	o=${o%:}
-	if [ -n "$o" ]; then chown -- "$o" "$1" || exit; fi
-	chmod -- "$m" "$1" || exit
-esac
-mv -f -- "$1" "$3" || exit
-trap - EXIT
-`
-
 // Put streams a file to a temporary name beside its path and renames it into place.
 func (c *conn) Put(ctx context.Context, f transport.File) error {
-	temp, err := temporary(f.Path)
-	if err != nil {
-		return err
+	if !path.IsAbs(f.Path) || strings.HasSuffix(f.Path, "/") || strings.ContainsRune(f.Path, 0) {
+		return fmt.Errorf("put %q: the path must be absolute and name a file", f.Path)
 	}
 	// A small text goes through the shared shell: one round trip and no session.
 	start, err := io.ReadAll(io.LimitReader(f.Content, inlineStdin+1))
@@ -74,13 +39,8 @@ func (c *conn) Put(ctx context.Context, f transport.File) error {
 		// The far end could not tell the end of the content from a lost connection.
 		return fmt.Errorf("put %s: the size of the content must be known", f.Path)
 	}
-	command := transport.Command{
-		Argv:   []string{temp, strconv.FormatInt(f.Size, 10), f.Path, mode(f.Mode), owner(f)},
-		Script: put, Mutates: true, Timeout: putTimeout,
-	}
-	if f.Secret {
-		command.Script = "umask 077;" + put
-	}
+	command := f.Command()
+	command.Timeout = putTimeout
 	if small {
 		command.Stdin = start
 		return c.step(ctx, f, command, nil)
@@ -108,37 +68,6 @@ func (c *conn) step(ctx context.Context, f transport.File, command transport.Com
 		return &transport.ExitError{Command: "put " + f.Path, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}
 	}
 	return nil
-}
-
-// temporary names the file that is renamed into place.
-func temporary(target string) (string, error) {
-	if !path.IsAbs(target) || strings.HasSuffix(target, "/") || strings.ContainsRune(target, 0) {
-		return "", fmt.Errorf("put %q: the path must be absolute and name a file", target)
-	}
-	dir, base := path.Split(target)
-	// The kernel takes names of at most 255 bytes.
-	return dir + "." + base[:min(len(base), 180)] + "." + newMarker(), nil
-}
-
-// mode writes permission bits as chmod reads them.
-func mode(m fs.FileMode) string {
-	if m == 0 {
-		return ""
-	}
-	bits := uint32(m.Perm())
-	for flag, bit := range map[fs.FileMode]uint32{fs.ModeSetuid: 0o4000, fs.ModeSetgid: 0o2000, fs.ModeSticky: 0o1000} {
-		if m&flag != 0 {
-			bits |= bit
-		}
-	}
-	return strconv.FormatUint(uint64(bits), 8)
-}
-
-func owner(f transport.File) string {
-	if f.Owner == "" && f.Group == "" {
-		return ""
-	}
-	return f.Owner + ":" + f.Group
 }
 
 // Get streams a file from the host.

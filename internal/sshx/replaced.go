@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/skeema/knownhosts"
@@ -122,5 +122,5 @@ func replaceKeys(file string, addresses []string, add string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	return renameio.WriteFile(file, []byte(kept.String()), 0o600)
+	return safefile.WriteFile(file, []byte(kept.String()), 0o600)
 }

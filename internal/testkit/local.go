@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,9 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"syscall"
 	"testing"
@@ -128,51 +127,23 @@ func (l *Local) Batch(ctx context.Context, cs []transport.Command) ([]transport.
 	return results, nil
 }
 
-// Put writes a file beside its path and renames it into place.
-func (l *Local) Put(ctx context.Context, f transport.File) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	temp, err := os.CreateTemp(filepath.Dir(f.Path), ".put-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temp.Name()) //nolint:errcheck // gone after the rename
-	mode := f.Mode
-	if mode == 0 {
-		mode = 0o644
-		if info, err := os.Stat(f.Path); err == nil {
-			mode = info.Mode()
-		}
-	}
-	_, err = io.Copy(temp, f.Content)
-	err = errors.Join(err, temp.Chmod(mode), l.chown(temp.Name(), f.Owner, f.Group), temp.Close())
-	if err != nil {
-		return err
-	}
-	return os.Rename(temp.Name(), f.Path)
-}
+// Put writes a file as a connection over SSH does.
+func (l *Local) Put(ctx context.Context, f transport.File) error { return PutBy(ctx, l.Run, f) }
 
-func (l *Local) chown(path, owner, group string) error {
-	uid, gid := -1, -1
-	if owner != "" {
-		u, err := user.Lookup(owner)
-		if err != nil {
-			return err
-		}
-		uid, _ = strconv.Atoi(u.Uid)
+// PutBy writes a file with the command that a connection over SSH sends.
+func PutBy(ctx context.Context, run func(context.Context, transport.Command) (transport.Result, error), f transport.File) error {
+	content, err := io.ReadAll(f.Content)
+	if err != nil {
+		return err
 	}
-	if group != "" {
-		g, err := user.LookupGroup(group)
-		if err != nil {
-			return err
-		}
-		gid, _ = strconv.Atoi(g.Gid)
+	f.Size = cmp.Or(f.Size, int64(len(content)))
+	c := f.Command()
+	c.Stdin = content
+	r, err := run(ctx, c)
+	if err != nil {
+		return err
 	}
-	if uid < 0 && gid < 0 {
-		return nil
-	}
-	return os.Chown(path, uid, gid)
+	return r.Err(c)
 }
 
 // Get reads a file.

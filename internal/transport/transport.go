@@ -121,7 +121,7 @@ func (e *ExitError) Error() string {
 type File struct {
 	Path string
 	// Mode 0 leaves the mode of an existing file, or the umask's. Owner and Group "" likewise. pmxcfs (/etc/pve)
-	// supports none of them.
+	// supports none of them. The mode 0000 is safefile.NoAccess.
 	Mode         fs.FileMode
 	Owner, Group string
 	Content      io.Reader
@@ -139,7 +139,7 @@ type Conn interface {
 	// Batch runs commands one after the other in one round trip where it can. Results stand in the commands' order.
 	// A failing command does not stop those after it. Commands with Own or large Stdin may cost a round trip more.
 	Batch(ctx context.Context, cs []Command) ([]Result, error)
-	// Put streams a file to a temporary name beside its path, sets mode and owner, and renames it into place.
+	// Put streams a file to the host and replaces its path in one step, with the guarantees of package safefile.
 	Put(ctx context.Context, f File) error
 	// Get streams a file from the host.
 	Get(ctx context.Context, path string, w io.Writer) error

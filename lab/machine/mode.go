@@ -16,6 +16,9 @@ func parseMode(text string, old fs.FileMode, dir bool, umask fs.FileMode) (fs.Fi
 		if n > 0o7777 {
 			return 0, errMode
 		}
+		if dir && len(text) < 5 { // a directory keeps these bits unless the mode has five digits
+			n |= uint64(modeBits(old) & 0o6000)
+		}
 		return unixMode(uint32(n)), nil
 	}
 	return symbolicMode(text, old, dir, umask)

@@ -91,10 +91,12 @@ func runMv(_ context.Context, p *Proc) int {
 // copyOptions are how cp copies.
 type copyOptions struct {
 	recursive, preserve, links bool
+	// attributes leaves the content alone, and onlyMode the owner and the times.
+	attributes, onlyMode bool
 }
 
 func runCp(_ context.Context, p *Proc) int {
-	opts, paths, ok := p.getopt("arRpdfnTt:uviLPH", "archive=a", "recursive=r", "preserve", "preserve=", "force=f", "no-clobber=n", "no-target-directory=T", "target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L")
+	opts, paths, ok := p.getopt("arRpdfnTt:uviLPH", "archive=a", "recursive=r", "preserve", "preserve=", "force=f", "no-clobber=n", "no-target-directory=T", "target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L", "attributes-only")
 	if !ok {
 		return 1
 	}
@@ -103,6 +105,7 @@ func runCp(_ context.Context, p *Proc) int {
 		return code
 	}
 	o := copyOptions{recursive: opts.has("a", "r", "R"), preserve: opts.has("a", "p", "preserve"), links: opts.has("a", "d", "P") || opts.has("r", "R") && !opts.has("L")}
+	o.attributes, o.onlyMode = opts.has("attributes-only"), opts.last("preserve") == "mode,xattr"
 	status := 0
 	for _, source := range sources {
 		to := target
@@ -172,10 +175,13 @@ func (p *Proc) copyTree(from, to string, o copyOptions) error {
 				return err
 			}
 		}
-	default:
+	case !o.attributes:
 		if err := p.copyContent(from, to, info.Mode.Perm()); err != nil {
 			return err
 		}
+	}
+	if o.onlyMode {
+		return p.view.Chmod(to, info.Mode)
 	}
 	if o.preserve {
 		return p.preserve(to, info)

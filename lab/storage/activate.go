@@ -63,6 +63,9 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 		if !n.dataset(s.Values["pool"]) {
 			return fmt.Errorf("could not activate storage '%s', zfs error: cannot import '%s': no such pool available", s.ID, poolOf(s.Values["pool"]))
 		}
+		if m, at := n.n.Machine(), s.Values["mountpoint"]; strings.HasPrefix(at, "/") && m.FS.Mounted(at) == nil {
+			return m.FS.Mount(at, &mount{Mem: vfs.NewMem(m.Now), source: s.Values["pool"], kind: "zfs", total: poolSize})
+		}
 	}
 	return nil
 }

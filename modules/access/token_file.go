@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"golang.org/x/sys/unix"
@@ -120,7 +121,7 @@ func writeFile(ctx context.Context, t module.Target, node string, a tokenArgs) e
 	return nil
 }
 
-// replaceFile is not renameio.WriteFile, which would keep the mode of an existing file.
+// replaceFile is not safefile.WriteFile, which would keep the mode of an existing file.
 func replaceFile(path string, value secret.String) error {
 	f, err := renameio.NewPendingFile(path, renameio.WithStaticPermissions(0o600), renameio.WithTempDir(filepath.Dir(path)))
 	if err != nil {
@@ -130,7 +131,10 @@ func replaceFile(path string, value secret.String) error {
 	if _, err := f.WriteString(value.Reveal()); err != nil {
 		return err
 	}
-	return f.CloseAtomicallyReplace()
+	if err := f.CloseAtomicallyReplace(); err != nil {
+		return err
+	}
+	return safefile.SyncDir(filepath.Dir(path))
 }
 
 // planFileRemoval removes the file of a token that goes, if it holds that token's secret.

@@ -4,6 +4,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -32,11 +33,11 @@ func repositoryRenames(sources []pve.Source, release string) []rename {
 }
 
 func switchRepositories(renames []rename) transport.Command {
-	c := transport.Command{Mutates: true, Timeout: quickTimeout, Script: `while [ $# -gt 0 ]; do
-	[ -e "$1` + backupSuffix + `" ] || cp -p "$1" "$1` + backupSuffix + `" || exit 1
-	sed -i -E "s,(://[^ ]+/)$2,\\1$3,g" "$1" || exit 1
+	c := transport.Command{Mutates: true, Timeout: quickTimeout, Script: safefile.Script("switch the repositories", `while [ $# -gt 0 ]; do
+	[ -e "$1`+backupSuffix+`" ] || replace "$1`+backupSuffix+`" '' '' '' "$1" <"$1" || exit 1
+	rewrite "$1" sed -E "s,(://[^ ]+/)$2,\\1$3,g" "$1" || exit 1
 	shift 3
-done`}
+done`)}
 	for _, r := range renames {
 		c.Argv = append(c.Argv, r.file, r.from, r.to)
 	}
@@ -46,12 +47,12 @@ done`}
 func restoreRepositories(host, release string) *module.Undo {
 	return &module.Undo{
 		Host: host, Summary: "restore Ceph's repository on " + host, State: host + " uses the repository of Ceph " + release,
-		Command: transport.Command{Mutates: true, Timeout: quickTimeout, Script: `restored=
-for f in ` + backups + `; do
+		Command: transport.Command{Mutates: true, Timeout: quickTimeout, Script: safefile.Script("restore the repositories", `restored=
+for f in `+backups+`; do
 	[ -e "$f" ] || continue
-	mv "$f" "${f%` + backupSuffix + `}" || exit 1
+	rewrite "${f%`+backupSuffix+`}" cat "$f" && rm "$f" || exit 1
 	restored=yes
 done
-[ -n "$restored" ] || echo "` + module.UndoCaveat + `it stays as it is: it was not switched, or the installation has begun"`},
+[ -n "$restored" ] || echo "`+module.UndoCaveat+`it stays as it is: it was not switched, or the installation has begun"`)},
 	}
 }

@@ -31,7 +31,7 @@ func unfiltered(text string) (nics []string) {
 // replaceFile replaces the file $1 with standard input in one step, if its checksum is still $2 and that of the input is
 // $3. No input removes it.
 const replaceFile = `set -e
-mkdir -p "${1%/*}"
+[ -d "${1%/*}" ] || { mountpoint -q /etc/pve && mkdir "${1%/*}"; } || { echo "/etc/pve cannot be written" >&2; exit 1; }
 trap 'rm -f "$1.tmp.$$"' EXIT
 cat >"$1.tmp.$$"
 if [ "$(cat "$1" 2>/dev/null | sha256sum)" != "$2  -" ]; then echo "somebody else has changed the file: plan again" >&2; exit 1; fi

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -184,5 +185,8 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 }
 
 // chooseWatchdog puts one line into the file and leaves the others.
-const chooseWatchdog = `new=$1.pxrun
-{ if [ -e "$1" ]; then grep -av '^[[:space:]]*WATCHDOG_MODULE=' "$1"; fi; echo "WATCHDOG_MODULE=$2"; } >"$new" && chmod 644 "$new" && mv "$new" "$1"`
+var chooseWatchdog = safefile.Script("choose the watchdog", `chosen() {
+	if [ -e "$1" ]; then grep -av '^[[:space:]]*WATCHDOG_MODULE=' "$1" || [ $? -eq 1 ] || return; fi
+	echo "WATCHDOG_MODULE=$2"
+}
+rewrite "$1" chosen "$@"`)

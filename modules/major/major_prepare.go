@@ -1,6 +1,7 @@
 package major
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"fmt"
@@ -95,7 +96,8 @@ func backupChange(host string) module.Change {
 func repairChange(host string, f major.Finding) module.Change {
 	r := *f.Repair
 	c := module.Change{ID: host + "/repair/" + f.Name, Host: host, Action: module.Update, Summary: r.Summary + " [" + f.Name + "]", Repair: r.Script}
-	command := transport.Command{Script: "# " + r.Summary + "\nset -e\n" + r.Script, Mutates: true, Timeout: 30 * transport.DefaultTimeout}
+	script := "# " + r.Summary + "\nset -e\n" + cmp.Or(r.Durable, r.Script)
+	command := transport.Command{Script: script, Mutates: true, Timeout: 30 * transport.DefaultTimeout}
 	if r.Apt {
 		c.Group, command.Env = "apt", apt.Get().Env
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -25,13 +26,14 @@ const imageTimeout = 6 * time.Hour
 
 // imageHead begins every script that writes. A file is prepared under hidden names that start with $stem, and gets its own
 // name when it is whole and checked.
-const imageHead = `set -eu
+var imageHead = safefile.Script("write a file of a storage", `set -eu
 mount=$1 dir=$2 file=$3 stamp=$4 stem=$5; shift 5
 fail() { echo "$*" >&2; exit 1; }
 tidy() { rm -f -- "$dir/$stem"* "$dir/.$stem"*; }
 sum() { out=$("${1%%:*}sum" <"$2") || exit 1; echo "${1%%:*}:${out%% *}"; }
 [ -z "$mount" ] || mountpoint -q "$mount" || fail "$mount is not mounted"
-`
+mounted "$dir"
+`)
 
 // adoptScript stamps a file that has the checksum $1.
 const adoptScript = `was=$(stat -L -c '%s %Y' "$file")
@@ -53,11 +55,14 @@ case $file:$(head -c 3 "$part" | tr -cd A-Z) in
 *.qcow2:*) fail "it is no qcow2 image: set name with the ending of its format, such as .raw" ;;
 *.raw:QFI) fail "it is a qcow2 image: set name with the ending .qcow2" ;;
 esac
+[ ! -f "$file" ] || inherit "$file" "$part"
 sync "$part"
 rm -f -- "$stamp"
 mv -fT -- "$part" "$file"
 echo "$2 $(stat -c '%s %Y' "$file")" >"$stamp"
-tidy`
+tidy
+sync "$stamp"
+settle "$dir"`
 
 // stem begins the names of the place's temporary files, and of no other's.
 func (p imagePlace) stem() string { return fmt.Sprintf(".pxrun-%.6x", sha256.Sum256([]byte(p.name))) }
@@ -88,12 +93,14 @@ func (p imagePlace) adopt(ctx context.Context, t module.Target, checksum string)
 
 // write writes a snippet. One that begins with #! is executable, as a hook script must be.
 func (p imagePlace) write(ctx context.Context, t module.Target, text secret.Text) error {
-	mode := fs.FileMode(0o644)
-	if strings.HasPrefix(text.Reveal(), "#!") {
+	var mode fs.FileMode // that of the old file
+	switch script := strings.HasPrefix(text.Reveal(), "#!"); {
+	case script && text.Sensitive():
+		mode = 0o700
+	case script:
 		mode = 0o755
-	}
-	if text.Sensitive() {
-		mode &= 0o700
+	case text.Sensitive():
+		mode = 0o600
 	}
 	if err := p.prepare(ctx, t); err != nil {
 		return err

@@ -118,7 +118,7 @@ func (c drillCopy) restoring(b drillBackup, p url.Values) transport.Command {
 	command := c.script(drillClaims+`files=$(claims "$1") || die "/etc/pve cannot be read"
 [ -z "$files" ] || die "the ID $1 is now in use: see" $files "in /etc/pve"
 mkdir -p "${d%/*}" && mkdir -m 700 "$d" && printf %s "$4" >"$d/job" || exit 1
-echo "$1 $2 $3" >"$d/new" && mv "$d/new" "$d/copy" && sync "$d/copy" "$d" || exit 1
+echo "$1 $2 $3" >"$d/new" && sync "$d/new" && mv "$d/new" "$d/copy" && sync "$d/copy" "$d" || exit 1
 systemd-run --quiet --collect --unit="$unit" /bin/sh "$d/job"`, strconv.Itoa(c.id), c.storage, c.mark, job)
 	command.Mutates = true
 	return command

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -112,7 +113,7 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 	return append(changes, c), nil
 }
 
-const writeScript = `mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"`
+var writeScript = safefile.Script("write a file", `mounted "${1%/*}" && mkdir -p "${1%/*}" && rewrite "$1" cat`)
 
 func writeMultipath(host, have, want string) module.Change {
 	c := module.Change{

@@ -104,6 +104,10 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
+	mounting, err := needMount(t, "create the account "+a.Name, s.facts["unmounted"])
+	if err != nil {
+		return nil, err
+	}
 	password, err := a.planPassword(ctx, t, s)
 	if err != nil {
 		return nil, err
@@ -113,7 +117,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	keys, err := a.planKeys(ctx, t, s)
-	return slices.Concat(groups, forecast(user, coming), password, keys, sudo), err
+	return slices.Concat(groups, forecast(user, cmp.Or(coming, mounting)), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.

@@ -30,8 +30,7 @@ type accountState struct {
 }
 
 // readUser prints facts about the user $1, the shell $2 and the groups that follow. The connection sets PXRUN_LOGIN.
-const readUser = `# read an account
-echo "login $PXRUN_LOGIN"
+var readUser = "# read an account\n" + noteUnmounted + `echo "login $PXRUN_LOGIN"
 echo "visudo $(command -v visudo)"
 if [ "$1" = root ]; then echo nodes $(ls /etc/pve/nodes 2>/dev/null); fi
 entry=$(getent passwd "$1") || [ $? -eq 2 ] || { echo "getent passwd failed" >&2; exit 1; }
@@ -41,6 +40,7 @@ if [ -n "$entry" ]; then
 else
 	if getent group "$1" >/dev/null; then echo "group exists"; fi
 	if [ -e "/home/$1" ]; then echo "home exists"; fi
+	note "/home/$1"
 fi
 if [ -n "$2" ] && [ ! -x "$2" ]; then echo "missing the shell $2"; fi
 user=$1

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -27,12 +28,16 @@ type edit struct {
 	mode     fs.FileMode
 	user     string // who writes, if not root: a user's links must not lead root's write elsewhere
 	validate string // a shell command that judges the new text in the file $1
-	// before and after run around the write.
-	before, after []string
+	// before and after run around the write. restore takes before back if that or the write fails.
+	before, after, restore []string
 }
 
 // plan returns the change, if the file needs one.
 func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
+	coming, err := needMount(t, e.summary, have.unmounted)
+	if err != nil {
+		return nil, err
+	}
 	have, earlier := have.afterPlanned(t)
 	text, err := e.settled(have.text)
 	if err != nil || text == have.text {
@@ -51,7 +56,7 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	intent.path = have.path
 	c := module.Change{
 		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
-		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply,
+		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply, Predicted: coming,
 	}
 	if c.Before, c.After = changedLines(have.text, text); e.secret {
 		c.Before, c.After = nil, secret.Masked
@@ -78,17 +83,11 @@ trap 'rm -f "$t"' EXIT
 cat >"$t" && sh -c "$1" sh "$t" 2>&1
 `
 
-// writeOwnFile replaces $1 by the $2 bytes of standard input, for the user alone.
-const writeOwnFile = `# write a user's file
-set -e
-umask 077
-mkdir -p "$(dirname "$1")"
-t=$(mktemp "$1.XXXXXX")
-trap 'rm -f "$t"' EXIT
-cat >"$t"
-[ "$(wc -c <"$t")" -eq "$2" ]
-mv -f "$t" "$1"
-`
+// writeOwnFile replaces $1 by the $2 bytes of standard input. The user cannot keep the permissions of another's file, and
+// sshd ignores a file that others may write.
+var writeOwnFile = safefile.Script("write a user's file", `umask 077
+mounted "${1%/*}" && mkdir -p "${1%/*}" || exit
+if [ -O "$1" ] && [ -G "$1" ]; then replace "$1" "$2" go-w; else replace "$1" "$2" 600 '' /dev/null; fi`)
 
 // apply reads the file again while the change holds its slot: another task or node may have written it since the plan.
 func (e edit) apply(ctx context.Context, t module.Target) error {
@@ -105,11 +104,13 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 	if err := e.check(ctx, t, text); err != nil {
 		return module.Untouched(err)
 	}
-	if err := mutate(ctx, t, e.before...); err != nil {
-		return err
+	if err = mutate(ctx, t, e.before...); err == nil {
+		if err = e.write(ctx, t, have, text); err != nil {
+			err = fmt.Errorf("write %s: %w", e.path, err)
+		}
 	}
-	if err := e.write(ctx, t, have, text); err != nil {
-		return fmt.Errorf("write %s: %w", e.path, err)
+	if err != nil {
+		return errors.Join(err, mutate(context.WithoutCancel(ctx), t, e.restore...))
 	}
 	return mutate(ctx, t, e.after...)
 }
@@ -127,19 +128,19 @@ func (e edit) check(ctx context.Context, t module.Target, text string) error {
 }
 
 func (e edit) write(ctx context.Context, t module.Target, have textFile, text string) error {
+	file := fileArgs{Path: have.path, Mode: e.mode}
 	switch {
 	case e.own && text == "":
-		return mutate(ctx, t, "rm", "-f", "--", e.path)
+		return fileArgs{Path: e.path}.change(ctx, t, "remove a path", removePath)
 	case e.user != "":
 		argv := []string{have.path, fmt.Sprint(len(text))}
 		_, err := run(ctx, t, e.as(transport.Command{Script: writeOwnFile, Argv: argv, Stdin: []byte(text), Mutates: true}))
 		return err
 	case e.own && !have.exists:
-		if err := mutate(ctx, t, "mkdir", "-p", "--", path.Dir(have.path)); err != nil {
+		if err := file.change(ctx, t, "make the parent directories", makeParents); err != nil {
 			return err
 		}
 	}
-	file := fileArgs{Path: have.path, Mode: e.mode}
 	return fileWork{replace: !have.exists}.put(ctx, t, file, textContent([]byte(text), e.secret))
 }
 

@@ -18,12 +18,13 @@ type textFile struct {
 	path   string // with links resolved
 	exists bool
 	text   string
+	// unmounted is a mount point above it where nothing is mounted.
+	unmounted string
 }
 
-const readTextFile = `# read a text file
-p=$(readlink -m -- "$1") || exit
+var readTextFile = "# read a text file\n" + noteUnmounted + `p=$(readlink -m -- "$1") || exit
+note "${p%/*}"
 printf '%s\n' "$p"
-case $p in /etc/pve/*) mountpoint -q /etc/pve || { echo "/etc/pve is not mounted" >&2; exit 1; };; esac
 if [ -f "$p" ]; then stat -c %h "$p" && cat "$p"
 elif [ -e "$p" ]; then echo "it is not a regular file" >&2; exit 1
 else echo 0; fi
@@ -46,7 +47,8 @@ func readText(ctx context.Context, t module.Target, path string, c transport.Com
 
 // parseText reads what readTextFile prints: the real path, the number of hard links, and the content.
 func parseText(path string, r transport.Result) (textFile, error) {
-	parts := strings.SplitN(string(r.Stdout), "\n", 3)
+	point, out := cutUnmounted(string(r.Stdout))
+	parts := strings.SplitN(out, "\n", 3)
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
 		return textFile{}, fmt.Errorf("read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
@@ -55,7 +57,7 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	case parts[1] != "0" && parts[1] != "1":
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
 	}
-	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2]}, nil
+	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point}, nil
 }
 
 // afterPlanned is the file as the earlier tasks of the plan will leave it, and their edits of it.

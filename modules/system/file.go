@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/login"
@@ -120,13 +121,13 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
-	todo, err := compareFile(have, a, want)
+	todo, coming, err := a.decide(ctx, t, have, want)
 	if err != nil || todo.nothing() {
 		return nil, err
 	}
 	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
 		t.Warn(t.Host().Name, fmt.Sprintf("%s gets a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
-			a.Path, schema.FormatMode(have.mode)))
+			a.Path, safefile.FormatMode(have.mode)))
 	}
 	before, after, err := todo.shown(ctx, t, have, a, want)
 	if err != nil {
@@ -137,10 +138,24 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
-		Before: before, After: after, Intent: a.intent(want),
+		Before: before, After: after, Intent: a.intent(want), Predicted: coming,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}
 	return guardPath(ctx, logins, changes, a.touches(have))
+}
+
+// decide compares, and refuses what the host's mounts forbid. coming is the reason for a forecast.
+func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want content) (todo fileWork, coming string, err error) {
+	switch {
+	case a.State != "absent":
+		if coming, err = needMount(t, "change "+a.Path, have.unmounted); err != nil {
+			return todo, "", err
+		}
+	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed
+		t.Warn(t.Host().Name, fmt.Sprintf("%s is not mounted, so %s may still exist", have.unmounted, a.Path))
+	}
+	todo, err = compareFile(have, a, want)
+	return todo, coming, err
 }
 
 type fileResult struct {
@@ -160,7 +175,7 @@ func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, err
 	}
 	mode := ""
 	if have.mode != 0 {
-		mode = schema.FormatMode(have.mode)
+		mode = safefile.FormatMode(have.mode)
 	}
 	return fileResult{have.kind, mode, have.owner, have.group, have.size, have.sum, have.target}, nil
 }

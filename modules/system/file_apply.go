@@ -2,22 +2,38 @@ package system
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"io"
 	"io/fs"
 	"path"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// prepare makes room: the directory above (when $2 is yes) and a copy of what will be lost (when $3 is yes).
-const prepare = `# make room for a file
-set -e
-if [ "$2" = yes ]; then mkdir -p "$(dirname "$1")"; fi
-if [ "$3" = yes ] && [ -f "$1" ]; then cp -p "$1" "$1.pxrun~"; fi
-`
+//go:embed file_backup.sh
+var backupScript string
+
+// The scripts end when their work is on the disk. $1 is the path.
+const (
+	// makeParents makes each missing directory above the path.
+	makeParents = `parents() {
+	[ -d "$1/" ] || { parents "${1%/*}" && mkdir -p -- "$1" && settle "${1%/*}"; }
+}
+mounted "${1%/*}" && parents "${1%/*}"`
+	makeDirectory = `mounted "${1%/*}" && mkdir -- "$1" && settle "$real"`
+	// makeLink makes the link beside its path and renames it, so that the path is never missing.
+	makeLink = `mounted "${1%/*}" && rm -f -- "$1.pxrun-new" && ln -s -- "$2" "$1.pxrun-new" &&
+mv -fT -- "$1.pxrun-new" "$1" && settle "$real"`
+	removePath = `if [ -d "$1" ] && [ ! -L "$1" ]; then rmdir -- "$1"; else rm -f -- "$1"; fi && settle "${1%/*}"`
+	// setPermissions takes an owner and a mode. Only five digits clear the set-group-ID bit of a directory.
+	setPermissions = `set -e
+if [ -n "$2" ]; then chown -h -- "$2" "$1"; fi
+if [ -n "$3" ]; then chmod "0$3" "$1"; fi
+if [ -L "$1" ] || [ ! -r "$1" ]; then settle "${1%/*}"; else sync -- "$1"; fi`
+)
 
 // apply brings a path into its state, in as few commands as it can.
 func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want content) error {
@@ -26,27 +42,44 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 			return module.Untouched(err)
 		}
 	}
-	if a.Parents && w.action == module.Create || a.Backup && (w.content || w.replace) {
-		if err := a.change(ctx, t, prepare, a.Path, yes(a.Parents && w.action == module.Create), yes(a.Backup)); err != nil {
+	if a.Parents && w.action == module.Create {
+		if err := a.change(ctx, t, "make the parent directories", makeParents); err != nil {
 			return err
+		}
+	}
+	if a.Backup && (w.content || w.replace) && w.action != module.Create {
+		if err := a.keepCopy(ctx, t); err != nil {
+			return module.Untouched(err)
 		}
 	}
 	switch {
 	case w.action == module.Delete:
-		return a.change(ctx, t, `if [ -d "$1" ] && [ ! -L "$1" ]; then rmdir "$1"; else rm -f "$1"; fi`, a.Path)
+		return a.change(ctx, t, "remove a path", removePath)
 	case a.State == "link" && w.replace:
-		// A link is made beside its path and renamed, so that the path is never missing.
-		if err := a.change(ctx, t, `rm -f "$1.pxrun-new" && ln -s "$2" "$1.pxrun-new" && mv -fT "$1.pxrun-new" "$1"`, a.Path, a.Target); err != nil {
+		if err := a.change(ctx, t, "make a link", makeLink, a.Target); err != nil {
 			return err
 		}
 	case a.State == "directory" && w.replace:
-		if err := a.change(ctx, t, `mkdir "$1"`, a.Path); err != nil {
+		if err := a.change(ctx, t, "make a directory", makeDirectory); err != nil {
 			return err
 		}
 	case w.content || w.replace:
 		return w.put(ctx, t, a, want)
 	}
 	return w.permissions(ctx, t, a, a.Mode)
+}
+
+// keepCopy keeps a copy of what will be lost, and says where if that is not beside it.
+func (a fileArgs) keepCopy(ctx context.Context, t module.Target) error {
+	script := safefile.Script("keep a copy of a file", backupScript)
+	r, err := run(ctx, t, transport.Command{Script: script, Argv: []string{a.Path}, Mutates: true})
+	if err != nil {
+		return fmt.Errorf("%s: %w", a.Path, err)
+	}
+	if r.Out() != "" {
+		t.Log(t.Host().Name, "the old file is kept as "+r.Out()+", since a copy beside it would be read too")
+	}
+	return nil
 }
 
 // validateLimit bounds the content that is held in memory for validate.
@@ -77,17 +110,13 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 		return err
 	}
 	defer from.Close() //nolint:errcheck // only read
-	mode := a.newMode(w, want)
-	f := transport.File{Path: a.Path, Mode: mode.Perm(), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
+	f := transport.File{Path: a.Path, Mode: a.newMode(w, want), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
 	if err := conn.Put(ctx, f); err != nil {
 		if r, failed := look(ctx, t, exists(path.Dir(a.Path))); failed == nil && r.Exit == 1 {
 			return module.Untouched(fmt.Errorf("the directory %s does not exist: correct the path, or create it "+
 				"with a file task that has parents = true", path.Dir(a.Path)))
 		}
 		return fmt.Errorf("write %s: %w", a.Path, err)
-	}
-	if mode != mode.Perm() { // set-user-id and its like are lost by a change of owner, so they come last
-		return a.change(ctx, t, `chmod "$2" "$1"`, a.Path, schema.FormatMode(mode))
 	}
 	return nil
 }
@@ -102,24 +131,19 @@ func (w fileWork) permissions(ctx context.Context, t module.Target, a fileArgs, 
 		}
 	}
 	if (w.mode || w.replace || owner != "") && mode != 0 {
-		bits = schema.FormatMode(mode)
+		bits = safefile.FormatMode(mode)
 	}
 	if owner == "" && bits == "" {
 		return nil
 	}
-	return a.change(ctx, t, "set -e\nif [ -n \"$2\" ]; then chown -h \"$2\" \"$1\"; fi\nif [ -n \"$3\" ]; then chmod \"$3\" \"$1\"; fi\n", a.Path, owner, bits)
+	return a.change(ctx, t, "set the permissions", setPermissions, owner, bits)
 }
 
-func (a fileArgs) change(ctx context.Context, t module.Target, script string, args ...string) error {
-	if _, err := run(ctx, t, transport.Command{Script: script, Argv: args, Mutates: true}); err != nil {
+// change runs a script on the path.
+func (a fileArgs) change(ctx context.Context, t module.Target, title, script string, args ...string) error {
+	c := transport.Command{Script: safefile.Script(title, script), Argv: append([]string{path.Clean(a.Path)}, args...), Mutates: true}
+	if _, err := run(ctx, t, c); err != nil {
 		return fmt.Errorf("%s: %w", a.Path, err)
 	}
 	return nil
-}
-
-func yes(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -171,7 +171,7 @@ func (w fileWork) properties(have state, a fileArgs, want content) map[string]an
 		}
 	}
 	if w.mode {
-		m["mode"] = schema.FormatMode(have.mode)
+		m["mode"] = safefile.FormatMode(have.mode)
 	}
 	if w.owner {
 		m["owner"] = have.owner + ":" + have.group
@@ -198,7 +198,7 @@ func (w fileWork) wanted(have state, a fileArgs, want content) map[string]any {
 		}
 	}
 	if mode := a.newMode(w, want); mode != 0 && (w.mode || w.replace) {
-		m["mode"] = schema.FormatMode(mode)
+		m["mode"] = safefile.FormatMode(mode)
 	}
 	if (w.owner || w.replace) && (a.Owner != "" || a.Group != "") {
 		m["owner"] = a.Owner + ":" + a.Group

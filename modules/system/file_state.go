@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -22,11 +23,13 @@ type state struct {
 	sum          string
 	target       string // of a link
 	full         bool   // a directory with something in it
+	unmounted    string // a mount point above it where nothing is mounted
 }
 
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
 // first line is what traces show. Its arguments: the path, and whether the digest is wanted.
-const readFileState = `# read the state of a path
+var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/}
+note "${p%/*}"
 p=$1
 if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
 elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
@@ -53,10 +56,12 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
-	s, err := parseState(string(r.Stdout), c.Argv[1] == "yes")
+	point, out := cutUnmounted(string(r.Stdout))
+	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
+	s.unmounted = point
 	return s, nil
 }
 
@@ -71,12 +76,12 @@ func parseState(out string, summed bool) (state, error) {
 	if len(f) != 6 {
 		return state{}, fmt.Errorf("not understood: %q", out)
 	}
-	mode, err := strconv.ParseUint(f[0], 8, 16)
-	size, sizeErr := strconv.ParseInt(f[5], 10, 64)
-	if err != nil || sizeErr != nil {
+	mode, ok := safefile.ParseMode(f[0])
+	size, err := strconv.ParseInt(f[5], 10, 64)
+	if err != nil || !ok {
 		return state{}, fmt.Errorf("not understood: %q", line)
 	}
-	s := state{kind: kind, mode: modeOf(mode), owner: f[1], group: f[2], uid: f[3], gid: f[4], size: size}
+	s := state{kind: kind, mode: mode, owner: f[1], group: f[2], uid: f[3], gid: f[4], size: size}
 	rest = strings.TrimSuffix(rest, "\n")
 	switch kind {
 	case "link":
@@ -93,19 +98,4 @@ func parseState(out string, summed bool) (state, error) {
 		return state{}, fmt.Errorf("not understood: %q", out)
 	}
 	return s, nil
-}
-
-// modeOf turns the permission bits of stat into Go's.
-func modeOf(bits uint64) fs.FileMode {
-	mode := fs.FileMode(bits & 0o777)
-	if bits&0o4000 != 0 {
-		mode |= fs.ModeSetuid
-	}
-	if bits&0o2000 != 0 {
-		mode |= fs.ModeSetgid
-	}
-	if bits&0o1000 != 0 {
-		mode |= fs.ModeSticky
-	}
-	return mode
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -44,21 +43,7 @@ func (s simulated) Batch(ctx context.Context, cs []transport.Command) ([]transpo
 }
 
 func (s simulated) Put(ctx context.Context, f transport.File) error {
-	text, err := io.ReadAll(f.Content)
-	if err != nil {
-		return err
-	}
-	mode := ""
-	if f.Mode != 0 {
-		mode = schema.FormatMode(f.Mode)
-	}
-	c := transport.Command{Script: `set -e; cat >"$1.tmp"; if [ -n "$2" ]; then chmod "$2" "$1.tmp"; fi; if [ "$3" != : ]; then chown "$3" "$1.tmp"; fi; mv -f "$1.tmp" "$1"`,
-		Argv: []string{f.Path, mode, f.Owner + ":" + f.Group}, Stdin: text}
-	r, err := s.Run(ctx, c)
-	if err != nil {
-		return err
-	}
-	return r.Err(c)
+	return testkit.PutBy(ctx, s.Run, f)
 }
 
 func (s simulated) Get(context.Context, string, io.Writer) error {

@@ -78,7 +78,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	e := a.edit(host)
 	coming := ""
 	if then, _ := have.afterPlanned(t); !then.exists {
-		if coming = mayBring(t, a.Path); coming == "" && !a.Create && a.Ensure != "absent" {
+		if coming = mayBring(t, a.Path); coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
 			return nil, &module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
 				Fix: "correct the path", Override: "create = true",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -97,6 +98,9 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 	// It is stopped before the write, so that an interrupted run cannot leave it running with the old file unnoticed.
 	// Each message would start it again through the socket.
 	e.summary, e.before = "stop rsyslog and configure forwarding", []string{"sh", "-c", stopRsyslog}
+	if unit.active == "active" || len(changes) > 0 {
+		e.restore = []string{"systemctl", "start", "rsyslog.service"}
+	}
 	written, err := e.plan(t, have)
 	if err != nil {
 		return nil, err
@@ -109,6 +113,7 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 }
 
 // restartWithout restarts rsyslog before the file $1 is removed. What is left of it tells a later run to repeat that.
-const restartWithout = `echo '# pxrun is removing this file.' >"$1" && systemctl restart rsyslog.service`
+var restartWithout = safefile.Script("restart rsyslog without a file",
+	`rewrite "$1" echo '# pxrun is removing this file.' && systemctl restart rsyslog.service`)
 
 const stopRsyslog = "systemctl stop syslog.socket 2>/dev/null; systemctl stop rsyslog.service"

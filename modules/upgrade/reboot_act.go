@@ -100,6 +100,7 @@ f=` + sentFile + `
 printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nat %s\n' "$2" "$1" "$3" "$4" "$(date +%s.%N)" >"$f.new"
 sync
 mv "$f.new" "$f"
+sync "${f%/*}"
 systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms systemctl reboot`
 
 func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string, delay string) error {

@@ -116,6 +116,7 @@ mkdir -p "$d"
 printf 'boot_id %s\nold %s\nnew %s\nbefore %s\n' "$1" "$2" "$3" "$before" >"$f.new"
 sync
 mv "$f.new" "$f"
+sync "$d"
 proxmox-boot-tool kernel pin "$2"
 proxmox-boot-tool kernel pin "$3" --next-boot
 proxmox-boot-tool refresh

@@ -132,7 +132,7 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 // name under a new kernel can be the pinned name of another NIC, which then cannot get it.
 func (c card) pin() major.Repair {
 	file := linkDir + "50-pxrun-" + c.name + ".link"
-	return major.Repair{
+	r := major.Repair{
 		Summary: "pin the name " + c.name + " to " + c.mac(),
 		Script: fmt.Sprintf(`f=%s; mkdir -p "${f%%/*}"
 printf '[Match]\nPermanentMACAddress=%s\n[Link]\nName=%s\n' >$f && chmod 644 $f
@@ -140,6 +140,8 @@ udevadm test-builtin --action=%s net_setup_link /sys/class/net/%[3]s 2>/dev/null
   grep -qxF ID_NET_LINK_FILE=$f || { rm -f $f; echo "udev does not use $f" >&2; exit 1; }`, file, c.mac(), c.name, shellescape.Quote(c.last("action"))),
 		Revert: "rm -f " + file,
 	}
+	r.Durable = r.Script + "\nsync $f " + linkDir
+	return r
 }
 
 // proveLinkFiles checks the initramfs, whose udev names the NICs first, from its own copies of the .link files.

@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // Want is what a task declares. All else is left alone.
@@ -179,19 +180,12 @@ func (s State) updates(steps []string) (commands []string) {
 	return commands
 }
 
-// scriptHead defines same FILE TEXT and put FILE TEXT. put keeps links, mode and owner, and never leaves half a file.
-const scriptHead = `set -e
+// scriptHead defines same FILE TEXT and put FILE TEXT.
+var scriptHead = safefile.Script("change the kernel settings", `set -e
 same() { [ "$(cat "$1" 2>/dev/null)" = "$(printf %s "$2")" ] || { echo "$1 has changed since it was read" >&2; exit 1; }; }
-put() {
-	mkdir -p "${1%/*}"
-	f=$(readlink -f "$1")
-	if [ -e "$f" ]; then cp -p "$f" "$f.pxrun-new"; fi
-	printf %s "$2" >"$f.pxrun-new"
-	sync "$f.pxrun-new"
-	mv "$f.pxrun-new" "$f"
-}
+put() { mounted "${1%/*}"; mkdir -p "${1%/*}"; rewrite "$1" printf %s "$2"; }
 (umask 077; mkdir -p /var/lib/pxrun)
-umask 022`
+umask 022`)
 
 // Script carries the plan out. The note loses its steps only after they have succeeded.
 func (p Plan) Script() string {

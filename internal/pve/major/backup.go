@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -28,23 +29,25 @@ rm -rf partial; mkdir partial
 tar -czf partial/etc.tar.gz --one-file-system -C /etc . || [ $? = 1 ]
 tar -czf partial/pve.tar.gz -C /etc/pve . || [ $? = 1 ]
 sqlite3 /var/lib/pve-cluster/config.db '.timeout 20000' '.backup partial/config.db'
-mv partial "$(date -u +%Y%m%dT%H%M%SZ)"`}
+sync partial/* partial
+mv partial "$(date -u +%Y%m%dT%H%M%SZ)"
+sync .`}
 
 // RevertPath is the script that reverts the repair of a finding.
 func RevertPath(name string) string { return BackupDir + "/revert/" + url.PathEscape(name) + ".sh" }
 
 // KeepOriginals stores the way back of a repair on the node. A second attempt keeps the copies of the first.
 func KeepOriginals(name string, r Repair) transport.Command {
-	lines := []string{"# keep the originals\n" + backupHead + "mkdir -p revert"}
+	lines := []string{safefile.Script("keep the originals", backupHead+"mkdir -p revert")}
 	for _, file := range r.Files {
 		from, to := shellescape.Quote(file), shellescape.Quote(keptFiles+file)
-		lines = append(lines, "if [ -e "+from+" ] && [ ! -e "+to+" ]; then mkdir -p "+shellescape.Quote(path.Dir(keptFiles+file))+"; cat "+from+" >"+to+".new; mv "+to+".new "+to+"; fi")
+		lines = append(lines, "if [ -e "+from+" ] && [ ! -e "+to+" ]; then mkdir -p "+shellescape.Quote(path.Dir(keptFiles+file))+"; replace "+to+" <"+from+"; fi")
 	}
 	if file := shellescape.Quote(r.Appends); r.Appends != "" {
 		lines = append(lines, "if [ -s "+file+` ] && [ -n "$(tail -c 1 `+file+`)" ]; then echo >>`+file+"; fi")
 	}
 	if r.Revert != "" {
-		lines = append(lines, `printf 'set -e\n%s\n' `+shellescape.Quote(r.Revert)+" >"+shellescape.Quote(RevertPath(name)))
+		lines = append(lines, `printf 'set -e\n%s\n' `+shellescape.Quote(r.Revert)+" | replace "+shellescape.Quote(RevertPath(name)))
 	}
 	return transport.Command{Script: strings.Join(lines, "\n"), Mutates: true}
 }

@@ -8,6 +8,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 const (
@@ -24,7 +25,9 @@ func (h ruleHit) repairedBy(name string, r Repair) []Finding {
 
 // sedRepair edits files in place. Their copies are the way back.
 func sedRepair(summary, program string, files ...string) Repair {
+	edit := `for f in ` + shellescape.QuoteCommand(files) + `; do rewrite "$f" sed -E ` + shellescape.Quote(program) + ` "$f"; done`
 	return Repair{
+		Durable: safefile.Functions + edit,
 		Summary: summary, Script: "sed -i -E " + shellescape.QuoteCommand(append([]string{program}, files...)),
 		Files: files, Revert: restoreFiles(files...), Shared: strings.HasPrefix(files[0], "/etc/pve/"),
 	}
@@ -124,10 +127,12 @@ func removeJobOptions(h ruleHit) []Finding {
 func moveSysctl(h ruleHit) []Finding {
 	const from, to, setting = "/etc/sysctl.conf", "/etc/sysctl.d/99-sysctl-local.conf", `^\s*[^#;[:space:]]`
 	r := sedRepair("move the settings of "+from+", which Debian 13 ignores, to sysctl.d", "/"+setting+"/d", from)
-	r.Script = "grep -aE '" + setting + "' " + from + " >>" + to + " || [ $? = 1 ]\n" + r.Script
+	move := "grep -aE '" + setting + "' " + from + " >>" + to + " || [ $? = 1 ]\n"
+	r.Script, r.Durable = move+r.Script, move+"sync "+to+" /etc/sysctl.d\n"+r.Durable
 	r.Appends = to
 	// The file may have been there, with settings of its own.
-	r.Revert += "\ngrep -avxFf " + from + " " + to + " >" + to + ".new || [ $? = 1 ]\nmv " + to + ".new " + to + "\n[ -s " + to + " ] || rm " + to
+	r.Revert += "\ngrep -avxFf " + from + " " + to + " >" + to + ".new || [ $? = 1 ]\nsync " + to + ".new\n" +
+		"mv " + to + ".new " + to + "\n[ -s " + to + " ] || rm " + to
 	return h.repairedBy("sysctl", r)
 }
 

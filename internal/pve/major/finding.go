@@ -45,6 +45,8 @@ type Repair struct {
 	Summary string // "remove the unused package systemd-boot"
 	// Script is shown in the plan and run by sh. It is safe to run twice.
 	Script string
+	// Durable, if set, runs in the place of Script. It has the same effect, and puts what it writes on the disk.
+	Durable string
 	// Revert is a script that restores the former state.
 	Revert string
 	// Files are those that Script edits. Copies are kept on the node first.

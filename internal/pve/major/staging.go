@@ -10,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 const (
@@ -55,25 +56,25 @@ const listPackages = `dpkg-query -W -f '${Package} ${Version}\n'`
 // written before others are removed: wherever it is cut off, NewSources still finds every repository.
 func (s Sources) SwitchScript(present pve.SourceFiles) string {
 	var b strings.Builder
-	b.WriteString(`# switch the sources to trixie
-set -e
-backup=` + SourcesBackup + `
-mkdir -p ` + sourcesDir + `
-if [ ! -e ` + switchedFile + ` ]; then
+	b.WriteString(safefile.Script("switch the sources to trixie", `set -e
+backup=`+SourcesBackup+`
+mkdir -p `+sourcesDir+`
+if [ ! -e `+switchedFile+` ]; then
 	rm -rf "$backup"
 	mkdir -p "$backup"
-	for f in /etc/apt/sources.list /etc/apt/sources.list.d ` + lvmConfFile + `; do
+	for f in /etc/apt/sources.list /etc/apt/sources.list.d `+lvmConfFile+`; do
 		if [ -e "$f" ]; then cp -RLp "$f" "$backup/"; fi
 	done
+	sync -f "$backup"
 fi
-` + listPackages + ` >` + switchedFile + `
-cp -RPp ` + StagingDir + `/lists/*_* ` + liveLists + `/
-`)
+rewrite `+switchedFile+` `+listPackages+`
+cp -RPp `+StagingDir+`/lists/*_* `+liveLists+`/
+`))
 	paths := slices.Sorted(maps.Keys(s.Files))
 	for _, deb822 := range []bool{true, false} {
 		for _, path := range paths {
 			if s.Files[path] != present[path] && strings.HasSuffix(path, ".sources") == deb822 {
-				fmt.Fprintln(&b, shellescape.QuoteCommand([]string{"cp", StagedPath(path), path}))
+				fmt.Fprintln(&b, shellescape.QuoteCommand([]string{"rewrite", path, "cat", StagedPath(path)}))
 			}
 		}
 	}
@@ -82,7 +83,7 @@ cp -RPp ` + StagingDir + `/lists/*_* ` + liveLists + `/
 			fmt.Fprintln(&b, "rm -f", shellescape.Quote(path))
 		}
 	}
-	return b.String()
+	return b.String() + "settle /etc/apt; settle " + sourcesDir + "\n"
 }
 
 // RestoreScript reverts SwitchScript. It fails while unit, the upgrade's job, runs. Once a package was replaced, the sources of 8
@@ -107,6 +108,7 @@ for f in sources.list.d/*.sources; do
 done
 rm -f ` + liveLists + `/*_` + newSuite + `*
 touch -c -d @0 ` + liveLists + `
+sync -f /etc/apt
 rm ` + switchedFile + `
 rm -rf "$backup"
 `

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -45,13 +44,4 @@ func readOwnFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	return io.ReadAll(f)
-}
-
-// syncDir makes a removal survive a loss of power.
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 )
 
 // A token is written as prefix, ID, underscore and secret. The prefix lets secret scanners recognize it.
@@ -84,7 +84,7 @@ func (s *Tokens) Create(by Person, t Token) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := s.audited(by, "token.create", t, func() error { return renameio.WriteFile(s.path(t.ID), data, 0o600) }); err != nil {
+	if err := s.audited(by, "token.create", t, func() error { return safefile.WriteFile(s.path(t.ID), data, 0o600) }); err != nil {
 		return "", err
 	}
 	return text, nil
@@ -93,7 +93,7 @@ func (s *Tokens) Create(by Person, t Token) (string, error) {
 // Revoke deletes a token. Unlike every other act it goes ahead without the audit log: a full disk must not keep a
 // stolen token valid.
 func (s *Tokens) Revoke(by Person, t Token) error {
-	remove := func() error { return errors.Join(os.RemoveAll(s.path(t.ID)), syncDir(s.dir)) }
+	remove := func() error { return errors.Join(os.RemoveAll(s.path(t.ID)), safefile.SyncDir(s.dir)) }
 	err := s.audited(by, "token.revoke", t, remove)
 	if err != nil && remove() == nil {
 		return fmt.Errorf("token %s is revoked, but that is not on record: %w", t.ID, err)

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 )
 
@@ -148,7 +148,7 @@ func (h *history) update(d Delivery) error {
 func (h *history) save(all []Delivery) error {
 	text, err := json.Marshal(all)
 	if err == nil {
-		err = renameio.WriteFile(h.file, text, 0o600)
+		err = safefile.WriteFile(h.file, text, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("record the delivery: %w", err)

@@ -1,0 +1,49 @@
+unmounted() {
+	real=$1 at=$1
+	while [ "${at#/}" != "$at" ] && [ ! -L "$at" ]; do at=${at%/*}; done
+	case $1/ in *//* | */./* | */../*) at=/ ;; esac
+	[ -z "$at" ] || real=$(readlink -m -- "$1") || real=$1
+	set --
+	# A stock fstab and a path without links start no program.
+	[ ! -r /etc/fstab ] || while read -r from at _ || [ -n "$at" ]; do
+		case $at in *\\*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g; s/\\011/	/g; s/\\134/\\/g') ;; esac
+		case $from:$at in '#'* | *:/ | *:/proc) ;; *:/boot/efi) ! bare_above "$at" || return 0 ;; *:/*) set -- "$@" "$at" ;; esac
+	done </etc/fstab
+	for from in /etc/systemd/system/*.mount /run/systemd/system/*.mount; do
+		[ ! -r "$from" ] || while IFS='= ' read -r key at || [ -n "$at" ]; do
+			[ "$key" != Where ] || set -- "$@" "$at"
+		done <"$from"
+	done
+	# The system's own folders do not wait for pmxcfs: they are where it is repaired.
+	case $real/ in /etc/* | /boot/* | /run/* | /usr/* | /var/lib/pxrun/*) ;; *)
+		if [ -d /var/lib/pve-cluster ] || [ -d /etc/pve ]; then
+			from=${real#/mnt/pve/}
+			at=$(storage_mounts 2>/dev/null) || at=/mnt/pve/${from%%/*}
+			[ "$at" = /mnt/pve/ ] || set -- "$@" $at
+		fi
+	esac
+	for at in /etc/pve "$@"; do ! bare_above "$at" || return 0; done
+	[ $# -gt 0 ] || return 1
+	at=$(timeout 5 readlink -m -- "$@" | while read -r at; do ! bare_above "$at" || echo "$at"; done)
+	bare=${at%%"
+"*}
+	[ -n "$bare" ]
+}
+bare_above() {
+	bare=${1%/}
+	case $real/ in "$bare"/*) [ -n "$bare" ] && ! mountpoint -q -- "$bare" ;; *) false ;; esac
+}
+storage_mounts() {
+	read -r node </proc/sys/kernel/hostname
+	timeout 5 awk -v node="${node%%.*}" '
+	function end() {
+		if (v["nodes"] != "" && !index("," v["nodes"] ",", "," node ",")) return
+		if (type ~ /^(nfs|cifs|cephfs|glusterfs):/) print (v["path"] != "" ? v["path"] : "/mnt/pve/" id)
+		else if (v["is_mountpoint"] ~ /^\//) print v["is_mountpoint"]
+		else if (tolower(v["is_mountpoint"]) ~ /^(1|on|yes|true)$/) print v["path"]
+		else if (v["mountpoint"] ~ /^\//) print v["mountpoint"]
+	}
+	/^[a-z]+:/ { end(); split("", v); type = $1; id = $2; next }
+	{ v[$1] = $2 }
+	END { end() }' /etc/pve/storage.cfg
+}
