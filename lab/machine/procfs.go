@@ -55,6 +55,7 @@ func newProcFS(m *Machine) *procFS {
 	p.add("/cmdline", line(func() string { return "BOOT_IMAGE=/boot/vmlinuz-" + m.Kernel() + " root=/dev/mapper/pve-root ro quiet" }))
 	p.add("/mounts", m.mountTable)
 	p.add("/self/mounts", m.mountTable)
+	p.add("/self/mountinfo", m.mountDetails)
 	p.add("/modules", func() []byte { return []byte("softdog 16384 2 - Live 0x0000000000000000\n") })
 	p.add("/net/dev", m.netDev)
 	p.add("/net/unix", line(func() string { return "Num       RefCount Protocol Flags    Type St Inode Path" }))
@@ -146,6 +147,17 @@ func (m *Machine) mountTable() []byte {
 		default:
 			b = fmt.Appendf(b, "none %s tmpfs rw,relatime 0 0\n", at)
 		}
+	}
+	return b
+}
+
+// mountDetails is /proc/self/mountinfo. There are no bind mounts, so each mount has a device of its own.
+func (m *Machine) mountDetails() (b []byte) {
+	id := 20
+	for line := range strings.Lines(string(m.mountTable())) {
+		f := strings.Fields(line)
+		id++
+		b = fmt.Appendf(b, "%d 1 0:%[1]d / %s rw - %s %s %s\n", id, f[1], f[2], f[0], f[3])
 	}
 	return b
 }

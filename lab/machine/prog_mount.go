@@ -47,7 +47,7 @@ func Mount(_ context.Context, p *Proc) int {
 
 // Umount is umount(8), for what Mount has mounted.
 func Umount(_ context.Context, p *Proc) int {
-	_, rest, ok := p.getopt("")
+	_, rest, ok := p.getopt("", "no-canonicalize", "internal-only")
 	if !ok || len(rest) != 1 {
 		return 1
 	}

@@ -186,6 +186,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		switch {
 		case m.Found == ceph.HasOSD:
 			mends = append(mends, w.mend(d, m.OSD, wishes.startStopped)...)
+		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
 		case m.Found == ceph.Free, mayWipe(m, d.Wipe):
 			if c, ok := w.create(d, m, gate, wishes.upWait, n, data); ok {
 				creates = append(creates, c)
@@ -195,6 +196,24 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 	}
 	return append(w.plan(creates), mends...)
+}
+
+// unused refuses a disk that is needed although it does not look busy. No permission to wipe overrides that.
+func (w *world) unused(host, gate string, d *ceph.Disk) bool {
+	h, err := w.uses[host]()
+	if err != nil {
+		w.fail(err)
+		return false
+	}
+	var saw []string
+	for _, use := range h.OfDisk(d) {
+		saw = append(saw, use.Saw)
+	}
+	if len(saw) > 0 {
+		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), strings.Join(saw, "; ")), "a disk that nothing needs",
+			"lsblk -f "+d.Path, "name another disk, or take this one out of use first")
+	}
+	return len(saw) == 0
 }
 
 // mayWipe reports whether a permission is for what lies on the disk now. OSDs and databases of this cluster, and what cannot be

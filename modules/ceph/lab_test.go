@@ -209,6 +209,9 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		used("nvme-ACME_pve1-N=mounted")
 		wipe := permit(t, tgt, "pve1")
 		refuse(strings.Replace(wipe, "wipe =", "db_device = \"/dev/disk/by-id/nvme-ACME_pve1-N\"\n  wipe =", 1), "for the OSD's database")
+		tgt.Must("pve1", `echo "UUID=$(lsblk -no UUID /dev/disk/by-id/ata-ACME_pve1-B) /mnt/old xfs defaults 0 2" >>/etc/fstab`)
+		refuse(wipe, "for /mnt/old")
+		tgt.Must("pve1", "sed -i /mnt.old/d /etc/fstab")
 		require.Equal(t, []string{"WIPE ata-ACME_pve1-B on pve1 and create an OSD on it"}, tgt.Converge(cephOSD(), wipe))
 		require.Empty(t, tgt.Converge(cephOSD(), wipe), "an OSD of the cluster is not wiped")
 

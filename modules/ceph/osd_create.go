@@ -89,7 +89,7 @@ func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
 		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two disks", "ls -l "+byID, "leave the "+word+" out: it is then stored on the disk itself")
 		return nil, false
 	}
-	return on, true
+	return on, w.unused(d.host, gate, on)
 }
 
 // making is an OSD that was planned, with what was seen of its disk.

@@ -7,11 +7,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -29,6 +31,8 @@ type world struct {
 	// coming is why the plan is a forecast: earlier tasks of it are going to make what it rests on.
 	coming string
 	will   future
+	// uses reads who needs the disks of a node. It is asked only about disks that are to be taken.
+	uses map[string]func() (*inuse.Host, error)
 
 	warnings []warning
 	refusals module.Refusals
@@ -60,7 +64,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w := &world{
 		name: t.Cluster().Name, nodes: t.Cluster().Nodes, states: map[string]pve.NodeState{}, local: map[string]*ceph.Node{},
-		Cluster: &ceph.Cluster{}, will: planned(t.Planned()),
+		Cluster: &ceph.Cluster{}, will: planned(t.Planned()), uses: map[string]func() (*inuse.Host, error){},
 	}
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
@@ -68,6 +72,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	for _, n := range ceph.ReadNodes(ctx, w.nodes, t.Conn) {
 		w.local[n.Host] = n
+		w.uses[n.Host] = sync.OnceValues(func() (*inuse.Host, error) { return inuse.ReadDisks(ctx, t, n.Host) })
 	}
 	w.members = pve.MembersOf(states, w.name)
 	if err := w.readCluster(ctx, t); err != nil {

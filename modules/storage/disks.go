@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
 const readSeconds = 20
@@ -35,6 +35,7 @@ type nodeDisks struct {
 	*ceph.Node
 	devices []device
 	answers map[string]string
+	uses    inuse.Host // read only when disks are to be taken
 }
 
 // diskProbe makes the command for deviceRead and further reads.
@@ -114,24 +115,15 @@ func (n *nodeDisks) device(d *ceph.Disk) device {
 	return device{}
 }
 
-// tree is a device and everything on it.
-func tree(d ceph.Disk) []ceph.Disk {
-	out := []ceph.Disk{d}
-	for _, below := range d.Below {
-		out = append(out, tree(below)...)
-	}
-	return out
-}
-
 // holds reports whether a path is the disk or something on it.
 func holds(d *ceph.Disk, device string) bool {
-	return slices.ContainsFunc(tree(*d), func(b ceph.Disk) bool { return b.Path == device || "/dev/"+b.Kernel == device })
+	return slices.ContainsFunc(d.All(), func(b *ceph.Disk) bool { return b.Path == device || "/dev/"+b.Kernel == device })
 }
 
 // holders lists what keeps a disk open: mounts, and mappings such as logical volumes.
 func holders(d *ceph.Disk) []string {
 	var out []string
-	for _, b := range tree(*d) {
+	for _, b := range d.All() {
 		for _, mount := range b.Mounts {
 			out = append(out, fmt.Sprintf("%s is in use as %s", b.Name, mount))
 		}
@@ -148,7 +140,7 @@ func (n *nodeDisks) users(d *ceph.Disk) []string {
 	for id := range n.OSDsOn(d) {
 		out = append(out, fmt.Sprintf("it belongs to osd.%d", id))
 	}
-	for _, b := range tree(*d) {
+	for _, b := range d.All() {
 		if b.FS == "ceph_bluestore" || b.FS == "mpath_member" {
 			out = append(out, fmt.Sprintf("%s is marked as %s", b.Name, b.FS))
 		}
@@ -156,11 +148,6 @@ func (n *nodeDisks) users(d *ceph.Disk) []string {
 	for _, pv := range n.rows("pvs", 4) { // lsblk does not show inactive volumes, so no token covers them
 		if group := pv[1]; holds(d, pv[0]) && group != "" && (pv[2] != "1" || pv[3] != "0") {
 			out = append(out, fmt.Sprintf("it belongs to the volume group %s, which has volumes or other disks", group))
-		}
-	}
-	for _, use := range n.rows("guests", 2) {
-		if holds(d, use[1]) {
-			out = append(out, fmt.Sprintf("it is passed to guest %s", strings.TrimSuffix(path.Base(use[0]), ".conf")))
 		}
 	}
 	slices.Sort(out)
@@ -180,12 +167,6 @@ func (n *nodeDisks) sharers(d *ceph.Disk) []string {
 		}
 		if own.WWN != "" && n.device(&other).WWN == own.WWN {
 			out = append(out, other.Path+" is another path to the same disk")
-		}
-		for _, b := range tree(other) { // lsblk shows the mount of a Btrfs on only one of its disks
-			same := func(part ceph.Disk) bool { return part.UUID == b.UUID }
-			if len(b.Mounts) > 0 && b.UUID != "" && slices.ContainsFunc(tree(*d), same) {
-				out = append(out, "its file system is in use as "+b.Mounts[0])
-			}
 		}
 	}
 	return out

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
 //go:embed local_disk.md
@@ -103,10 +104,6 @@ func (a *localDiskArgs) checkName(name string) error {
 
 func (a *localDiskArgs) gate() string { return "pool " + a.Pool }
 
-// guestDevices prints the devices that the node's guests are given: file|device.
-const guestDevices = `sh -c 'cd /etc/pve/local || exit 1; grep -sH "^[^#].*/dev/" qemu-server/*.conf lxc/*.conf | ` +
-	`while read -r l; do d=/dev/${l#*/dev/}; d=${d%%,*}; echo "${l%%:*}|$(readlink -f "${d%% *}")"; done'`
-
 // poolProbe reads the pools of a type, and what else may use a disk.
 func poolProbe(kind string) transport.Command {
 	pools := `lvs --noheadings --separator "|" -o vg_name,lv_name,lv_attr`
@@ -116,7 +113,6 @@ func poolProbe(kind string) transport.Command {
 	return diskProbe(
 		frame.Read{Name: "pools", Seconds: readSeconds, Command: pools},
 		frame.Read{Name: "pvs", Seconds: readSeconds, Command: `pvs --noheadings --separator "|" -o pv_name,vg_name,pv_count,lv_count`},
-		frame.Read{Name: "guests", Seconds: readSeconds, Command: guestDevices, Pmxcfs: true},
 	)
 }
 
@@ -155,6 +151,14 @@ func lookAtPool(ctx context.Context, t module.Target, a localDiskArgs) (*verdict
 		return nil, err
 	}
 	v := judgePool(n, a, reserved(t))
+	if !v.exists {
+		uses, err := inuse.ReadDisks(ctx, t, n.Host)
+		if err != nil {
+			return nil, err
+		}
+		n.uses = *uses
+		v = judgePool(n, a, reserved(t))
+	}
 	if len(v.refusals) > 0 {
 		return nil, v.refusals
 	}

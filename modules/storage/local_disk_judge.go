@@ -129,6 +129,9 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		return
 	}
 	users := n.users(d)
+	for _, use := range n.uses.OfDisk(d) {
+		users = append(users, use.Saw)
+	}
 	for _, other := range slices.Sorted(maps.Keys(reserved)) {
 		if n.Links[other] == d.Path {
 			users = append(users, "the site needs it for "+reserved[other])

@@ -83,7 +83,6 @@ func TestDisksThatNoTokenFrees(t *testing.T) {
 	sdb := func(fs string, below ...ceph.Disk) ceph.Disk {
 		return ceph.Disk{Name: "sdb", Path: "/dev/sdb", Type: "disk", Size: 1 << 40, FS: fs, UUID: "u", Below: below}
 	}
-	root := ceph.Disk{Name: "sda", Path: "/dev/sda", Type: "disk", FS: "btrfs", UUID: "u", Mounts: []string{"/"}}
 	for want, c := range map[string]struct {
 		disks    []ceph.Disk
 		devices  []device
@@ -93,7 +92,6 @@ func TestDisksThatNoTokenFrees(t *testing.T) {
 		"it is held by safe (crypt)":   {disks: []ceph.Disk{sdb("crypto_LUKS", ceph.Disk{Name: "safe", Type: "crypt"})}},
 		"marked as ceph_bluestore":     {disks: []ceph.Disk{sdb("ceph_bluestore")}},
 		"marked as mpath_member":       {disks: []ceph.Disk{sdb("mpath_member")}},
-		"file system is in use as /":   {disks: []ceph.Disk{sdb("btrfs"), root}},
 		"the volume group inactive":    {disks: []ceph.Disk{sdb("LVM2_member")}, pvs: "  WARNING: noise\n  /dev/sdb|inactive|1|3\n"},
 		"the volume group wide":        {disks: []ceph.Disk{sdb("LVM2_member")}, pvs: "  /dev/sdb|wide|2|0\n"},
 		"the site needs it for an OSD": {disks: []ceph.Disk{sdb("")}, reserved: "/dev/disk/by-id/wwn-1"},
@@ -130,7 +128,7 @@ func TestLocalDiskRefusals(t *testing.T) {
 			poolTask("new", "", "raid"):             "part of a RAID",
 			poolTask("new", "", "zfs"):              "part of a ZFS pool",
 			poolTask("new", "", "lun"):              "a LUN that other hosts may use",
-			poolTask("new", "", "passed"):           "it is passed to guest 100",
+			poolTask("new", "", "passed"):           "ata-passed is passed to guest 100",
 			poolTask("new", "", "none"):             "the node has no /dev/disk/by-id/ata-none",
 			poolTask("new", "", "small"):            "ata-small has 1.1 GB",
 			poolTask("new", "mirror", "A", "small"): "ata-A has 960.2 GB, and",
@@ -176,6 +174,26 @@ func TestAWipeNeedsTheTokenOfWhatIsOnTheDisk(t *testing.T) {
 		refuses(t, target, m, poolTask("tank", "single", "A"), "its layout is mirror")
 		require.Empty(t, target.Converge(m, poolTask("tank", "mirror", "A", "C")))
 		require.Contains(t, target.Warnings()[0], "pool tank is on /dev/sdb1, /dev/sdc1, which differs from disks")
+	})
+}
+
+func TestADiskThatTheBootNeedsIsNotWiped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target, m := diskTarget(t, disk.Spec{ID: "ata-A", Content: "ext4"}), localDisk()
+		_, err := target.Plan(m, poolTask("tank", "single", "A"))
+		require.Error(t, err)
+		permitted := poolTask("tank", "single", "A") + regexp.MustCompile(`wipe = \{.*\}`).FindString(err.Error())
+		for file, entry := range map[string]string{
+			"/etc/fstab":                        "UUID=$(lsblk -no UUID /dev/sdb) /mnt/old ext4 defaults 0 2",
+			"/etc/crypttab":                     "safe /dev/disk/by-id/ata-A none luks",
+			"/etc/systemd/system/mnt-old.mount": "What=/dev/sdb\nWhere=/mnt/old",
+		} {
+			target.Must("pve1", fmt.Sprintf(`echo "%s" >%s`, entry, file))
+			refuses(t, target, m, permitted, file)
+			target.Must("pve1", "rm "+file)
+		}
+		require.Len(t, target.Converge(m, permitted), 2)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -98,7 +100,8 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	if a.Ensure == "absent" {
-		return append(sudo, a.removal(host, s)...), nil
+		coming, err := a.checkHome(ctx, t, s)
+		return append(sudo, forecast(a.removal(host, s), coming)...), err
 	}
 	groups, coming, err := a.planNeeds(t, s)
 	if err != nil {
@@ -174,6 +177,15 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	c.Facts = []any{a.Name}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
 	return []module.Change{c}
+}
+
+// checkHome refuses to delete a home directory that holds what others need: userdel -r stops at nothing.
+func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountState) (coming string, err error) {
+	if !s.exists || !a.RemoveHome {
+		return "", nil
+	}
+	home := path.Clean("/" + s.home)
+	return taking{gate: "delete " + home, path: home, users: (*inuse.Host).OfTree, allowed: []string{"account " + a.Name}}.check(ctx, t)
 }
 
 func (a accountArgs) removal(host string, s accountState) []module.Change {

@@ -36,7 +36,6 @@ if [ "$1" = root ]; then echo nodes $(ls /etc/pve/nodes 2>/dev/null); fi
 entry=$(getent passwd "$1") || [ $? -eq 2 ] || { echo "getent passwd failed" >&2; exit 1; }
 if [ -n "$entry" ]; then
 	echo "passwd $entry"; echo "primary $(id -gn "$1")"; echo "groups $(id -Gn "$1")"
-	echo "mounts $(cut -d ' ' -f 2 /proc/mounts | tr '\n' ' ')"
 else
 	if getent group "$1" >/dev/null; then echo "group exists"; fi
 	if [ -e "/home/$1" ]; then echo "home exists"; fi
@@ -122,16 +121,6 @@ func (s accountState) supplementary(groups []string) []string {
 // Debian's accounts of people have these IDs. Those of ceph and nobody are above them.
 const firstUserID, lastUserID = 1000, 60000
 
-// mountInHome is a mount point at or below the home directory; "" if there is none. userdel -r would empty it.
-func (s accountState) mountInHome() string {
-	for at := range strings.FieldsSeq(s.facts["mounts"]) {
-		if at = unescapeField.Replace(at); strings.HasPrefix(at+"/", strings.TrimRight(s.home, "/")+"/") {
-			return at
-		}
-	}
-	return ""
-}
-
 // refuseNew keeps a new account from what only has its name.
 func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 	switch {
@@ -156,10 +145,6 @@ func (a accountArgs) refuse(s accountState) *module.Refusal {
 		return a.refuseNew(s)
 	case a.Ensure == "absent" && (s.uid < firstUserID || s.uid > lastUserID):
 		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
-	case a.RemoveHome && s.mountInHome() != "":
-		return &module.Refusal{
-			Saw: "the files of the mount " + s.mountInHome() + " would be deleted too", Fix: "unmount it in an earlier run",
-		}
 	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
 		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "leave out shell"}
 	case !s.login || s.uid == 0:

@@ -29,7 +29,7 @@ type edit struct {
 	user     string // who writes, if not root: a user's links must not lead root's write elsewhere
 	validate string // a shell command that judges the new text in the file $1
 	// before and after run around the write. restore takes before back if that or the write fails.
-	before, after, restore []string
+	before, after, restore transport.Command
 }
 
 // plan returns the change, if the file needs one.
@@ -104,15 +104,15 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 	if err := e.check(ctx, t, text); err != nil {
 		return module.Untouched(err)
 	}
-	if err = mutate(ctx, t, e.before...); err == nil {
+	if err = alter(ctx, t, e.before); err == nil {
 		if err = e.write(ctx, t, have, text); err != nil {
 			err = fmt.Errorf("write %s: %w", e.path, err)
 		}
 	}
 	if err != nil {
-		return errors.Join(err, mutate(context.WithoutCancel(ctx), t, e.restore...))
+		return errors.Join(err, alter(context.WithoutCancel(ctx), t, e.restore))
 	}
-	return mutate(ctx, t, e.after...)
+	return alter(ctx, t, e.after)
 }
 
 func (e edit) check(ctx context.Context, t module.Target, text string) error {
@@ -152,12 +152,18 @@ func (e edit) as(c transport.Command) transport.Command {
 	return c
 }
 
-// mutate runs a program that changes the host, if one is given.
+// mutate runs a program that changes the host.
 func mutate(ctx context.Context, t module.Target, argv ...string) error {
-	if len(argv) == 0 {
+	return alter(ctx, t, transport.Command{Argv: argv})
+}
+
+// alter runs a command that changes the host, if one is given.
+func alter(ctx context.Context, t module.Target, c transport.Command) error {
+	if len(c.Argv) == 0 && c.Script == "" {
 		return nil
 	}
-	_, err := run(ctx, t, transport.Command{Argv: argv, Mutates: true})
+	c.Mutates = true
+	_, err := run(ctx, t, c)
 	return err
 }
 

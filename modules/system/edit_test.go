@@ -185,10 +185,8 @@ func TestMountRefusals(t *testing.T) {
 		{state: mountState{source: "/dev/sdb"}, want: "/dev/sdb is mounted there"},
 		{storages: "nfs: a\n\tserver nas\n", want: "mounts the storage a"},
 		{storages: "dir: d\n\tpath /mnt/pve/a\n"},
-		{ensure: "absent", storages: "dir: d\n\tpath /mnt/pve/a/d\n", state: mountState{table: listed}, want: "storage d keeps"},
-		{ensure: "absent", storages: "dir: d\n\tpath /mnt/pve/ab\n", state: mountState{table: listed, source: "x"}},
 		{ensure: "absent", state: mountState{source: "x"}, want: "not in /etc/fstab"},
-		{ensure: "absent", state: mountState{table: listed, source: "x", below: "/mnt/pve/a/b"}, want: "mounted below"},
+		{facts: "dead yes", state: mountState{source: "nas:/x", kind: "nfs4"}, want: "does not answer"},
 		{ensure: "absent", facts: "users  7 8", state: mountState{table: listed, source: "x"}, want: "processes 7 8"},
 	} {
 		tt.state.facts, tt.state.storages = parseFacts("real /mnt/pve/a\n"+tt.facts), storage.ParseStorages([]byte(tt.storages))

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -35,7 +37,8 @@ type fileArgs struct {
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed, as the refusal names them." example:"[\"account www-data\"]"`
 }
 
 // Validate checks what the tags can't say.
@@ -144,7 +147,8 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	return guardPath(ctx, logins, changes, a.touches(have))
 }
 
-// decide compares, and refuses what the host's mounts forbid. coming is the reason for a forecast.
+// decide compares, and refuses a write below an unmounted mount point and the removal of what is in use.
+// coming is the reason for a forecast.
 func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want content) (todo fileWork, coming string, err error) {
 	switch {
 	case a.State != "absent":
@@ -154,8 +158,11 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed
 		t.Warn(t.Host().Name, fmt.Sprintf("%s is not mounted, so %s may still exist", have.unmounted, a.Path))
 	}
-	todo, err = compareFile(have, a, want)
-	return todo, coming, err
+	if todo, err = compareFile(have, a, want); err != nil || have.kind == "absent" || have.kind == a.State {
+		return todo, coming, err
+	}
+	ending, err := taking{"remove " + a.Path, path.Clean(a.Path), (*inuse.Host).OfFile, a.AllowInUse, true}.check(ctx, t)
+	return todo, cmp.Or(coming, ending), err
 }
 
 type fileResult struct {

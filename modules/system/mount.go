@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
 //go:embed mount.md
@@ -26,6 +27,8 @@ type mountArgs struct {
 	Type    string   `hcl:"type,optional" doc:"The type of the file system." example:"nfs"`
 	Options []string `hcl:"options,optional" doc:"The mount options. The task adds nofail, and _netdev for network file systems."`
 	Ensure  string   `hcl:"ensure,optional" doc:"Whether it is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
+
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being unmounted, as the refusal names them." example:"[\"account www-data\"]"`
 }
 
 var (
@@ -80,8 +83,24 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		r.Host, r.Look = host, "findmnt"
 		return nil, r
 	}
+	coming := ""
+	switch {
+	case a.Ensure != "absent":
+		coming, err = needMount(t, "mount "+a.Path, s.facts["unmounted"])
+	case s.source != "" || a.listed(s):
+		coming, err = taking{"unmount " + a.Path, a.Path, (*inuse.Host).OfMount, a.AllowInUse, true}.check(ctx, t)
+	}
+	if err != nil {
+		return nil, err
+	}
+	changes, err := a.changes(t, s)
+	return forecast(changes, coming), err
+}
+
+func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, error) {
+	host := t.Host().Name
 	listed, err := edit{
-		path: fstab, summary: "update " + fstab, change: byLines(a.editTable), after: daemonReload(),
+		path: fstab, summary: "update " + fstab, change: byLines(a.editTable), before: a.trial(s), after: daemonReload(),
 	}.plan(t, s.table)
 	if err != nil {
 		return nil, err
@@ -97,7 +116,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	switch mounted := s.source != ""; {
 	case a.Ensure == "absent" && mounted:
 		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
-		c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "umount", a.Path) }
+		c.Apply = func(ctx context.Context, t module.Target) error { return a.unmount(ctx, t, s.facts["dead"] != "") }
 	case a.Ensure != "absent" && !mounted && s.automatic && !edited:
 		return listed, nil // it is mounted at the next access
 	case a.Ensure != "absent" && !mounted:
@@ -112,7 +131,42 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	return append([]module.Change{c}, listed...), nil // what cannot be mounted never reaches the file
 }
 
-func daemonReload() []string { return []string{"systemctl", "daemon-reload"} }
+// unmount never forces. For a share that does not answer it leaves out the steps that would ask the server.
+func (a mountArgs) unmount(ctx context.Context, t module.Target, dead bool) error {
+	if !dead {
+		return mutate(ctx, t, "umount", a.Path)
+	}
+	if err := mutate(ctx, t, "umount", "--no-canonicalize", "--internal-only", a.Path); err != nil {
+		return fmt.Errorf("%w\n  next: end the processes that wait for the share, or detach it with umount -l %s", err, a.Path)
+	}
+	return nil
+}
+
+// tryMount mounts the source $1 a second time, in a private folder.
+const tryMount = `# try the new entry
+d=$(mktemp -d) || exit
+trap 'rmdir "$d/try" "$d"' EXIT
+mkdir "$d/try" || exit
+said=$(timeout 45 mount -t "$2" -o "$3" "$1" "$d/try" 2>&1) && { umount "$d/try"; exit; }
+echo "/etc/fstab is unchanged, because the new entry cannot be mounted: $said" | tr -s '\n ' ' ' >&2
+exit 1`
+
+// trial is a command that proves a new entry for what is mounted already, if there is anything to prove. The kernel
+// ignores the options of a bind mount, and a driver in user space cannot open its disk twice.
+func (a mountArgs) trial(s mountState) transport.Command {
+	if a.Ensure == "absent" || s.source == "" || binds(a.Options) || s.kind == "fuseblk" {
+		return transport.Command{}
+	}
+	options := a.optionsNow() + ",rw" // a file system cannot be mounted in both ways at once
+	if s.readOnly {
+		options = a.optionsNow() + ",ro"
+	}
+	return transport.Command{Script: tryMount, Argv: []string{a.Source, a.Type, options}}
+}
+
+func daemonReload() transport.Command {
+	return transport.Command{Argv: []string{"systemctl", "daemon-reload"}}
+}
 
 // planReload finishes an edit of /etc/fstab that systemd has not read, unless an earlier task does.
 func planReload(t module.Target, s mountState) []module.Change {
@@ -124,7 +178,7 @@ func planReload(t module.Target, s mountState) []module.Change {
 	}
 	return []module.Change{{
 		ID: id, Host: host, Summary: "make systemd read " + fstab, Action: module.Update, Intent: edit{},
-		Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, daemonReload()...) },
+		Apply: func(ctx context.Context, t module.Target) error { return alter(ctx, t, daemonReload()) },
 	}}
 }
 

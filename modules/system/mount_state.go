@@ -1,11 +1,10 @@
 package system
 
 import (
-	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -18,30 +17,18 @@ import (
 // mountState is what a host has at a mount point.
 type mountState struct {
 	table        textFile
-	source, kind string            // of what is mounted there; "" if nothing is
-	below        string            // a mount point further down
+	source, kind string // of what is mounted there; "" if nothing is
+	readOnly     bool
 	automatic    bool              // an automounter waits there
 	facts        map[string]string // see readMountPoint
 	storages     []config.Section
 }
 
 // readMountPoint prints facts about the path $1 and the source $2. With $3 = absent it asks who uses the mount.
-const readMountPoint = `# inspect a mount point
-echo "real $(readlink -m -- "$1")"
-loaded=/run/systemd/systemd-units-load
-if [ -e $loaded ] && [ /etc/fstab -nt $loaded ]; then echo "unloaded yes"; fi
-if ! mountpoint -q "$1"; then
-	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
-elif [ "$3" = absent ]; then
-	echo "users $(fuser -m "$1" 2>/dev/null)"
-else
-	device=$2
-	case $2 in UUID=* | LABEL=* | PARTUUID=* | PARTLABEL=*) device=$(findfs "$2");; esac
-	mounted=$(findmnt -n -o SOURCE -M "$1" | tail -n 1)
-	if [ -f "$device" ]; then device=$(losetup -n -O NAME -j "$device" | head -n 1); fi
-	case $device in /*) if [ "$device" -ef "$1" ] || [ "$device" -ef "${mounted%%\[*}" ]; then echo "same yes"; fi;; esac
-fi
-`
+var readMountPoint = "# inspect a mount point\n" + noteUnmounted + mountPointScript
+
+//go:embed mount_point.sh
+var mountPointScript string
 
 // readStorages fails on a node whose /etc/pve is not mounted: its storages are unknown.
 const readStorages = `# read the storages
@@ -59,22 +46,26 @@ func (a mountArgs) reads() []transport.Command {
 func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, error) {
 	reads := a.reads()
 	results, err := lookAll(ctx, t, reads)
+	if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
+		return mountState{}, &module.Refusal{
+			Host: t.Host().Name, Gate: "inspect " + a.Path, Saw: late.Error(), Want: "file systems that answer", Look: "findmnt",
+			Fix: "a share on the way to it, or pmxcfs, may hang: bring its server back, or detach the share with umount -l",
+		}
+	}
 	if err != nil {
 		return mountState{}, fmt.Errorf("inspect %s: %w", a.Path, err)
 	}
 	s := mountState{facts: parseFacts(results[3].Out()), storages: storage.ParseStorages(results[2].Stdout)}
 	for line := range strings.Lines(results[1].Out()) {
 		f := strings.Fields(line)
-		if len(f) < 3 {
+		if len(f) < 4 {
 			continue
 		}
 		switch at := unescapeField.Replace(f[1]); {
 		case at == a.Path && f[2] == "autofs":
 			s.automatic = true
 		case at == a.Path:
-			s.source, s.kind = unescapeField.Replace(f[0]), f[2]
-		case strings.HasPrefix(at, a.Path+"/"):
-			s.below = at
+			s.source, s.kind, s.readOnly = unescapeField.Replace(f[0]), f[2], strings.HasPrefix(f[3]+",", "ro,")
 		}
 	}
 	s.table, err = parseText(fstab, results[0])
@@ -105,28 +96,18 @@ func (a mountArgs) refuse(s mountState) *module.Refusal {
 	return r
 }
 
-// storagePath is where a storage keeps its files; "" if it has none.
-func storagePath(s config.Section) string {
-	if p := cmp.Or(s.Values["path"], s.Values["mountpoint"]); p != "" {
-		return path.Clean(p)
-	}
-	if mountsItself(s) {
-		return "/mnt/pve/" + s.ID
-	}
-	return ""
-}
-
-func mountsItself(s config.Section) bool {
-	return slices.Contains([]string{"nfs", "cifs", "cephfs", "glusterfs"}, s.Type)
-}
-
 func (a mountArgs) refuseMount(s mountState) *module.Refusal {
 	for _, one := range s.storages {
-		if mountsItself(one) && storagePath(one) == a.Path {
+		if storage.OwnMount(one) == a.Path {
 			return &module.Refusal{Saw: "Proxmox VE mounts the storage " + one.ID + " there", Fix: "choose another path"}
 		}
 	}
 	switch {
+	case s.facts["dead"] != "":
+		return &module.Refusal{
+			Saw: s.source + " is mounted there, and does not answer",
+			Fix: `bring its server back, or remove the mount with ensure = "absent"`,
+		}
 	case s.source == "" && s.facts["holds"] != "":
 		return &module.Refusal{
 			Saw: "the mount would hide " + s.facts["holds"], Want: "an empty directory", Fix: "move the files away, or choose another path",
@@ -150,6 +131,11 @@ func binds(options []string) bool {
 	return slices.Contains(options, "bind") || slices.Contains(options, "rbind")
 }
 
+// listed reports whether /etc/fstab has the path.
+func (a mountArgs) listed(s mountState) bool {
+	return slices.ContainsFunc(strings.Split(s.table.text, "\n"), a.lists)
+}
+
 // listedAsBind reports whether /etc/fstab has a bind mount at the path.
 func (a mountArgs) listedAsBind(s mountState) bool {
 	return slices.ContainsFunc(strings.Split(s.table.text, "\n"), func(line string) bool {
@@ -167,22 +153,11 @@ func (a mountArgs) isMounted(s mountState) bool {
 }
 
 func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
-	listed := slices.ContainsFunc(strings.Split(s.table.text, "\n"), a.lists)
-	if s.source == "" && !listed {
-		return nil
-	}
-	for _, one := range s.storages {
-		if strings.HasPrefix(storagePath(one)+"/", a.Path+"/") {
-			return &module.Refusal{Saw: "the storage " + one.ID + " keeps its files there", Fix: "remove the storage in an earlier run"}
-		}
-	}
 	switch {
 	case s.source == "":
 		return nil
-	case !listed:
+	case !a.listed(s):
 		return &module.Refusal{Saw: "it is not in /etc/fstab, so something else has mounted it", Fix: "unmount it where it was mounted"}
-	case s.below != "":
-		return &module.Refusal{Saw: s.below + " is mounted below it", Fix: "unmount that in an earlier run"}
 	case s.facts["users"] != "" && !a.listedAsBind(s): // fuser names the users of the whole file system
 		return &module.Refusal{Saw: "it is in use by the processes " + words(s.facts["users"]), Fix: "stop them first"}
 	}

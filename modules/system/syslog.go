@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
@@ -84,7 +85,7 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 	e := edit{path: syslogFile, summary: "stop forwarding the log", change: a.config, own: true, validate: `rsyslogd -N1 -f "$1"`}
 	if a.Ensure == "absent" {
 		if unit.active == "active" {
-			e.before = []string{"sh", "-c", restartWithout, "sh", syslogFile}
+			e.before = transport.Command{Script: restartWithout, Argv: []string{syslogFile}}
 		}
 		return e.plan(t, have)
 	}
@@ -97,9 +98,9 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 	}
 	// It is stopped before the write, so that an interrupted run cannot leave it running with the old file unnoticed.
 	// Each message would start it again through the socket.
-	e.summary, e.before = "stop rsyslog and configure forwarding", []string{"sh", "-c", stopRsyslog}
+	e.summary, e.before = "stop rsyslog and configure forwarding", transport.Command{Script: stopRsyslog}
 	if unit.active == "active" || len(changes) > 0 {
-		e.restore = []string{"systemctl", "start", "rsyslog.service"}
+		e.restore.Argv = []string{"systemctl", "start", "rsyslog.service"}
 	}
 	written, err := e.plan(t, have)
 	if err != nil {

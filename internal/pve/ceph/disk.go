@@ -96,11 +96,11 @@ func disksOf(raw []rawDisk) []Disk {
 	return out
 }
 
-// all is the device and everything on it.
-func (d *Disk) all() []*Disk {
+// All is the device and everything on it.
+func (d *Disk) All() []*Disk {
 	out := []*Disk{d}
 	for i := range d.Below {
-		out = append(out, d.Below[i].all()...)
+		out = append(out, d.Below[i].All()...)
 	}
 	return out
 }
@@ -112,7 +112,7 @@ func (d *Disk) is(path string) bool {
 
 // holds reports whether a path is the device or something on it.
 func (d *Disk) holds(path string) bool {
-	return slices.ContainsFunc(d.all(), func(b *Disk) bool { return b.is(path) })
+	return slices.ContainsFunc(d.All(), func(b *Disk) bool { return b.is(path) })
 }
 
 // Describe says what the disk is: "960 GB, ACME-SSD, serial A1".
@@ -131,7 +131,7 @@ func (d *Disk) Describe() string {
 // Proxmox takes such a disk too.
 func (d *Disk) Carries() []string {
 	var out []string
-	for _, b := range d.all() {
+	for _, b := range d.All() {
 		switch {
 		case b.Type == "part" && b.FS == "" && len(b.Below) == 0:
 			out = append(out, fmt.Sprintf("partition %s (%s)", b.Name, Bytes(b.Size)))
@@ -162,7 +162,7 @@ func inBrackets(word, text string) string {
 func (d *Disk) Word() string {
 	kind := "part"
 	h := sha256.New()
-	for _, b := range d.all() {
+	for _, b := range d.All() {
 		name := ""
 		if b.Type == "lvm" || b.Type == "crypt" {
 			name = b.Name
@@ -197,7 +197,7 @@ func shortKind(signature string) string {
 // ZFS. Logical volumes and partitions that nothing uses are no obstacle.
 func (d *Disk) Busy() []string {
 	var out []string
-	for _, b := range d.all() {
+	for _, b := range d.All() {
 		for _, m := range b.Mounts {
 			out = append(out, fmt.Sprintf("%s is in use as %s", b.Name, m))
 		}
@@ -214,12 +214,12 @@ func (d *Disk) Busy() []string {
 // hasCephGroup reports whether the disk is a physical volume that holds volumes of Ceph: a DB device that has room for
 // more, perhaps.
 func (d *Disk) hasCephGroup() bool {
-	return slices.ContainsFunc(d.all(), func(b *Disk) bool { return b.Type == "lvm" && strings.HasPrefix(b.Name, "ceph--") })
+	return slices.ContainsFunc(d.All(), func(b *Disk) bool { return b.Type == "lvm" && strings.HasPrefix(b.Name, "ceph--") })
 }
 
 // hasOSDVolume reports whether an OSD's own volume lies on the disk, by its name.
 func (d *Disk) hasOSDVolume() bool {
-	return slices.ContainsFunc(d.all(), func(b *Disk) bool { return b.Type == "lvm" && strings.Contains(b.Name, "-osd--block--") })
+	return slices.ContainsFunc(d.All(), func(b *Disk) bool { return b.Type == "lvm" && strings.Contains(b.Name, "-osd--block--") })
 }
 
 // unmapped turns a device mapper name into group/volume.

@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -157,4 +159,12 @@ func ParseStatus(text []byte) []State {
 		out = append(out, s)
 	}
 	return out
+}
+
+// OwnMount is where Proxmox VE mounts a storage; "" if it does not.
+func OwnMount(s config.Section) string {
+	if !slices.Contains([]string{"nfs", "cifs", "cephfs", "glusterfs"}, s.Type) {
+		return ""
+	}
+	return path.Clean(cmp.Or(s.Values["path"], "/mnt/pve/"+s.ID))
 }

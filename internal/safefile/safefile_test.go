@@ -1,0 +1,120 @@
+package safefile
+
+import (
+	"encoding/binary"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// acl is the kernel's form of u::rw-, u:USER:r--, g::---, m::r--, o::---.
+func acl(user uint32) []byte {
+	b := binary.LittleEndian.AppendUint32(nil, 2)
+	for _, e := range [][3]uint32{{1, 6, ^uint32(0)}, {2, 4, user}, {4, 0, ^uint32(0)}, {16, 4, ^uint32(0)}, {32, 0, ^uint32(0)}} {
+		b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, e[0]|e[1]<<16), e[2])
+	}
+	return b
+}
+
+// access is all that the kernel has about who may use a file.
+func access(t *testing.T, name string) map[string]any {
+	t.Helper()
+	var st unix.Stat_t
+	require.NoError(t, unix.Stat(name, &st))
+	all := map[string]any{"mode": st.Mode, "uid": st.Uid, "gid": st.Gid}
+	for _, attribute := range []string{accessACL, "user.note"} {
+		value := make([]byte, 256)
+		if n, err := unix.Getxattr(name, attribute, value); err == nil {
+			all[attribute] = value[:n]
+		}
+	}
+	return all
+}
+
+func shell(t *testing.T, script, input string, args ...string) (string, error) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-c", Script("test", script), "sh"}, args...)...)
+	cmd.Stdin = strings.NewReader(input)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestAReplacedFileKeepsWhoMayReadIt(t *testing.T) {
+	for way, write := range map[string]func(name string) error{
+		"WriteFile": func(name string) error { return WriteFile(name, []byte("new\n"), 0o644) },
+		"replace":   func(name string) error { _, err := shell(t, `replace "$1" 4 new=0644`, "new\n", name); return err },
+		"rewrite":   func(name string) error { _, err := shell(t, `rewrite "$1" echo new`, "", name); return err },
+	} {
+		t.Run(way, func(t *testing.T) {
+			dir := t.TempDir()
+			plain, listed := filepath.Join(dir, "plain"), filepath.Join(dir, "it's listed")
+			for _, name := range []string{plain, listed} {
+				require.NoError(t, os.WriteFile(name, []byte("old\n"), 0o640))
+				if os.Getuid() == 0 {
+					require.NoError(t, os.Chown(name, 2001, 2002))
+				}
+			}
+			if unix.Setxattr(listed, accessACL, acl(2003), 0) != nil || unix.Setxattr(listed, "user.note", []byte("x"), 0) != nil {
+				t.Skip("the temporary folder has no ACLs or no extended attributes")
+			}
+			require.NoError(t, unix.Setxattr(dir, "system.posix_acl_default", acl(2004), 0))
+			for _, name := range []string{plain, listed} {
+				before := access(t, name)
+				require.NoError(t, write(name))
+				require.Equal(t, before, access(t, name), name)
+				text, err := os.ReadFile(name)
+				require.NoError(t, err)
+				require.Equal(t, "new\n", string(text))
+			}
+			left, err := os.ReadDir(dir)
+			require.NoError(t, err)
+			require.Len(t, left, 2)
+		})
+	}
+}
+
+func TestAFailureLeavesTheOldFileAndNothingElse(t *testing.T) {
+	for script, said := range map[string]string{
+		`replace "$1" 9`:                      "only 4 of 9 bytes",
+		`replace "$1" 4 '' no-such-user:`:     "invalid user",
+		`rewrite "$1" cat "$1" /no/such/file`: "No such file",
+		`sync() { false; }; replace "$1" 4`:   "",
+		`replace /etc/pve/priv/../user.cfg 4`: "/etc/pve is not mounted",
+	} {
+		if _, err := os.Stat("/etc/pve"); err == nil && strings.Contains(script, "/etc/pve") {
+			continue // never on a real node
+		}
+		dir := t.TempDir()
+		name := filepath.Join(dir, "f")
+		require.NoError(t, os.WriteFile(name, []byte("old\n"), 0o600))
+		out, err := shell(t, script, "new\n", name)
+		require.Error(t, err, script)
+		require.Contains(t, out, said)
+		out, err = shell(t, `cd "$1" && ls -A && cat f`, "", dir)
+		require.NoError(t, err)
+		require.Equal(t, "f\nold\n", out, script)
+	}
+}
+
+func TestAFileInThePlaceOfALinkGetsTheModeOfItsTarget(t *testing.T) {
+	out, err := shell(t, `cd "$1"; : >t; chmod 640 t; ln -s t l; replace "$1/l"; stat -c '%F %a' l`, "x", t.TempDir())
+	require.NoError(t, err)
+	require.Equal(t, "regular file 640\n", out)
+}
+
+func TestModes(t *testing.T) {
+	for text, want := range map[string]fs.FileMode{"0000": NoAccess, "0644": 0o644, "6750": 0o750 | fs.ModeSetuid | fs.ModeSetgid} {
+		got, ok := ParseMode(text)
+		require.True(t, ok)
+		require.Equal(t, want, got)
+		require.Equal(t, text, FormatMode(got))
+	}
+	_, ok := ParseMode("10000")
+	require.False(t, ok)
+}

@@ -1,0 +1,188 @@
+package inuse
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// add notes a use, if its target is a path or a tag. saw has a %s for the target.
+func (h *Host) add(kind, id, target string, r reach, saw string) {
+	name := target
+	if byID, ok := strings.CutPrefix(target, "ID="); ok {
+		target = "/dev/disk/by-id/" + byID
+	}
+	if path.IsAbs(target) {
+		target = path.Clean(target)
+	} else if !strings.Contains(target, "=") {
+		return
+	}
+	h.uses = append(h.uses, Use{Kind: kind, Name: kind + " " + id, Saw: strings.Replace(saw, "%s", name, 1), target: target, reach: r})
+}
+
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`)
+
+// fields splits a line of a table of mounts, and fills it up to n fields.
+func fields(line string, n int) []string {
+	f := strings.Fields(line)
+	for i := range f {
+		f[i] = unescape.Replace(f[i])
+	}
+	return append(f, make([]string, max(0, n-len(f)))...)
+}
+
+// pathOption finds the mount options that name paths.
+var pathOption = lazy.Compile(`(?:^|,)(?:credentials|secretfile|lowerdir|upperdir|workdir)=([^,]+)`)
+
+// addNeeds notes the source of a mount, and the paths in its options.
+func (h *Host) addNeeds(point, source, options, saw string) {
+	if !strings.HasPrefix(source, "//") { // a share of Windows
+		h.add("mount", point, source, folder, saw)
+	}
+	for _, m := range pathOption.FindAllStringSubmatch(options, -1) {
+		for _, name := range append(strings.Split(m[1], ":"), m[1]) {
+			h.add("mount", point, name, folder, saw)
+		}
+	}
+}
+
+func (h *Host) addMounts(text string) {
+	for line := range strings.Lines(text) {
+		place, system, _ := strings.Cut(line, " - ")
+		p, s := fields(place, 5), fields(system, 3)
+		m := mount{device: p[2], root: p[3], point: p[4], kind: s[0], source: s[1]}
+		h.mounts = append(h.mounts, m)
+		h.add("mount", m.point, m.point, folder, "the files of the mount %s are there")
+		h.addNeeds(m.point, m.source, s[2], "%s is mounted on "+m.point)
+	}
+}
+
+// anyDevice finds devices anywhere in an entry: options name those of journals, keys and dependencies.
+var anyDevice = lazy.Compile(`(PART)?(UUID|LABEL)=[^\s,:]+|/dev/[^\s,]+`)
+
+// addTables reads lines of fstab, crypttab, /proc/swaps and the loop devices, each behind the name of its file.
+func (h *Host) addTables(text string) {
+	for line := range strings.Lines(text) {
+		file, line, _ := strings.Cut(line, ":")
+		f := fields(line, 4)
+		kind, id := "swap", f[0]
+		switch {
+		case file == "/etc/crypttab":
+			kind = "crypt"
+			h.add(kind, id, f[1], folder, file+" opens %s as "+id)
+			h.add(kind, id, f[2], folder, file+" has %s as the key of "+id)
+		case file == "/proc/swaps":
+			h.add(kind, id, f[0], folder, "%s is in use as swap")
+		case file != "/etc/fstab":
+			loop := path.Base(path.Dir(path.Dir(file)))
+			h.add("loop", loop, strings.TrimSpace(line), folder, "%s is the file of /dev/"+loop)
+		case f[2] == "swap":
+			h.add(kind, id, f[0], folder, file+" has %s as swap")
+		default:
+			kind, id = "mount", path.Clean(f[1])
+			h.add(kind, id, id, folder, file+" has a mount on %s")
+			h.addNeeds(id, f[0], f[3], file+" needs %s for "+id)
+		}
+		if entry, _, _ := strings.Cut(line, " #"); strings.HasPrefix(file, "/etc/") {
+			for _, name := range anyDevice.FindAllString(entry, -1) {
+				h.add(kind, id, name, folder, file+" names %s in the entry of "+id)
+			}
+		}
+	}
+}
+
+// addUnits reads the lines What= and Where= of mount and swap units, each behind the name of its file.
+func (h *Host) addUnits(text string) {
+	var units []string
+	settings := map[string]string{}
+	for line := range strings.Lines(text) {
+		file, line, _ := strings.Cut(line, ":")
+		key, value, _ := strings.Cut(line, "=")
+		units, settings[file+strings.TrimSpace(key)] = append(units, file), strings.TrimSpace(value)
+	}
+	for _, file := range slices.Compact(units) {
+		what, where := settings[file+"What"], settings[file+"Where"]
+		if where == "" {
+			h.add("swap", what, what, folder, file+" has %s as swap")
+			continue
+		}
+		h.add("mount", where, where, folder, file+" has a mount on %s")
+		h.addNeeds(where, what, "", file+" needs %s for "+where)
+	}
+}
+
+func (h *Host) addAccounts(text string) {
+	for line := range strings.Lines(text) {
+		if f := strings.Split(line, ":"); len(f) == 7 {
+			h.add("account", f[0], f[5], folder, "%s is the home directory of "+f[0])
+		}
+	}
+}
+
+var (
+	guestDevice = lazy.Compile(`^((mp|dev|ide|sata|scsi|virtio|efidisk|tpmstate|unused)\d+|rootfs|args|lxc\.mount\.entry)$`)
+	guestPath   = lazy.Compile(`(?:^|\b(?:file|filename|volume|path)=)(/[^,]*)`)
+)
+
+// addGuests reads the lines with paths of guests' configurations, each behind the name of its file.
+func (h *Host) addGuests(text string) {
+	for line := range strings.Lines(text) {
+		file, line, _ := strings.Cut(line, ":")
+		i := strings.IndexAny(line, ":=")
+		if i < 0 || !guestDevice.MatchString(strings.TrimSpace(line[:i])) {
+			continue
+		}
+		id, values := strings.TrimSuffix(path.Base(file), ".conf"), []string{strings.TrimSpace(line[i+1:])}
+		if strings.HasPrefix(line, "args") || strings.HasPrefix(line, "lxc.") {
+			values = fields(values[0], 0)
+		}
+		for _, value := range values {
+			for _, m := range guestPath.FindAllStringSubmatch(value, -1) {
+				h.add("guest", id, m[1], content, "%s is passed to guest "+id)
+			}
+		}
+	}
+}
+
+// storageFolders are where a storage keeps each kind of content, unless content-dirs says otherwise.
+var storageFolders = [][2]string{
+	{"images", "images"}, {"rootdir", "private"}, {"backup", "dump"}, {"iso", "template/iso"}, {"vztmpl", "template/cache"},
+	{"snippets", "snippets"}, {"import", "import"},
+}
+
+func (h *Host) addStorages(text []byte, node string) {
+	for _, s := range storage.ParseStorages(text) {
+		if nodes := config.SplitList(s.Values["nodes"]); len(nodes) > 0 && !slices.Contains(nodes, node) {
+			continue
+		}
+		saw := fmt.Sprintf("the storage %s keeps its files in %%s", s.ID)
+		if group := s.Values["vgname"]; group != "" {
+			h.add("storage", s.ID, "/dev/"+group, folder, "the storage "+s.ID+" keeps its volumes in the volume group "+group)
+		}
+		h.add("storage", s.ID, s.Values["mountpoint"], folder, saw)
+		h.add("storage", s.ID, s.Values["is_mountpoint"], folder, saw)
+		root := cmp.Or(s.Values["path"], storage.OwnMount(s))
+		if root == "" {
+			continue
+		}
+		h.add("storage", s.ID, root, folder, saw)
+		for _, kind := range storageFolders {
+			dir, r := kind[1], content
+			for _, pair := range config.SplitList(s.Values["content-dirs"]) {
+				if other, ok := strings.CutPrefix(pair, kind[0]+"="); ok {
+					dir = other
+				}
+			}
+			if kind[0] == "images" || kind[0] == "rootdir" { // guests' disks
+				r = files
+			}
+			h.add("storage", s.ID, path.Join(root, dir), r, saw)
+		}
+	}
+}

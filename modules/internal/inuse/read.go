@@ -1,0 +1,136 @@
+package inuse
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+const readSeconds = 20
+
+// grepAll prints lines of those of some files that exist, each behind its file's name.
+func grepAll(name, pattern, files string) frame.Read {
+	return frame.Read{Name: name, Seconds: readSeconds, Command: `sh -c 'set --; for f in ` + files +
+		`; do [ ! -f "$f" ] || set -- "$@" "$f"; done; [ $# -eq 0 ] || grep -aHE "` + pattern + `" "$@" || [ $? -eq 1 ]'`}
+}
+
+func pathReads() []frame.Read {
+	guests := grepAll("guests", `^[^#].*[ =]/`, "/etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf")
+	guests.Pmxcfs = true
+	return []frame.Read{
+		{Name: "mounts", Seconds: readSeconds, Command: "cat /proc/self/mountinfo"},
+		{Name: "node", Seconds: readSeconds, Command: "cat /proc/sys/kernel/hostname"},
+		{Name: "accounts", Seconds: readSeconds, Command: "getent passwd"},
+		grepAll("tables", `^\s*[^#[:space:]]`, "/etc/fstab /etc/crypttab /proc/swaps /sys/block/loop*/loop/backing_file"),
+		grepAll("units", `^\s*(What|Where)\s*=`, "/etc/systemd/system/*.mount /etc/systemd/system/*.swap /run/systemd/system/*.mount"),
+		{Name: "storages", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then cat /etc/pve/storage.cfg; ` +
+			`elif [ -d /etc/pve ] && ! mountpoint -q /etc/pve; then echo "/etc/pve is not mounted"; exit 1; fi'`},
+		guests,
+	}
+}
+
+// Read reads a host in two round trips, for questions about one path.
+func Read(ctx context.Context, t module.Target, host, name string) (*Host, error) {
+	return read(ctx, t, host, name, pathReads())
+}
+
+// ReadDisks reads a host in two round trips, for questions about its disks.
+func ReadDisks(ctx context.Context, t module.Target, host string) (*Host, error) {
+	return read(ctx, t, host, "/dev", append(pathReads(),
+		frame.Read{Name: "devices", Seconds: readSeconds, Command: "lsblk -J -l -o PATH,KNAME,UUID,LABEL,PARTUUID,PARTLABEL"},
+		frame.Read{Name: "groups", Seconds: readSeconds, Command: `pvs --noheadings --separator "|" -o pv_name,vg_name`},
+	))
+}
+
+func read(ctx context.Context, t module.Target, host, name string, reads []frame.Read) (*Host, error) {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	var h *Host
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute})
+	if err == nil {
+		h, err = parse(answers)
+	}
+	if err == nil {
+		err = h.resolve(ctx, conn, name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find out who uses %s: %w", name, err)
+	}
+	return h, nil
+}
+
+func parse(a frame.Answers) (*Host, error) {
+	if why := a.Missing("mounts", "node", "accounts", "tables", "units"); why != "" || a.Get("mounts").RC != 0 {
+		return nil, errors.New(cmp.Or(why, "/proc is not mounted"))
+	}
+	h := &Host{links: map[string]string{}, groups: map[string]string{}}
+	h.addMounts(string(a.Text("mounts")))
+	h.addTables(string(a.Text("tables")))
+	h.addUnits(string(a.Text("units")))
+	h.addAccounts(string(a.Text("accounts")))
+	h.addGuests(string(a.Text("guests")))
+	if text := a.Text("storages"); len(text) > 0 || h.mountOf("/etc/pve").point == "/etc/pve" {
+		node, _, _ := strings.Cut(strings.TrimSpace(string(a.Text("node"))), ".")
+		h.addStorages(text, node)
+	}
+	if why := a.Missing("storages", "guests"); why != "" {
+		h.uses = append(h.uses, Use{Kind: "unknown", Name: "unknown", Saw: "a storage or a guest may use it, since " + why})
+	}
+	if !a.Has("devices") {
+		return h, nil
+	}
+	if why := a.Missing("devices", "groups"); why != "" {
+		return nil, errors.New(why)
+	}
+	for line := range strings.Lines(string(a.Text("groups"))) {
+		volume, group, _ := strings.Cut(strings.TrimSpace(line), "|")
+		h.groups[volume] = group
+	}
+	var list struct{ BlockDevices []device }
+	err := json.Unmarshal(a.Text("devices"), &list)
+	h.devices = list.BlockDevices
+	return h, err
+}
+
+// mayHang has the file systems that wait for a server, or mount one when they are looked at.
+var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
+
+// resolve asks where each step of each path leads. It stays out of shares, unless the path in question is on them.
+func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) error {
+	steps, own := map[string]bool{}, h.mountOf(path.Dir(name))
+	for _, u := range append([]Use{{target: name}}, h.uses...) {
+		for step := u.target; path.IsAbs(step) && step != "/"; step = path.Dir(step) {
+			if m := h.mountOf(step); m.point != step && (m == own || !mayHang.MatchString(m.kind)) {
+				steps[step] = true
+			}
+		}
+	}
+	asked := append(slices.Sorted(maps.Keys(steps)), "/")
+	c := transport.Command{Script: `readlink -m -- "$@"`, Argv: asked, Timeout: readSeconds * time.Second}
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return fmt.Errorf("%w; a link may lead to a share that does not answer (look: findmnt)", err)
+	}
+	lines := strings.Split(r.Out(), "\n")
+	if r.Exit != 0 || r.Dropped > 0 || len(lines) != len(asked) {
+		return fmt.Errorf("readlink resolved %d of %d paths: %s", len(lines), len(asked), r.Stderr)
+	}
+	for i, step := range asked {
+		h.links[step] = lines[i]
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package system
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
+)
+
+// taking is a change that takes a path away from whoever uses it.
+type taking struct {
+	gate, path string
+	// users is the question to ask, such as (*inuse.Host).OfFile.
+	users func(*inuse.Host, string) []inuse.Use
+	// allowed names the users that do not count. overridable says that it comes from the argument allow_in_use.
+	allowed     []string
+	overridable bool
+}
+
+// check refuses if somebody needs the path. If earlier tasks may end all its uses, it returns the reason for a forecast.
+func (k taking) check(ctx context.Context, t module.Target) (coming string, err error) {
+	host := t.Host().Name
+	h, err := inuse.Read(ctx, t, host, k.path)
+	if err != nil {
+		return "", err
+	}
+	var saw, names []string
+	for _, u := range k.users(h, k.path) {
+		switch {
+		case slices.Contains(k.allowed, u.Name):
+		case slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return mayEnd(p, host, u) }):
+			coming = "an earlier task may end its use by " + u.Name
+		default:
+			saw, names = append(saw, u.Saw), append(names, fmt.Sprintf("%q", u.Name))
+		}
+	}
+	if len(saw) == 0 {
+		return coming, nil
+	}
+	r := &module.Refusal{
+		Host: host, Gate: k.gate, Saw: strings.Join(saw, "; "), Want: "a path that nothing else uses", Look: "findmnt",
+		Fix: "end that use first, by hand or with an earlier task",
+	}
+	if k.overridable {
+		r.Override = "allow_in_use = [" + strings.Join(names, ", ") + "]"
+	}
+	return "", r
+}
+
+// mayEnd reports whether an earlier change may end a use on a host.
+func mayEnd(p module.Planned, host string, u inuse.Use) bool {
+	switch p.Module {
+	case "storage":
+		return u.Kind == "storage" && p.Action != module.Create
+	case "vm", "container":
+		return u.Kind == "guest" && p.Action != module.Create
+	case "account":
+		return p.Host == host && p.ID == host+"/account" && p.Action == module.Delete && u.Name == fmt.Sprint("account ", p.Facts[0])
+	case "command", "script", "lua":
+		return p.Host == host
+	}
+	return p.Host == host && changesMounts(p) && !slices.Contains([]string{"storage", "guest", "account"}, u.Kind)
+}
