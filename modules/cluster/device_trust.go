@@ -122,6 +122,7 @@ new=$(cat)
 if [ -e "$f" ] && grep -qF -- "$1" "$f"; then exit 0; fi
 if [ -s "$f" ] && [ -n "$(tail -c 1 "$f")" ]; then echo >>"$f"; fi
 printf '%s\n' "$new" >>"$f"
+sync "$f" /root/.ssh
 `
 
 // trustArbiter lets a node's root log in to the arbiter: the node's key goes to the arbiter and the arbiter's host keys

@@ -39,7 +39,7 @@ if [ -e "$f" ]; then
 	if [ -z "$kept" ]; then rm -f "$f.old"; fi # ssh-keygen leaves what was there before
 fi
 if [ -s "$f" ] && [ -n "$(tail -c 1 "$f")" ]; then echo >>"$f"; fi
-printf '%s\n' "$new" >>"$f" || exit 1
+printf '%s\n' "$new" >>"$f" && sync "$f" "${f%/*}" || exit 1
 ssh -o BatchMode=yes -o StrictHostKeyChecking=yes -o ConnectTimeout=10 "root@$addr" true
 `
 

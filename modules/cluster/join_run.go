@@ -355,6 +355,9 @@ func (r *joinRun) finish(ctx context.Context, t module.Target, node pve.NodeStat
 	if err == nil {
 		err = result.Err(transport.Command{Argv: []string{"the second half of the join"}})
 	}
+	if err == nil { // not in the job: a run of another version must know it by its text
+		_, err = act(ctx, t, node.Host, transport.Command{Argv: []string{"sync", "-f", "/etc/corosync"}, Mutates: true})
+	}
 	if err != nil {
 		return r.explain(ctx, t, node.Host, fmt.Errorf("%s: %w", node.Host, err))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -191,7 +192,11 @@ func (p imagePlace) look(ctx context.Context, t module.Target) (imageCopy, error
 	add := func(name string, argv ...string) {
 		reads = append(reads, frame.Read{Name: name, Seconds: imageReadSeconds, Command: shellescape.QuoteCommand(argv)})
 	}
-	add("mount", "mountpoint", "-q", cmp.Or(p.mount, "/"))
+	if slices.ContainsFunc(t.Planned(), func(c module.Planned) bool { return c.Module == "mount" && c.Host == p.node }) {
+		add("mount", "mountpoint", "-q", cmp.Or(p.mount, "/"))
+	} else {
+		add("mount", "sh", "-c", safefile.Unmounted+`mountpoint -q "$1" && ! unmounted "$2"`, "sh", cmp.Or(p.mount, "/"), p.dir)
+	}
 	add("file", "stat", "-L", "-c", "%s %Y", p.path())
 	if p.content == snippets {
 		add("sum", "sha256sum", p.path())
