@@ -11,7 +11,8 @@ inherit() {
 		user=${3%:*} group=${3#*:}
 		chown -- "${user:-${4%:*}}:${group:-${4#*:}}" "$2" || return
 	fi
-	cp --attributes-only --preserve=mode,xattr -- "$1" "$2"
+	cp --attributes-only --preserve=mode,xattr -- "$1" "$2" && return
+	! cp --version >/dev/null 2>&1 && chmod "$(stat -L -c %a -- "$1")" "$2" # BusyBox cannot copy more than the mode
 }
 replace() (
 	file=$1 size=${2-} mode=${3-} owner=${4-} like=${5:-$1} temp=

@@ -2,7 +2,7 @@ unmounted() {
 	real=$1 at=$1
 	while [ "${at#/}" != "$at" ] && [ ! -L "$at" ]; do at=${at%/*}; done
 	case $1/ in *//* | */./* | */../*) at=/ ;; esac
-	[ -z "$at" ] || real=$(readlink -m -- "$1") || real=$1
+	[ -z "$at" ] || real=$(readlink -m -- "$1" 2>/dev/null || readlink -f -- "$1") || real=$1
 	set --
 	# A stock fstab and a path without links start no program.
 	[ ! -r /etc/fstab ] || while read -r from at _ || [ -n "$at" ]; do

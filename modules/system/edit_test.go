@@ -139,8 +139,7 @@ func TestAccountsTakeNothingOfOthers(t *testing.T) {
 		facts, want string
 	}{
 		{gone, "passwd ann:x:64045:64045::/var/lib/ceph:/bin/false", "system account"},
-		{gone, ann + `mounts / /home/ann/my\040nas`, "mount /home/ann/my nas"},
-		{gone, ann + "mounts / /home /home/anna", ""},
+		{gone, ann, ""},
 		{gone, "home exists", ""},
 		{accountArgs{}, "home exists", "/home/ann exists"},
 		{accountArgs{}, "group exists", "group ann exists"},

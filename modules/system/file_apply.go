@@ -32,7 +32,7 @@ mv -fT -- "$1.pxrun-new" "$1" && settle "$real"`
 	setPermissions = `set -e
 if [ -n "$2" ]; then chown -h -- "$2" "$1"; fi
 if [ -n "$3" ]; then chmod "0$3" "$1"; fi
-if [ -L "$1" ] || [ ! -r "$1" ]; then settle "${1%/*}"; else sync -- "$1"; fi`
+if [ -L "$1" ] || [ ! -r "$1" ]; then settle "${1%/*}"; else sync -- "$1" || sync -f -- "$1"; fi`
 )
 
 // apply brings a path into its state, in as few commands as it can.

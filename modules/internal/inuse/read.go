@@ -109,6 +109,10 @@ func parse(a frame.Answers) (*Host, error) {
 // mayHang has the file systems that wait for a server, or mount one when they are looked at.
 var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
 
+// resolveScript has a slower way for BusyBox.
+const resolveScript = `# resolve links
+readlink -m -- "$@" 2>/dev/null || for p; do readlink -f -- "$p" || printf '%s\n' "$p"; done`
+
 // resolve asks where each step of each path leads. It stays out of shares, unless the path in question is on them.
 func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) error {
 	steps, own := map[string]bool{}, h.mountOf(path.Dir(name))
@@ -120,7 +124,7 @@ func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) er
 		}
 	}
 	asked := append(slices.Sorted(maps.Keys(steps)), "/")
-	c := transport.Command{Script: `readlink -m -- "$@"`, Argv: asked, Timeout: readSeconds * time.Second}
+	c := transport.Command{Script: resolveScript, Argv: asked, Timeout: readSeconds * time.Second}
 	r, err := conn.Run(ctx, c)
 	if err != nil {
 		return fmt.Errorf("%w; a link may lead to a share that does not answer (look: findmnt)", err)
