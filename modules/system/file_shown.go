@@ -138,3 +138,10 @@ func withholdLines(ctx context.Context, t module.Target, c *module.Change, path,
 	}
 	return err
 }
+
+func yes(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
