@@ -20,6 +20,8 @@ func (h *host) publish(packages ...string) {
 		h.sh(fmt.Sprintf("mkdir -p /tmp/build%d/DEBIAN /tmp/build%d/usr/share/e2e", i, i))
 		h.write(fmt.Sprintf("/tmp/build%d/DEBIAN/control", i), strings.TrimSpace(control)+"\nArchitecture: all\nMaintainer: Nobody <nobody@example.org>\nDescription: made for a test\n")
 		h.write(fmt.Sprintf("/tmp/build%d/DEBIAN/postinst", i), "#!/bin/sh\nset -e\n"+postinst+"\n")
+		// dpkg forgets a package that has no file of its own when it unpacks another.
+		h.sh(fmt.Sprintf(`cd /tmp/build%d && touch "usr/share/e2e/$(sed -n 's/^Package: //p' DEBIAN/control)"`, i))
 		h.sh(fmt.Sprintf("chmod 755 /tmp/build%d/DEBIAN/postinst; dpkg-deb -Znone -b /tmp/build%d /srv/apt >/dev/null; rm -r /tmp/build%d", i, i, i))
 	}
 	h.sh("cd /srv/apt && apt-ftparchive packages . >Packages && apt-ftparchive release . >Release")
@@ -38,7 +40,7 @@ func packages(state string, names ...string) string {
 runbook "r" {
   hosts = host.app
   task "package" "tools" {
-    names = [%q]
+    names = ["%s"]
     state = %q
   }
 }
