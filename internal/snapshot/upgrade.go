@@ -75,7 +75,7 @@ func ParseUpgrade(surveys []major.Survey, results []transport.Result) *Upgrade {
 	}
 	kinds := map[major.Kind]string{major.Fixable: Repair, major.Decision: Decision, major.Blocker: Blocker}
 	for i, s := range surveys {
-		findings, err := s.Judge(results[1+i])
+		findings, err := s.Judge(results[1+i].Stdout)
 		if err != nil {
 			u.Unread = append(u.Unread, s.Subject)
 			continue

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +31,7 @@ func withFlaw(t *testing.T, name, fault string, test func(*testing.T, flawedNode
 }
 
 func (n flawedNode) survey(t *testing.T) []major.Finding {
-	found, err := boot.Survey.Judge(transport.Result{Stdout: []byte(n.Must("pve1", boot.Survey.Command.Script))})
+	found, err := boot.Survey.Judge([]byte(n.Must("pve1", boot.Survey.Command.Script)))
 	require.NoError(t, err)
 	return found
 }

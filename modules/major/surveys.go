@@ -129,7 +129,7 @@ func judgeSurveys(host string, results []transport.Result) surveyedNode {
 	}
 	for i, s := range surveys {
 		r := results[2+i]
-		findings, err := s.Judge(r)
+		findings, err := s.Judge(r.Stdout)
 		if err == nil && s.Subject == major.Guests.Subject {
 			n.stopped, err = major.ParseUnexamined(r)
 		}

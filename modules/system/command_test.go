@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -116,6 +117,9 @@ func TestReadOnlyCommandGivesItsOutputAndIsNoChange(t *testing.T) {
 	}
 	_, err := m.Read(t.Context(), target, testkit.Args(t, m, "run = \"exit 4\"\nread_only = true"))
 	require.ErrorContains(t, err, "exit 4")
+
+	out = m.Outputs().Encode(testkit.Read(t, m, target, "run = \"seq 300000\"\nread_only = true"))
+	require.Equal(t, 300000, len(strings.Fields(out.GetAttr("stdout").AsString())), "later tasks get all of a long output")
 }
 
 func TestDetachedCommandIsTheSameJobEveryTime(t *testing.T) {

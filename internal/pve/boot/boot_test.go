@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -123,7 +122,7 @@ func TestFRRHooks(t *testing.T) {
 
 func TestIncompleteOutputIsAnError(t *testing.T) {
 	for _, out := range []string{"", "@@n begin\n@@n end\n"} {
-		_, err := Survey.Judge(transport.Result{Stdout: []byte(out)})
+		_, err := Survey.Judge([]byte(out))
 		require.Error(t, err)
 	}
 }

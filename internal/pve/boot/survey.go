@@ -12,8 +12,8 @@ import (
 
 // Survey finds what would keep a node from coming back after the upgrade, as far as that shows beforehand. Its repairs are in the
 // order in which they must be made.
-var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(r transport.Result) ([]major.Finding, error) {
-	s, err := Read(r)
+var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(stdout []byte) ([]major.Finding, error) {
+	s, err := Read(transport.Result{Stdout: stdout})
 	if err != nil {
 		return nil, err
 	}

@@ -64,5 +64,5 @@ type Survey struct {
 	Subject string // "boot loader"
 	Command transport.Command
 	// Judge reads the command's output. Output that is incomplete is an error, never an absence of findings.
-	Judge func(transport.Result) ([]Finding, error)
+	Judge func(stdout []byte) ([]Finding, error)
 }

@@ -26,8 +26,8 @@ var packageSurveyReads = append(packages.Select("files", "installed", "interrupt
 var Packages = Survey{
 	Subject: "packages",
 	Command: transport.Command{Script: frame.Script(packageSurveyReads...), Timeout: 5 * time.Minute},
-	Judge: func(result transport.Result) ([]Finding, error) {
-		answers, err := frame.Split(result)
+	Judge: func(stdout []byte) ([]Finding, error) {
+		answers, err := frame.Split(transport.Result{Stdout: stdout})
 		if err != nil {
 			return nil, err
 		}
