@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -33,7 +34,8 @@ func requireStage(t *testing.T, tgt *labkit.Target, want major.Stage) {
 
 func TestMajorInstallsWhatWasDownloaded(t *testing.T) {
 	onNodeOf8(t, func(t *testing.T, tgt *labkit.Target) {
-		findings, err := readParsed(t.Context(), tgt, major.Packages.Command, major.Packages.Judge)
+		judge := func(r transport.Result) ([]major.Finding, error) { return major.Packages.Judge(r.Stdout) }
+		findings, err := readParsed(t.Context(), tgt, major.Packages.Command, judge)
 		require.NoError(t, err)
 		require.Empty(t, findings)
 		_, err = tgt.Plan(majorDownload(), "")
