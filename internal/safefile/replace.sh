@@ -20,10 +20,12 @@ replace() (
 	if [ -d "$file" ]; then echo "$file is a directory" >&2; exit 1; fi
 	trap '[ -z "$temp" ] || rm -rf -- "$temp"' EXIT
 	trap 'exit 1' HUP INT TERM PIPE
-	case $real/ in
-	/etc/pve/*) temp=$(mktemp -u "$real/.pxrun.XXXXXXXX") && new=$temp like= mode= owner= ;;
-	*) temp=$(mktemp -d "$real/.pxrun.XXXXXXXX") && new=$temp/new ;;
-	esac || exit
+	case $real/ in /etc/pve/*) like= mode= owner= ;; esac
+	if [ -f "$like" ] || [ -n "$mode$owner" ]; then
+		temp=$(mktemp -d "$real/.pxrun.XXXXXXXX") && new=$temp/new || exit
+	else
+		temp=$(mktemp -u "$real/.pxrun.XXXXXXXX") && new=$temp || exit
+	fi
 	# install drops what the folder's default ACL gives. It fails where there are no modes, and then no ACLs either.
 	if [ -f "$like" ]; then install -m 600 /dev/null "$new" 2>/dev/null || :; fi
 	cat >"$new" || exit

@@ -226,6 +226,8 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 		return "", "", 0
 	case strings.Contains(cmd.Script, "openssl x509"):
 		return "sha256 Fingerprint=" + strings.TrimSuffix(strings.Repeat("AB:", 32), ":") + "\n", "", 0
+	case slices.Equal(cmd.Argv, []string{"sync", "-f", "/etc/corosync"}):
+		return transport.Result{}, nil
 	case cmd.Script == finishScript:
 		w.finish(n)
 		return "finished\n", "", 0
