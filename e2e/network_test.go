@@ -147,13 +147,16 @@ func TestLargePacketsAreTriedBehindAFirewall(t *testing.T) {
 	storage, site := newNetwork(t), "cluster \"lab\" {\n"
 	var nodes []*host
 	for i, name := range []string{"pve1", "pve2"} {
-		h := startNode(t, name, map[string]string{}, front, storage)
+		h := startNode(t, name, map[string]string{}, front, storage, storage)
 		h.configure(h.installed() + fmt.Sprintf("\nauto nic1\niface nic1 inet6 static\n\taddress fd00:83::%d/64\n", i+1) +
 			fmt.Sprintf("\taddress 10.83.0.%d/24\n", i+1))
 		h.sh(`nft 'add table inet fw; add chain inet fw in { type filter hook input priority 0; }
 			add rule inet fw in icmp type echo-request drop; add rule inet fw in icmpv6 type echo-request drop'`)
 		nodes, site = append(nodes, h), site+fmt.Sprintf("node %q { address = %q }\n", name, h.address)
 	}
+	// An idle NIC in the same network answers some requests too, and must not get the node's traffic.
+	used := strings.TrimSpace(nodes[0].sh("ip link set nic2 up; cat /sys/class/net/nic1/address"))
+	nodes[1].sh("ip neigh replace 10.83.0.1 dev nic1 nud stale lladdr " + used)
 	a := newAdmin(t, nodes...)
 	a.write("site.hcl", site+"}\nrunbook \"r\" {\ncluster = cluster.lab\n"+networkTask(`interface "nic1" { mtu = 9000 }`)+"\n}\n")
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(5).
@@ -163,4 +166,5 @@ func TestLargePacketsAreTriedBehindAFirewall(t *testing.T) {
 	raise := `for p in $(ip -n "$0" -br link show master "$1" | cut -d@ -f1); do ip -n "$0" link set "$p" mtu 9000; done`
 	require.NoError(t, exec.CommandContext(t.Context(), "sh", "-ec", raise, switches, storage).Run())
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
+	require.Contains(t, nodes[1].sh("ip neigh show 10.83.0.1"), used)
 }

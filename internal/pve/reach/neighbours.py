@@ -20,8 +20,12 @@ def ip(*words):
     return json.loads(subprocess.check_output(("ip", "-j") + words))
 
 
+def packed(mac):
+    return bytes.fromhex(mac.replace(":", ""))
+
+
 def mac_of(link):
-    return bytes.fromhex(link["address"].replace(":", ""))
+    return packed(link["address"])
 
 
 def received(sock, seconds):
@@ -64,19 +68,29 @@ def probe(own, peer, size):
         return "silent"
     own = route.get("prefsrc", own)
 
-    def ask(size, to):
+    def answers(size, to):
         if ":" in peer:
-            answered = discover(link, own, peer, SOLICITATION, 0, peer, padding(max(0, size - 64)), 0.2)
-            return {peer} if answered else set()
-        # The sender 0.0.0.0 tells the answer from those to the kernel's own requests.
-        return arp(link, "0.0.0.0", peer, to, size, 0.2)
+            return discover(link, own, peer, SOLICITATION, 0, peer, padding(max(0, size - 64)), 0.2)
+        # The sender 0.0.0.0 tells the answer from those to the kernel's own requests. It is never broadcast: each idle
+        # NIC of the peer would answer, and this node's kernel would send there from then on.
+        return bool(arp(link, "0.0.0.0", peer, to, size, 0.2))
 
-    found = ask(0, BROADCAST) or ask(0, BROADCAST)
-    for to in list(found) * 3:
+    def candidates():
+        """Yields the peer's MAC address: the one that the kernel uses, then those that claim it."""
+        for entry in ip("neigh", "show", "to", peer, "dev", link["ifname"]):
+            if "lladdr" in entry:
+                yield packed(entry["lladdr"])
+        for _ in range(2):
+            yield from [peer] if ":" in peer else arp(link, own, peer, wait=0.2)
+
+    to = next((mac for mac in candidates() if answers(0, mac)), None)
+    if to is None:
+        return "silent"
+    for _ in range(3):
         with contextlib.suppress(OSError):  # a virtual link tells the sender of a drop
-            if ask(size, to):
+            if answers(size, to):
                 return "passed"
-    return "dropped" if found and ask(0, BROADCAST) else "silent"
+    return "dropped" if answers(0, to) else "silent"
 
 
 def announce_link(link, known, own_macs, gateways):
