@@ -153,6 +153,11 @@ func TestGuestsWithATagAreNamedBeforeTheyLoseTheirUplink(t *testing.T) {
 		s.network(0, "apply", ports(`"eno1"`))
 		s.shell("qm stop 100")
 		require.Contains(t, s.network(0, "plan", ports(`"eno2"`)), "run `ip link del eno1.10`")
+
+		s.network(0, "apply", "bridge \"vmbr2\" {\nports = [\"eno4\"]\nvlan_aware = true\n}")
+		s.shell("qm set 100 --net0 virtio,bridge=vmbr2,tag=10; qm start 100")
+		out := s.network(engine.ExitRefused, "plan", `interface "eno4" { options = { bridge-access = 9 } }`)
+		require.Contains(t, out, "vmbr2 no longer carries the VLAN 2; running guests use it: 100")
 	})
 }
 

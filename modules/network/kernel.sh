@@ -26,7 +26,7 @@ function link(    parts, words, kind, mac, made) {
 	mac = after("link/ether")
 	if (words[1] ~ guest) { print "guest - " mac; return }
 	if (kind == "vlan") made = " link " words[2] " type vlan protocol " after("protocol") " id " after("id")
-	else if (kind ~ /^(bridge|bond|tun|veth)$/) made = " type " kind
+	else if (kind ~ /^(bridge|bond|tun|wireguard|veth)$/) made = " type " kind
 	dev = words[1]
 	print "link " dev made
 	print "master " dev " " (after("master") == "" ? "none" : after("master"))
@@ -69,12 +69,12 @@ part ~ /^-/ { route() }
 '
 
 # This compares the facts above the line "@now" with those below. It prints "extra FACT", "lacks FACT", and for a setting
-# "set KIND DEVICE OLD PRESENT". An interface that has appeared and is in neither file is the work of somebody else, and so
-# is a tunnel or a veth that has gone. A bridge without a MAC address of its own takes that of a guest.
+# "set KIND DEVICE OLD PRESENT". A new interface or a VPN's tunnel is somebody else's unless a file names it, and so is a
+# veth that has gone. A bridge without a MAC address of its own takes that of a guest.
 subtract='
 function setting() { return $1 ~ /^(master|mtu|state|address|vlan_filtering)$/ }
 function borrowed(mac) { return mac in guests || mac == "00:00:00:00:00:00" }
-function foreign(dev) { return dev in is && !(dev in was) && !(dev in named) }
+function foreign(dev) { return !(dev in named) && (dev in was ? was[dev] ~ / type (tun|wireguard)$/ : dev in is) }
 BEGIN { n = split(names, words, " "); for (i = 1; i <= n; i++) named[words[i]] = 1 }
 $1 == "guest" { guests[$3] = 1; next }
 $0 == "@now" { later = 1; next }
@@ -83,11 +83,11 @@ $0 == "@now" { later = 1; next }
 END {
 	for (i = nows; i > 0; i--) {
 		$0 = now[i]
-		if (!($0 in had) && !setting() && ($1 == "link" ? !foreign($2) : $2 in was || $2 == "-")) print "extra " $0
+		if (!($0 in had) && !setting() && !foreign($2) && ($1 == "link" || $2 in was || $2 == "-")) print "extra " $0
 	}
 	for (i = 1; i <= olds; i++) {
 		$0 = old[i]
-		if ($0 in has || $2 != "-" && !($2 in is) && ($1 != "link" || / type (tun|veth)$/)) continue
+		if ($0 in has || foreign($2) || $2 != "-" && !($2 in is) && ($1 != "link" || / type veth$/)) continue
 		if (!setting()) { print "lacks " $0; continue }
 		present = value[$1, $2]
 		if ($1 == "address" && (borrowed($3) || borrowed(present)) || $1 == "master" && foreign(present)) continue
@@ -135,13 +135,22 @@ compare() {
 # Some settings, such as joining a bond, need a link that is down. The state is corrected after them.
 set_link() { ip link set dev "$dev" "$@" 2>/dev/null || { ip link set dev "$dev" down && ip link set dev "$dev" "$@"; }; }
 
+# Proxmox's ifupdown2 fails if it misses a bridge that it has made. So it is told, and loses none during a reload.
+remove() {
+	if [ -s reloaded ]; then
+		ifdown "$dev"
+		ip link del dev "$dev"
+	else
+		ip link set dev "$dev" down
+	fi
+}
+
 correct() {
 	how=$1 kind=$2 dev=$3
 	shift 3
 	case "$how $kind" in
 	"extra link")
-		# ifupdown2 must learn of it, or its next reload looks for the interface.
-		case " $names " in *" $dev "*) ifdown "$dev" 2>/dev/null; ip link del dev "$dev" 2>/dev/null ;; esac ;;
+		case " $names " in *" $dev "*) remove ;; esac ;;
 	"lacks link") case $* in *"type vlan"* | "type bridge") ip link add name "$dev" "$@" ;; esac ;;
 	"set master") if [ "$1" = none ]; then set_link nomaster; else set_link master "$1"; fi ;;
 	"set address") set_link address "$1" ;;

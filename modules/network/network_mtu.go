@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -13,6 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/sourcegraph/conc/iter"
 )
+
+// usualMTU is what every switch carries.
+const usualMTU = 1500
 
 // sizeProof sends the largest packets that both ends allow between a node and the others, in both directions. The nodes
 // change one at a time, so a larger MTU can first be tried when the second node gets it.
@@ -41,23 +43,19 @@ type way struct {
 
 func (w *rewiring) largePackets(ctx context.Context, t module.Target) *sizeProof {
 	p := &sizeProof{w: w, t: t}
-	var bare []string
-	for _, i := range w.Resized() {
+	resized := w.Resized()
+	for _, i := range resized {
+		below := func(upper interfaces.Interface) bool { return upper.Parent == i.Name }
 		switch {
 		case i.Kind == interfaces.Bridge && len(i.Ports) == 0 || slices.Contains(w.args.Allow, "mtu:"+i.Name):
 		case len(i.Addresses) > 0 || i.Dynamic4:
 			p.resized = append(p.resized, i.Name)
-		case i.Kind == interfaces.Bridge:
-			bare = append(bare, i.Name)
+		case i.Kind == interfaces.Bridge && i.MTU > usualMTU && !slices.ContainsFunc(resized, below):
+			t.Warn(w.host, fmt.Sprintf("MTU %d of %s cannot be proved: large packets need an address there", i.MTU, i.Name))
 		}
 	}
-	if len(p.resized) == 0 {
-		if p.holds = true; len(bare) > 0 {
-			p.unproved = []string{"the MTU of " + strings.Join(bare, ", ") + " is not proved: large packets need an address there"}
-		}
-		return p
-	}
-	if c := t.Cluster(); c != nil {
+	p.holds = len(p.resized) == 0
+	if c := t.Cluster(); c != nil && !p.holds {
 		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(name string) bool { return name == w.host })
 		p.peers = iter.Mapper[string, peer]{MaxGoroutines: len(others)}.Map(others, func(name *string) peer {
 			other := peer{name: *name}
@@ -99,7 +97,7 @@ func (p *sizeProof) prove(ctx context.Context, conn transport.Conn) error {
 	for _, name := range p.resized {
 		own, _ := links.Get(name)
 		found := p.ways(own)
-		if !slices.ContainsFunc(found, func(w way) bool { return w.Size == own.MTU }) {
+		if own.MTU > usualMTU && !slices.ContainsFunc(found, func(w way) bool { return w.Size == own.MTU }) {
 			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s is not proved: no other node has it in that network yet. "+
 				"Large packets are tried when the next node gets it", own.MTU, name))
 		}

@@ -109,15 +109,17 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 		return Problem{}, false
 	}
 	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop them first", Allow: "guests:" + old.Name}
-	switch now, stays := c.New.Get(old.Name); {
+	now, stays := c.New.Get(old.Name)
+	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
+	switch {
 	case !stays:
 		p.Saw, p.Allow = "is removed", ""
 	case len(now.Ports) == 0 && len(old.Ports) > 0:
 		p.Saw = "loses its last port"
 	case (now.Options["bridge-vlan-aware"] == "yes") != (old.Options["bridge-vlan-aware"] == "yes"):
 		p.Saw = "changes vlan_aware, which guests with a tag follow only at their next start"
-	case old.lostTag(now) != 0:
-		p.Saw = fmt.Sprintf("no longer carries the VLAN %d", old.lostTag(now))
+	case lost != 0:
+		p.Saw = fmt.Sprintf("no longer carries the VLAN %d", lost)
 		p.Fix = "make sure that they use no VLAN that goes, or " + p.Fix
 	default:
 		return Problem{}, false
@@ -126,9 +128,17 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	return p, true
 }
 
-// lostTag is the lowest VLAN that a bridge carries and no longer does after a change; 0 if there is none.
-func (i Interface) lostTag(now Interface) int {
-	before, after := i.vids(), now.vids()
+// trunk lists the VLANs that the ports of a bridge carry. A port's own stanza overrules the bridge's.
+func (c Config) trunk(bridge Interface) (list []VLANRange) {
+	for _, name := range bridge.Ports {
+		own := c.describe(name).Options
+		list = append(list, parseVLANs(cmp.Or(own["bridge-access"], own["bridge-vids"], bridge.Options["bridge-vids"]))...)
+	}
+	return list
+}
+
+// lostTag is the lowest VLAN that is carried before a change and not after it; 0 if there is none.
+func lostTag(before, after []VLANRange) int {
 	for tag := 2; tag <= 4094; tag++ {
 		if rangeOf(before, tag) >= 0 && rangeOf(after, tag) < 0 {
 			return tag
@@ -137,8 +147,10 @@ func (i Interface) lostTag(now Interface) int {
 	return 0
 }
 
-func (i Interface) vids() (list []VLANRange) {
-	for word := range strings.FieldsSeq(i.Options["bridge-vids"]) {
+func (i Interface) vids() []VLANRange { return parseVLANs(i.Options["bridge-vids"]) }
+
+func parseVLANs(text string) (list []VLANRange) {
+	for word := range strings.FieldsSeq(text) {
 		first, last, _ := strings.Cut(word, "-")
 		from, _ := strconv.Atoi(first) // what is no number carries nothing
 		to, _ := strconv.Atoi(last)

@@ -33,7 +33,9 @@ func (c Change) strandedUplinks() (stranded Links) {
 		now, _ := c.New.Get(old.Name)
 		_, was := c.Old.up().Get(l.Name)
 		_, stays := c.New.Get(l.Name)
-		taken := slices.ContainsFunc(c.New.up(), func(i Interface) bool { return i.Name != l.Master && slices.Contains(i.Ports, l.Name) })
+		taken := slices.ContainsFunc(c.New.up(), func(i Interface) bool {
+			return i.Name != l.Master && slices.Contains(i.Ports, l.Name)
+		})
 		if slices.ContainsFunc(old.Ports, isParent) && !slices.ContainsFunc(now.Ports, isParent) || was && !stays || taken {
 			stranded = append(stranded, l)
 		}

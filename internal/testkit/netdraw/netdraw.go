@@ -3,6 +3,7 @@ package netdraw
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -49,10 +50,12 @@ var (
 		{"auto NIC; " + static + "; mtu 4000", "ip route add 172.16.#.0/24 via 10.#.0.9 dev NIC", []string{addressed, bridged, tagged}},
 		{"auto NIC; " + static + "; iface NIC inet6 static; address fd00:#::1/64", "", []string{addressed, bridged}},
 		{manual + bridge, "", []string{smaller}},
-		{manual + "auto vmbr#; " + bridge, "", []string{smaller, `bridge "vmbr#" { ensure = "absent" }`, `bridge "vmbr#" { vlan_aware = true }`}},
+		{manual + "auto vmbr#; " + bridge, "",
+			[]string{smaller, `bridge "vmbr#" { ensure = "absent" }`, `bridge "vmbr#" { vlan_aware = true }`}},
 		{manual + "auto vmbr#; iface vmbr# inet manual; bridge-ports none", "", []string{bridged}},
-		{manual + "auto bond#; iface bond# inet manual; bond-slaves NIC; bond-mode 802.3ad; auto bond#.10; iface bond#.10 inet static; " +
-			"address 10.#.4.1/24", "", []string{bonded, `vlan "bond#.10" { ensure = "absent" }`}},
+		{manual + "auto bond#; iface bond# inet manual; bond-slaves NIC; bond-mode 802.3ad; " +
+			"auto bond#.10; iface bond#.10 inet static; address 10.#.4.1/24", "",
+			[]string{bonded, `vlan "bond#.10" { ensure = "absent" }`}},
 	}
 	fronts = []string{
 		manual + front + "bridge-ports NIC",
@@ -71,7 +74,7 @@ var (
 
 // Draw makes the case of a seed.
 func (n Node) Draw(seed uint64) (c Case) {
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // it must repeat
 	possible := func(text string) bool {
 		return n.Layers || !strings.Contains(text, "bond") && !strings.Contains(text, "vlan")
 	}
@@ -114,7 +117,7 @@ func Facts(out string) (facts []string, err error) {
 				Prefixlen int
 			} `json:"addr_info"`
 		}
-		if err := lists.Decode(&list); err == io.EOF {
+		if err := lists.Decode(&list); errors.Is(err, io.EOF) {
 			return slices.Sorted(slices.Values(slices.DeleteFunc(facts, func(f string) bool { return strings.Contains(f, "fe80:") }))), nil
 		} else if err != nil {
 			return nil, err
