@@ -216,7 +216,7 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 			}
 		}
 		return "", "", 0
-	case cmd.Script == trustScript, cmd.Script == cleanScript:
+	case cmd.Script == trustScript, cmd.Script == cleanScript, text == "sync -f /etc/corosync":
 		return "", "", 0
 	case cmd.Script == noteScript:
 		w.eachMember(n, func(m *fakeNode) { m.note = string(cmd.Stdin) })
@@ -226,8 +226,6 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 		return "", "", 0
 	case strings.Contains(cmd.Script, "openssl x509"):
 		return "sha256 Fingerprint=" + strings.TrimSuffix(strings.Repeat("AB:", 32), ":") + "\n", "", 0
-	case slices.Equal(cmd.Argv, []string{"sync", "-f", "/etc/corosync"}):
-		return transport.Result{}, nil
 	case cmd.Script == finishScript:
 		w.finish(n)
 		return "finished\n", "", 0
