@@ -146,8 +146,9 @@ func builtinReturn(s *shell, args []string) int {
 
 func builtinCd(s *shell, args []string) int {
 	args = args[1:]
+	physical := false
 	for len(args) > 0 && (args[0] == "-P" || args[0] == "-L" || args[0] == "--") {
-		args = args[1:]
+		physical, args = physical || args[0] == "-P", args[1:]
 	}
 	target := s.vars["HOME"].value
 	if len(args) > 0 {
@@ -170,6 +171,9 @@ func builtinCd(s *shell, args []string) int {
 	}
 	if err == nil {
 		err = s.view.Access(path, 1)
+	}
+	if err == nil && physical {
+		path, err = s.view.Realpath(path, false)
 	}
 	if err != nil {
 		s.complain("cd: can't cd to %s", target)

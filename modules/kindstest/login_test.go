@@ -54,6 +54,8 @@ func TestWhatIsSureToEndALoginIsRefused(t *testing.T) {
 			{"", fileTask("keys", "/root/.ssh/authorized_keys", "", "force = true"), "would not be in /root/.ssh/authorized_keys", both},
 			{"", task("line", "l", `path = "/etc/network/interfaces"`, `match = "^auto vmbr0"`, `ensure = "absent"`), "vmbr0 would not come up", both},
 			{"", task("line", "l", `path = "/etc/network/interfaces"`, `match = "bridge-ports"`, `line = " bridge-ports none"`), "lose its port", both},
+			{"", fileTask("fw", "/etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n[RULES]\nIN DROP -p tcp -dport 22\n", "parents = true"), "IN DROP", both},
+			{"ln -s /etc/ssh/sshd_config.d /srv/link", fileTask("f", "/srv/link/a.conf", "Port 2222\n"), "0.0.0.0:2222", both},
 			{"", task("service", "s", `name = "networking"`, `state = "stopped"`), "it brings the network up", both},
 			{"", task("service", "s", `name = "pve-cluster"`, `enabled = false`), "root's keys are in /etc/pve", both},
 			{"", task("service", "s", `name = "ssh"`, `state = "stopped"`), "go through ssh.service", both},

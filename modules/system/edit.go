@@ -51,7 +51,6 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 			break
 		}
 	}
-	warnOfLockout(t, have.path)
 	intent := e
 	intent.path = have.path
 	c := module.Change{

@@ -124,6 +124,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	if r := refuseFile(t.Host().Name, fileArgs{Path: have.path, State: a.State}); r != nil {
+		return nil, r
+	}
 	todo, coming, err := a.decide(ctx, t, have, want)
 	if err != nil || todo.nothing() {
 		return nil, err
@@ -137,7 +140,6 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, err
 	}
 	host := t.Host().Name
-	warnOfLockout(t, a.Path)
 	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
@@ -213,26 +215,6 @@ func refuseFile(host string, a fileArgs) error {
 		}
 	}
 	return nil
-}
-
-var (
-	networkFile  = lazy.Compile(`^/etc/network/interfaces(\.new|\.d/.+)?$`)
-	firewallFile = lazy.Compile(`^/etc/pve/(firewall/[^/]+|(nodes/[^/]+|local)/host)\.fw$`)
-)
-
-// warnOfLockout names the module that changes a file with a way back, where there is one.
-func warnOfLockout(t module.Target, p string) {
-	var better string
-	switch {
-	case networkFile.MatchString(p):
-		better = "network"
-	case firewallFile.MatchString(p):
-		better = "firewall"
-	default:
-		return
-	}
-	t.Warn(t.Host().Name, fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
-		"The module %s checks the change, and reverts it if the node is cut off", p, better))
 }
 
 // intent tells later edits of the same file what they will find; nil if that is not known.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 // state is what stands at a path of a host.
 type state struct {
+	path         string // with the links to its directory resolved
 	kind         string // file, directory, link, other, absent
 	mode         fs.FileMode
 	owner, group string
@@ -30,6 +32,7 @@ type state struct {
 // first line is what traces show. Its arguments: the path, and whether the digest is wanted.
 var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/}
 note "${p%/*}"
+if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
 p=$1
 if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
 elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
@@ -57,11 +60,15 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
 	point, out := cutUnmounted(string(r.Stdout))
+	dir := path.Dir(path.Clean(c.Argv[0]))
+	if rest, exists := strings.CutPrefix(out, "in "); exists {
+		dir, out, _ = strings.Cut(rest, "\n")
+	}
 	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
-	s.unmounted = point
+	s.unmounted, s.path = point, path.Join(dir, path.Base(c.Argv[0]))
 	return s, nil
 }
 

@@ -29,7 +29,8 @@ func guardPath(ctx context.Context, logins *login.Guard, changes []module.Change
 
 // touches is what a file task replaces. A directory that is new takes nothing away.
 func (a fileArgs) touches(have state) login.File {
-	return login.File{Edit: login.Edit{Names: []string{path.Clean(a.Path)}}, Holds: have.kind == "directory" || have.kind == "link"}
+	names := []string{path.Clean(a.Path), have.path}
+	return login.File{Edit: login.Edit{Names: names}, Holds: have.kind == "directory" || have.kind == "link"}
 }
 
 // guardUser passes the change of a user's shell and groups, if there is one, through the guard of the logins.

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -52,17 +53,9 @@ func FilesOf(answers frame.Answers) (Files, error) {
 	return files, nil
 }
 
-// showLogin prints SSH_CONNECTION. sudo removes it from the environment, so it is then taken from a parent process.
-const showLogin = `c=$SSH_CONNECTION p=$PPID
-while [ -z "$c" ] && [ -r "/proc/$p/environ" ]; do
-	c=$(tr '\0' '\n' <"/proc/$p/environ" | sed -n 's/^SSH_CONNECTION=//p')
-	p=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$p/status")
-done
-echo "$c"`
-
 // LoginRead reads the addresses of pxrun's connection, for LoginOf.
 func LoginRead() frame.Read {
-	return frame.Read{Name: "login", Seconds: 10, Command: "sh -c " + shellescape.Quote(showLogin)}
+	return frame.Read{Name: "login", Seconds: 10, Command: "sh -c " + shellescape.Quote(sshd.ShowConnection)}
 }
 
 // LoginOf has unknown addresses if the answer has none.

@@ -49,6 +49,7 @@ const (
 	daemon         // sshd reads it when it starts
 	unit           // systemd reads it
 	network        // it configures the interfaces
+	firewall       // it has rules of the firewall of Proxmox VE
 )
 
 // usual are the files and folders that a login rests on. A relative path is in the home directory.
@@ -60,10 +61,11 @@ var usual = map[role][]string{
 		"/etc/pve/local/ssh_known_hosts", "/usr/lib/openssh", "/usr/bin/ssh", "/usr/bin/sh", "/usr/bin/[bd]ash", "/bin/sh", "/bin/[bd]ash",
 		".ssh", ".bashrc", ".zshenv", ".cshrc", ".tcshrc", ".pam_environment",
 	},
-	keys:    {".ssh/authorized_keys", ".ssh/authorized_keys2"},
-	daemon:  {sshd.Main, sshd.Main + ".d", "/etc/ssh/ssh_host_*", "/etc/ssh/sshd_not_to_be_run", "/etc/default/ssh", "/usr/sbin/sshd"},
-	unit:    unitFiles("ssh.s*", "sshd.s*", "networking.service*", "pve-cluster.service*"),
-	network: {"/etc/network/interfaces", "/etc/network/interfaces.d"},
+	keys:     {".ssh/authorized_keys", ".ssh/authorized_keys2"},
+	daemon:   {sshd.Main, sshd.Main + ".d", "/etc/ssh/ssh_host_*", "/etc/ssh/sshd_not_to_be_run", "/etc/default/ssh", "/usr/sbin/sshd"},
+	unit:     unitFiles("ssh.s*", "sshd.s*", "networking.service*", "pve-cluster.service*"),
+	network:  {"/etc/network/interfaces", "/etc/network/interfaces.new", "/etc/network/interfaces.d"},
+	firewall: {"/etc/pve/firewall/*.fw", "/etc/pve/nodes/*/host.fw", "/etc/pve/local/host.fw"},
 }
 
 var sudoFiles = []string{"/etc/sudoers", "/etc/sudoers.d", "/etc/sudo.conf", "/usr/bin/sudo"}
@@ -147,7 +149,7 @@ func (g *Guard) roleOf(names []string, holds bool) (found role) {
 			for _, name := range names {
 				if within(name, p) {
 					found = max(found, r)
-				} else if holds && r != network && strings.HasPrefix(p, name+"/") {
+				} else if holds && r < network && strings.HasPrefix(p, name+"/") {
 					found = max(found, atLogin)
 				}
 			}

@@ -3,6 +3,7 @@ package login
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -43,6 +44,8 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	switch {
 	case r == network && file.Change != nil:
 		losses, err = g.byEditedInterfaces(ctx, f, edits)
+	case r == firewall && file.Change != nil:
+		losses, err = g.byFirewall(ctx, f, edits)
 	case r == keys && file.Change != nil:
 		losses, err = g.byEditedKeys(ctx, f, edits, unsure)
 	case r == daemon || r == unit:
@@ -58,12 +61,14 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 		return err
 	}
 	err = g.settle(c.Summary, losses)
-	if refusal, ok := errors.AsType[*module.Refusal](err); ok && r == network {
-		refusal.Fix = "use the module network, which reverts a change that cuts the node off"
-	} else if ok && r != keys {
-		refusal.Look = "sshd -t; sshd -T -C " + f.logins[0].Spec()
+	better := map[role]string{network: "network", firewall: "firewall"}[r]
+	if refusal, ok := errors.AsType[*module.Refusal](err); ok && better != "" {
+		refusal.Fix = "use the module " + better + ", which reverts a change that cuts a node off"
+	} else if better != "" && err == nil {
+		g.t.Warn(g.host(), fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
+			"The module %s checks the change, and reverts it if the node is cut off", file.Names[0], better))
 	}
-	if err != nil || r == network { // the network reads its files only when it starts
+	if err != nil || better != "" {
 		return err
 	}
 	return g.protect(ctx, c, f, way, how)

@@ -20,7 +20,11 @@ type loss struct {
 	of, why string
 	// unsure says that an earlier task of the plan may remove the reason.
 	unsure bool
+	// effect replaces the usual words for the loss, and connection is the one that sshd refuses. Both may be empty.
+	effect, connection string
 }
+
+func (l loss) what() string { return cmp.Or(l.effect, losers[l.of]) }
 
 var losers = map[string]string{OfPxrun: "pxrun could not log in again", OfNodes: "the other nodes could not log in"}
 
@@ -33,9 +37,9 @@ func (g *Guard) settle(gate string, losses []loss) error {
 		}
 		switch told = append(told, l); {
 		case !g.keeps(l.of):
-			g.t.Warn(g.host(), losers[l.of]+", as the task allows: "+l.why)
+			g.t.Warn(g.host(), l.what()+", as the task allows: "+l.why)
 		case l.unsure:
-			g.t.Warn(g.host(), fmt.Sprintf("%s: %s. Unless an earlier task changes that, this one will be refused", losers[l.of], l.why))
+			g.t.Warn(g.host(), fmt.Sprintf("%s: %s. Unless an earlier task changes that, this one will be refused", l.what(), l.why))
 		default:
 			refused = append(refused, l)
 		}
@@ -50,11 +54,15 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 	var saw []string
 	names := slices.Clone(g.allowed)
 	for _, l := range losses {
-		saw, names = append(saw, losers[l.of]+": "+l.why), append(names, l.of)
+		saw, names = append(saw, l.what()+": "+l.why), append(names, l.of)
+	}
+	look := ""
+	if losses[0].connection != "" {
+		look = "sshd -T -C " + losses[0].connection
 	}
 	return &module.Refusal{
 		Host: g.host(), Gate: gate, Saw: strings.Join(saw, "\n"), Want: "logins that still work after the change",
-		Override: override(names),
+		Look: look, Override: override(names),
 	}
 }
 
@@ -124,7 +132,9 @@ func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool)
 			}
 		}
 		if group := s.AgainstGroups(l.User); setting != "" || group != "" {
-			losses = append(losses, loss{l.of, refuses(l, cmp.Or(setting, group)), unsure && setting == ""})
+			losses = append(losses, loss{
+				of: l.of, why: refuses(l, cmp.Or(setting, group)), unsure: unsure && setting == "", connection: l.Spec(),
+			})
 		}
 	}
 	if err != nil || len(losses) > 0 {
@@ -154,7 +164,7 @@ func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, 
 		all := strings.Join(slices.Collect(maps.Values(texts)), "\n")
 		if read = names; !slices.Contains(sshkey.Fingerprints(strings.Split(all, "\n")), l.key) && !strings.Contains(all, "cert-authority") {
 			why := fmt.Sprintf("the key %s would not be in %s", l.key, cmp.Or(strings.Join(files, " or "), "a file that sshd reads"))
-			losses = append(losses, loss{l.of, why, unsure})
+			losses = append(losses, loss{of: l.of, why: why, unsure: unsure})
 		}
 	}
 	return losses, nil
