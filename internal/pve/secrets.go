@@ -17,7 +17,8 @@ grep -sH . token.cfg shadow.cfg notifications.cfg acme/plugins.cfg *.keyring */*
 
 // heldSecret captures the secret in a line that readSecrets prints.
 var heldSecret = lazy.Compile(`(?m)^(?:token\.cfg:\S+ (\S+)|shadow\.cfg:[^:]+:([^:\n]+)|.*?\.cfg:\s+(?:password|token|data) (.+)|` +
-	`.*?\.cfg:\s+secret .*value=([^,\n]+)|.*?\.keyring:\s*key = (\S+)|.*?\.(?:pw|secret):(?:password=)?(.+)|.*?\.enc:.*"data": *"([^"]+))`)
+	`.*?\.cfg:\s+secret .*value=([^,\n]+)|.*?\.keyring:\s*key = (\S+)|` +
+	`.*?\.(?:pw|secret):(?:password=)?(.+)|.*?\.enc:.*"data": *"([^"]+))`)
 
 // LearnSecrets has the secrets masked that a node's cluster holds, such as those of API tokens: a user's command may print
 // one. They are read once for a cluster and a run. A failure stops nothing, since the command may be the cluster's repair.

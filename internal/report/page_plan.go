@@ -94,8 +94,9 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 	for _, g := range groupChanges(changes) {
 		mark, r := symbol(g.Change)
 		task.Changes = append(task.Changes, pagePlanChange{
-			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "), Summary: strings.Join(summaryLines(g.Change), "\n"),
-			Notes: pageNotes(g.Change), Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
+			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "),
+			Summary: strings.Join(summaryLines(g.Change), "\n"), Notes: pageNotes(g.Change),
+			Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
 		})
 	}
 	return task

@@ -33,7 +33,8 @@ func forms(text string) []form {
 	}
 	// Messages put a text on one line, and terminals get spaces for tabs. Plans name what cannot be seen.
 	for _, spaced := range []string{
-		strings.Join(strings.Fields(text), " "), strings.ReplaceAll(text, "\t", "    "), textdiff.Visible(text, false), textdiff.Visible(text, true),
+		strings.Join(strings.Fields(text), " "), strings.ReplaceAll(text, "\t", "    "),
+		textdiff.Visible(text, false), textdiff.Visible(text, true),
 	} {
 		if spaced != text && len(spaced) >= shortest {
 			all = append(all, form{text: spaced})

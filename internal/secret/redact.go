@@ -83,7 +83,7 @@ func (r *Redactor) Once(source string, learn func() bool) {
 	open := make(chan bool, 1)
 	open <- false
 	stored, _ := r.learned.LoadOrStore(source, open)
-	done := stored.(chan bool) //nolint:forcetypeassert // nothing else is stored
+	done := stored.(chan bool)
 	done <- <-done || learn()
 }
 

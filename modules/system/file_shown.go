@@ -25,18 +25,19 @@ const (
 
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, and with $2 its content.
 const readOldFile = `# read a file for the diff
-p=$(readlink -m -- "$1") || exit
-[ -f "$p" ] || exit 0
+[ -f "$1" ] || exit 0
+p=$(readlink -f -- "$1") || exit
 text=$2 d=$p
 set --
 while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
-printf '%s\n' "$p" && stat --printf '%a ' "$@" && echo && if [ "$text" = yes ]; then cat "$p"; fi
+modes=$(stat -c %a "$@") || exit
+printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then cat "$p"; fi
 `
 
 var (
 	privateToPVE = lazy.Compile(`^/etc/pve/(?:nodes/[^/]+/)?priv/`)
 	// forAll matches the modes of a file that others may read, in directories that they may enter.
-	forAll = lazy.Compile(`^\d*[4-7] (?:\d*[1357] )*$`)
+	forAll = lazy.Compile(`^\d*[4-7](?: \d*[1357])*$`)
 )
 
 // oldFile is what a change overwrites.
