@@ -86,10 +86,13 @@ func (w *world) failing() []node {
 	})
 }
 
-// mends reports whether the file that the task replaces has a fault which keeps the node from loading.
-func (w *world) mends() bool {
-	return slices.ContainsFunc(w.texts.file(w.at).Check(nil), func(f fw.Fault) bool { return errors.Is(f.Err, fw.ErrUnloadable) })
+// unloadable lists the faults of a file that keep a node from loading.
+func (w *world) unloadable(p place) []fw.Fault {
+	return slices.DeleteFunc(w.texts.file(p).Check(nil), func(f fw.Fault) bool { return !errors.Is(f.Err, fw.ErrUnloadable) })
 }
+
+// mends reports whether the task replaces a file with such a fault.
+func (w *world) mends() bool { return len(w.unloadable(w.at)) > 0 }
 
 var guestRule = lazy.Compile(`in the rule -A (?:tap|veth)(\d+)i`)
 

@@ -290,6 +290,13 @@ func (w *world) warn(t module.Target, want fw.File) {
 	if w.at != clusterPlace && !w.texts.file(clusterPlace).Enabled() {
 		t.Warn(w.actor, fmt.Sprintf("the rules of %s have no effect while the firewall of the cluster is off", w.at))
 	}
+	if w.at == clusterPlace && !w.texts.file(clusterPlace).Enabled() { // no daemon has tried the other files yet
+		for _, p := range w.texts.places() {
+			if faults := w.unloadable(p); p != w.at && len(faults) > 0 {
+				t.Warn(w.actor, fmt.Sprintf("in the firewall of %s, %s", p, faults[0]))
+			}
+		}
+	}
 	config, _ := w.guestConfig()
 	if nics := unfiltered(config); len(nics) > 0 {
 		t.Warn(w.actor, fmt.Sprintf("the rules of %s do not apply to %s: enable the firewall on the NIC", w.at, strings.Join(nics, ", ")))

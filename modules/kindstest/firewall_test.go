@@ -155,11 +155,14 @@ func TestCheckedMeansThatTheNodeHasLoadedTheRules(t *testing.T) {
 			return taskOf("firewall", "g"+id, "guest = "+id, "rule {", `action = "accept"`, `protocol = "`+protocol+`"`, "ports = [80]", "}")
 		}
 		breakGuest := func(id string) {
-			s.shell(`printf '[OPTIONS]\nenable: 1\n[RULES]\nIN ACCEPT -p udplite -dport 80\n' >/etc/pve/firewall/` + id + ".fw; sleep 11")
+			s.shell(`mkdir -p /etc/pve/firewall; printf '[OPTIONS]\nenable: 1\n[RULES]\nIN ACCEPT -p udplite -dport 80\n' >/etc/pve/firewall/` + id + ".fw; sleep 11")
 		}
 		s.shellOn("pve2", "for id in 201 202; do qm create $id --net0 virtio,bridge=vmbr0,firewall=1; done")
 		require.Contains(t, s.tasks(engine.ExitInvalid, "plan", guest("201", "udplite")), "could load no rules")
-		s.tasks(0, "apply", plainFirewall+guest("201", "tcp"))
+		breakGuest("201")
+		require.Regexp(t, "in the firewall of guest 201, .* could load no rules", s.tasks(0, "plan", plainFirewall))
+		s.tasks(0, "apply", guest("201", "udp")+plainFirewall)
+		s.tasks(0, "apply", guest("201", "tcp"))
 		s.shellOn("pve2", loaded)
 
 		// The plan takes this for an alternative name. Only the node knows better.
