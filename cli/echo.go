@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +28,7 @@ func readHidden(fd int, prompt func() error) (line string, err error) {
 		return "", fmt.Errorf("turn the echo off: %w", err)
 	}
 	defer func() { err = errors.Join(err, unix.IoctlSetTermios(fd, setTermios, before)) }()
+	defer onContinue(func() { _ = unix.IoctlSetTermios(fd, setTermios, &hidden) })() // the shell turns the echo on after Ctrl-Z
 	if err := prompt(); err != nil {
 		return "", err
 	}
@@ -35,6 +38,23 @@ func readHidden(fd int, prompt func() error) (line string, err error) {
 		return "", cmp.Or(err, errors.New("the input ended without an answer"))
 	}
 	return strings.TrimRight(string(typed[:n]), "\r\n"), nil
+}
+
+// onContinue calls f whenever the process goes on after it was suspended, until stop returns.
+func onContinue(f func()) (stop func()) {
+	continued := make(chan os.Signal, 1)
+	signal.Notify(continued, unix.SIGCONT)
+	var calls sync.WaitGroup
+	calls.Go(func() {
+		for range continued {
+			f()
+		}
+	})
+	return func() {
+		signal.Stop(continued)
+		close(continued)
+		calls.Wait()
+	}
 }
 
 // maxLine is the longest line that a terminal passes on.

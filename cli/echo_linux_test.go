@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -61,4 +62,22 @@ func TestTheEchoIsOffBeforeThePromptShows(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "open sesame", line)
 	require.True(t, echoes())
+}
+
+func TestTheEchoIsOffAgainAfterCtrlZ(t *testing.T) {
+	keyboard, tty := openTerminal(t)
+	fd := int(tty.Fd())
+	ofTheShell, err := unix.IoctlGetTermios(fd, getTermios)
+	require.NoError(t, err)
+	_, err = readHidden(fd, func() error {
+		require.NoError(t, unix.IoctlSetTermios(fd, setTermios, ofTheShell))
+		require.NoError(t, unix.Kill(unix.Getpid(), unix.SIGCONT))
+		require.Eventually(t, func() bool {
+			now, err := unix.IoctlGetTermios(fd, getTermios)
+			return err == nil && now.Lflag&unix.ECHO == 0
+		}, time.Minute, time.Millisecond)
+		_, err := keyboard.WriteString("open sesame\n")
+		return err
+	})
+	require.NoError(t, err)
 }
