@@ -75,6 +75,65 @@ func TestSSHDJudgesAPlannedConfiguration(t *testing.T) {
 	require.Contains(t, out, "Permission denied")
 }
 
+func TestARevokedKeyLeavesTheFilesOfEveryMatch(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	s.h.sh(`cd /etc/ssh; ssh-keygen -q -t ed25519 -N '' -f old; cp old.pub keys-of-ops
+		printf 'Match Address 127.0.0.1\nAuthorizedKeysFile /etc/ssh/keys-of-%%u\n' >>sshd_config
+		echo TrustedUserCAKeys /etc/ssh/old.pub >` + sshdDropIn + `; systemctl restart ssh`)
+	const oldKey = "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o IdentitiesOnly=yes -i /etc/ssh/old ops@127.0.0.1 true"
+	s.h.sh(oldKey)
+	s.declare("account", fmt.Sprintf("name = \"ops\"\nrevoked_keys = [%q]", strings.TrimSpace(s.h.read("/etc/ssh/old.pub"))))
+	s.pxrun("apply", "site.hcl", "--auto-approve").exits(0).says("sshd uses TrustedUserCAKeys")
+	out, _ := s.h.try(oldKey)
+	require.Contains(t, out, "Permission denied")
+}
+
+func TestAJumpHostGoesOnForwarding(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	const keys, inner = "/home/ops/.ssh/authorized_keys", "host \"inner\" {\naddress = \"127.0.0.2\"\nssh { jump = host.app }\n}\n"
+	for _, c := range []struct {
+		path, content string
+		exit          int
+	}{
+		{sshdDropIn, "AllowTcpForwarding no", 6},
+		{sshdDropIn, "DisableForwarding yes", 6},
+		{sshdDropIn, "PermitOpen 127.0.0.3:22", 6},
+		{sshdDropIn, "AllowTcpForwarding local\nPermitOpen 127.0.0.3:22 127.0.0.2:22", 0},
+		{keys, "restrict " + land.key.public, 6},
+		{keys, "restrict,port-forwarding " + land.key.public, 0},
+	} {
+		s.file(c.path, c.content)
+		s.write("site.hcl", s.read("site.hcl")+inner)
+		if result := s.pxrun("plan", "site.hcl").exits(c.exit); c.exit != 0 {
+			result.says("behind this jump host")
+		}
+	}
+}
+
+func TestSSHDIsTriedWithoutSystemd(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	s.h.sh("systemctl stop ssh; rm -r /run/systemd/system /usr/bin/systemctl; mkdir -p /run/sshd; /usr/sbin/sshd")
+	s.file(sshdDropIn, "VersionAddendum changed")
+	s.apply()
+	require.Contains(t, s.h.sh("ssh-keyscan -t ed25519 localhost 2>&1"), "changed")
+	s.file(sshdDropIn, "PubkeyAcceptedAlgorithms rsa-sha2-512")
+	s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the change was reverted", "login as ops refused")
+	require.True(t, s.loginWorks())
+}
+
+func TestSSHDStillStartsWithTheHost(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	const link = "/etc/systemd/system/multi-user.target.wants/ssh.service"
+	s.h.sh("systemctl enable ssh; systemctl set-default multi-user.target")
+	s.declare("file", fmt.Sprintf("path = %q\nstate = \"absent\"", link))
+	s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("would not start after a reboot")
+	s.h.sh("test -L " + link)
+}
+
 func TestALostLoginIsReverted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string][2]string{
@@ -82,10 +141,15 @@ func TestALostLoginIsReverted(t *testing.T) {
 		"PAM":        {"/etc/pam.d/sshd", "account required pam_deny.so"},
 		"sudo":       {"/etc/sudoers.d/ops", "# nothing"},
 		"the shell":  {"/home/ops/.bashrc", "exit"},
+
+		"what the shell reads": {"/home/ops/settings", "exit"},
+		"what PAM reads":       {"/etc/denied", "ops"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSSHDSite(t)
+			s.h.sh(`echo '[ ! -f ~/settings ] || . ~/settings' >/home/ops/.bashrc; touch /etc/denied
+				sed -i '1i account required pam_listfile.so item=user sense=deny file=/etc/denied' /etc/pam.d/sshd`)
 			state := "ls -ln " + c[0] + "; cat " + c[0]
 			before, _ := s.h.try(state)
 			s.file(c[0], c[1])

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -211,9 +212,10 @@ func (d *Dialer) endpointBy(ctx context.Context, h inventory.Host, w way) (endpo
 // knows no keys for some seconds.
 func (d *Dialer) linkTo(ctx context.Context, ep endpoint) (*link, error) {
 	id := ep.user + "@" + ep.target()
+	after := ""
 	for try := 0; ; try++ {
 		if err := d.refusals.wait(ctx, id); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w%s", err, after)
 		}
 		l, err := d.attempt(ctx, ep)
 		if err == nil {
@@ -223,6 +225,7 @@ func (d *Dialer) linkTo(ctx context.Context, ep endpoint) (*link, error) {
 		if !isRefusal(err) || !d.refusals.refused(id, errors.Is(err, errTurnedAway)) || try == moreTries {
 			return nil, err
 		}
+		after = " after " + err.Error()
 	}
 }
 

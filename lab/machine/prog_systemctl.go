@@ -49,6 +49,14 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 		return s.enable(verb, names)
 	case "list-units":
 		return s.list(names)
+	case "list-dependencies": // only the default target has any
+		p.Println("default.target")
+		for _, u := range p.Machine.Units() {
+			if u.Enabled {
+				p.Println("  " + u.Name)
+			}
+		}
+		return 0
 	case "list-unit-files":
 		return s.listFiles(names)
 	case "list-timers", "list-jobs", "list-sockets", "daemon-reexec", "set-property", "set-environment", "import-environment":

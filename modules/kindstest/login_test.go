@@ -56,6 +56,8 @@ func TestWhatIsSureToEndALoginIsRefused(t *testing.T) {
 			{"", task("line", "l", `path = "/etc/network/interfaces"`, `match = "bridge-ports"`, `line = " bridge-ports none"`), "lose its port", both},
 			{"", fileTask("fw", "/etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n[RULES]\nIN DROP -p tcp -dport 22\n", "parents = true"), "IN DROP", both},
 			{"ln -s /etc/ssh/sshd_config.d /srv/link", fileTask("f", "/srv/link/a.conf", "Port 2222\n"), "0.0.0.0:2222", both},
+			{"", fileTask("f", "/etc/hosts", "127.0.1.1 pve1\n192.0.2.12 pve2 # not pve1\n"), "would give pve1 no address", both},
+			{"", fileTask("f", "/etc/hostname", "other.example\n"), "would give other no address", both},
 			{"", task("service", "s", `name = "networking"`, `state = "stopped"`), "it brings the network up", both},
 			{"", task("service", "s", `name = "pve-cluster"`, `enabled = false`), "root's keys are in /etc/pve", both},
 			{"", task("service", "s", `name = "ssh"`, `state = "stopped"`), "go through ssh.service", both},
@@ -93,6 +95,10 @@ task "account" "root" {
 task "file" "conf" {
   path    = "/etc/ssh/sshd_config.d/10-site.conf"
   content = "PasswordAuthentication no\nAllowGroups keepers\nMatch User ann\n PubkeyAuthentication no\n"
+}
+task "line" "hosts" {
+  path = "/etc/hosts"
+  line = "192.0.2.200 nas"
 }
 task "service" "ssh" {
   name  = "ssh"

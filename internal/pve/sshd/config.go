@@ -50,6 +50,20 @@ func Includes(text string) (patterns []string) {
 	return patterns
 }
 
+// PersonalKeyFiles returns the key files of a text that belong to a user alone, under whichever Match they stand.
+func PersonalKeyFiles(text string, u User) (files []string) {
+	for line := range strings.Lines(text) {
+		if keyword, args := Directive(line); keyword == "authorizedkeysfile" {
+			for _, name := range args {
+				if name != "none" && u.Expand(name) != (User{}).Expand(name) {
+					files = append(files, u.Expand(name))
+				}
+			}
+		}
+	}
+	return files
+}
+
 // Matches reports whether a path matches a pattern of the shell. A wildcard does not match a leading dot.
 func Matches(pattern, file string) bool {
 	matched, _ := path.Match(strings.ReplaceAll(pattern, "[!", "[^"), file) // a malformed pattern matches nothing

@@ -2,6 +2,7 @@ package sshd
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"path"
 	"regexp"
@@ -43,6 +44,8 @@ type Login struct {
 	From       netip.Addr
 	To         netip.AddrPort
 	ByPassword bool
+	// Behind are the addresses of the hosts that are reached through this login.
+	Behind []string
 }
 
 // Spec is the argument of "sshd -C".
@@ -78,6 +81,27 @@ func (s Settings) Against(l Login) string {
 	} {
 		if rule.denies {
 			return s.line(rule.keyword)
+		}
+	}
+	return ""
+}
+
+// AgainstJumps names the setting that keeps a login from the hosts behind it, or "". A host's name may be an alias of the client,
+// and its port may be set there, so PermitOpen is judged by IP addresses alone.
+func (s Settings) AgainstJumps(l Login) string {
+	for _, host := range l.Behind {
+		_, notIP := netip.ParseAddr(host)
+		permits := func(place string) bool {
+			to, _, _ := net.SplitHostPort(place) // "any" and "none" have no host
+			return place == "any" || to != "" && (notIP != nil || to == "*" || to == host)
+		}
+		switch {
+		case s.is("disableforwarding", "yes"):
+			return s.line("disableforwarding")
+		case s.is("allowtcpforwarding", "no", "remote"):
+			return s.line("allowtcpforwarding")
+		case len(s["permitopen"]) > 0 && !slices.ContainsFunc(s["permitopen"], permits):
+			return s.line("permitopen")
 		}
 	}
 	return ""

@@ -49,6 +49,18 @@ func wellFormed(blob []byte, kind string) bool {
 	return len(blob) == 0 && len(fields) > 1 && fields[0] == kind
 }
 
+// ForbidsForwarding reports whether the first line with a key has options that keep it from forwarding ports.
+func ForbidsForwarding(text, fingerprint string) bool {
+	for line := range strings.Lines(text) {
+		if key, ok := Parse(line); ok && key.Fingerprint == fingerprint {
+			options := "," + strings.ToLower(key.Options) + ","
+			return max(strings.LastIndex(options, ",restrict,"), strings.LastIndex(options, ",no-port-forwarding,")) >
+				strings.LastIndex(options, ",port-forwarding,") // the last one decides
+		}
+	}
+	return false
+}
+
 // Fingerprints are those of the lines that hold a key.
 func Fingerprints(lines []string) (all []string) {
 	for _, line := range lines {

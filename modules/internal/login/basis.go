@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/trial"
@@ -22,7 +23,7 @@ const readLimit = 20 * time.Second
 
 // basisScript is sent with every task on a file, so it starts few programs. The connection sets PXRUN_LOGIN.
 const basisScript = `# find the files that a login rests on
-user=${PXRUN_LOGIN#* }
+user=${PXRUN_LOGIN#* } home=/root
 echo "login $PXRUN_LOGIN"
 set -- /etc/ssh /etc/ssh/* /etc/ssh/sshd_config.d/* /etc/network/interfaces /root /root/.ssh /root/.ssh/* /root/.bashrc
 if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
@@ -32,7 +33,9 @@ if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
 fi
 for f; do if [ -L "$f" ]; then printf 'link %s\nto ' "$f"; readlink -m -- "$f"; fi; done
 if [ -e ` + trial.OpenLink + ` ]; then echo trial; fi
-grep -hiE '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys)' ` + sshd.Main + ` ` + sshd.Main + `.d/* 2>/dev/null
+grep -ahiE -e '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys|ForceCommand)' \
+	-e '^[^#]*pam_.*[[:space:]=]/' -e '^([^#]*[[:space:]])?(\.|source)[[:space:]]' ` + sshd.Main + ` ` + sshd.Main + `.d/* \
+	/etc/pam.d/sshd /etc/pam.d/sudo /etc/pam.d/common-* "$home/.bashrc" 2>/dev/null
 exit 0
 `
 
@@ -50,6 +53,7 @@ const (
 	unit           // systemd reads it
 	network        // it configures the interfaces
 	firewall       // it has rules of the firewall of Proxmox VE
+	naming         // it gives the node its name, or that name an address
 )
 
 // usual are the files and folders that a login rests on. A relative path is in the home directory.
@@ -63,9 +67,10 @@ var usual = map[role][]string{
 	},
 	keys:     {".ssh/authorized_keys", ".ssh/authorized_keys2"},
 	daemon:   {sshd.Main, sshd.Main + ".d", "/etc/ssh/ssh_host_*", "/etc/ssh/sshd_not_to_be_run", "/etc/default/ssh", "/usr/sbin/sshd"},
-	unit:     unitFiles("ssh.s*", "sshd.s*", "networking.service*", "pve-cluster.service*"),
+	unit:     unitFiles("ssh.s*", "sshd.s*", "networking.service*", "pve-cluster.service*", "service.d", "default.target"),
 	network:  {"/etc/network/interfaces", "/etc/network/interfaces.new", "/etc/network/interfaces.d"},
 	firewall: {"/etc/pve/firewall/*.fw", "/etc/pve/nodes/*/host.fw", "/etc/pve/local/host.fw"},
+	naming:   {hostnameFile, hostsFile},
 }
 
 var sudoFiles = []string{"/etc/sudoers", "/etc/sudoers.d", "/etc/sudo.conf", "/usr/bin/sudo"}
@@ -83,7 +88,11 @@ func unitFiles(names ...string) (patterns []string) {
 var named = map[string]role{
 	"hostkey": daemon, "hostcertificate": daemon, "authorizedkeysfile": keys, "authorizedkeyscommand": atLogin,
 	"authorizedprincipalsfile": atLogin, "authorizedprincipalscommand": atLogin, "trustedusercakeys": atLogin, "revokedkeys": atLogin,
+	"forcecommand": atLogin,
 }
+
+// mention finds the paths in a line of PAM or of the shell.
+var mention = lazy.Compile(`[\s="'](?:~/|\$HOME/|\$\{HOME}/|(/))([^\s"';&|)]+)`)
 
 var root = sshd.User{Name: "root", UID: "0", Home: "/root"}
 
@@ -94,7 +103,8 @@ type Guard struct {
 	user       sshd.User // pxrun's
 	key        string    // the fingerprint of its key, if that is known
 	byPassword bool
-	config     string // the lines of sshd's configuration that name files
+	config     string   // the lines of sshd's configuration, PAM and .bashrc that name files
+	mentioned  []string // the paths in those lines
 	links      [][2]string
 }
 
@@ -124,6 +134,9 @@ func New(ctx context.Context, t module.Target, allowed []string) (*Guard, error)
 			err = trial.Check(ctx, t, g.host())
 		default:
 			g.config += line
+			for _, m := range mention.FindAllStringSubmatch(line, -1) {
+				g.mentioned = append(g.mentioned, m[1]+m[2])
+			}
 		}
 	}
 	return g, err
@@ -172,9 +185,9 @@ func (g *Guard) roleOf(names []string, holds bool) (found role) {
 	return found
 }
 
-// patterns are the usual files, and those that sshd's configuration names.
+// patterns are the usual files, and those that sshd's configuration, PAM or .bashrc name.
 func (g *Guard) patterns() map[role][]string {
-	all := map[role][]string{daemon: sshd.Includes(g.config)}
+	all := map[role][]string{daemon: sshd.Includes(g.config), atLogin: slices.Clone(g.mentioned)}
 	for line := range strings.Lines(g.config) {
 		if keyword, args := sshd.Directive(line); named[keyword] != unrelated {
 			all[named[keyword]] = append(all[named[keyword]], args...)

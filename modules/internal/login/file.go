@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -46,16 +47,13 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 		losses, err = g.byEditedInterfaces(ctx, f, edits)
 	case r == firewall && file.Change != nil:
 		losses, err = g.byFirewall(ctx, f, edits)
+	case r == naming && file.Change != nil && f.node != "":
+		losses, err = g.byEditedNames(ctx, f, edits)
 	case r == keys && file.Change != nil:
 		losses, err = g.byEditedKeys(ctx, f, edits, unsure)
 	case r == daemon || r == unit:
 		losses, err = g.bySSHD(ctx, f, edits, unsure || file.Change == nil)
-		way.save += "\n" + saveUnits
-		way.reactivate, how = restartSSHD, "restarts sshd; "
-		if r == unit || f.socket {
-			way.reactivate = "systemctl daemon-reload\n" + restartSSHD
-		}
-		way.activate = checkSSHD + way.reactivate + checkUnits
+		way, how = f.withSSHD(way, r)
 	}
 	if err != nil {
 		return err
@@ -68,7 +66,7 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 		g.t.Warn(g.host(), fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
 			"The module %s checks the change, and reverts it if the node is cut off", file.Names[0], better))
 	}
-	if err != nil || better != "" {
+	if err != nil || r >= network { // no new login would show a mistake
 		return err
 	}
 	return g.protect(ctx, c, f, way, how)
@@ -98,12 +96,40 @@ else rm -f "$p"; fi
 	}
 }
 
+// withSSHD adds to a way back that sshd reads its files again, if pxrun can make it do so. how says that for the plan.
+func (f *facts) withSSHD(way wayBack, r role) (_ wayBack, how string) {
+	if !f.root {
+		return way, ""
+	}
+	if !f.systemd {
+		way.save += "\n" + saveListener
+		way.activate, way.reactivate = "[ ! -e saved/listener ] || sshd -t\n"+reloadListener, reloadListener
+		return way, "reloads sshd; "
+	}
+	way.save += "\n" + saveUnits
+	if way.reactivate = restartSSHD; r == unit || f.socket {
+		way.reactivate = "systemctl daemon-reload\n" + restartSSHD
+	}
+	way.activate = checkSSHD + way.reactivate + checkUnits
+	return way, "restarts sshd; "
+}
+
+// Without systemd, SIGHUP makes the listening sshd start anew. It ends if it cannot, and the way back then starts another.
+const (
+	saveListener = `pid=$(cat "$(sshd -T | sed -n 's/^pidfile //p')") || :
+if grep -qx sshd "/proc/$pid/comm"; then echo "$pid" >saved/listener; fi`
+	reloadListener = `[ ! -e saved/listener ] || kill -HUP "$(cat saved/listener)" || "$(command -v sshd)"`
+)
+
 // A restart keeps the open connections. Unlike a reload it tells whether sshd came up, and it reads /etc/default/ssh.
 const (
-	saveUnits = `for u in ssh.service sshd.service; do if systemctl -q is-active $u; then echo $u >saved/service; break; fi; done
+	// A unit counts as enabled as long as an alias leads to it, so the default target is asked too.
+	boots = `boots() { systemctl -q is-enabled $1 && systemctl list-dependencies --plain default.target | grep -q " $1$"; }
+`
+	saveUnits = boots + `for u in ssh.service sshd.service; do if systemctl -q is-active $u; then echo $u >saved/service; break; fi; done
 if systemctl -q is-active ssh.socket; then touch saved/socket; fi
 for u in ssh.service ssh.socket networking.service pve-cluster.service; do
-	if systemctl -q is-enabled $u 2>/dev/null; then echo $u; fi
+	if boots $u 2>/dev/null; then echo $u; fi
 done >saved/enabled
 sync saved/enabled saved`
 	checkSSHD   = "[ ! -s saved/service ] || sshd -t\n"
@@ -114,14 +140,22 @@ sync saved/enabled saved`
 	systemctl restart $u
 fi
 `
-	checkUnits = `for u in $(cat saved/enabled); do
-	systemctl -q is-enabled $u || { echo "$u would not start after a reboot"; exit 1; }
+	checkUnits = boots + `for u in $(cat saved/enabled); do
+	boots $u || { echo "$u would not start after a reboot"; exit 1; }
 done`
 )
 
-// KeyFiles are the files in which sshd looks for the keys of a user, once earlier tasks have made their edits.
+// KeyFiles are the files in which sshd looks for the keys of a user, once earlier tasks have made their edits. It warns of other
+// sources of keys, from which pxrun can remove none.
 func (g *Guard) KeyFiles(ctx context.Context, u sshd.User) ([]string, error) {
 	edits, _ := g.earlier()
 	settings, _, err := g.ask(ctx, []expected{{Login: sshd.Login{User: u}}}, edits)
-	return append(settings, nil)[0].KeyFiles(u), err
+	s := append(settings, nil)[0]
+	for _, source := range []string{"AuthorizedKeysCommand", "TrustedUserCAKeys"} {
+		if s.Uses(strings.ToLower(source)) && !s.Uses("revokedkeys") {
+			g.t.Warn(g.host(), fmt.Sprintf("sshd uses %s, so a key that leaves the files of %s may still log in. "+
+				"To be sure, list it in a file that sshd's setting RevokedKeys names", source, u.Name))
+		}
+	}
+	return slices.Concat(s.KeyFiles(u), sshd.PersonalKeyFiles(g.config, u)), err
 }

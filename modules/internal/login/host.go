@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -10,12 +11,14 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 // facts are what is known of the logins to a host.
@@ -83,6 +86,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 		port, _ := strconv.Atoi(ends[3])
 		own.From, own.To = from.Unmap(), netip.AddrPortFrom(to.Unmap(), uint16(port))
 	}
+	own.Behind = behind(g.t.Site(), g.t.Host(), g.user.Name)
 	f.logins = []expected{own}
 	if why := a.Missing("members", "datacenter"); why != "" && f.root && g.keeps(OfNodes) {
 		return nil, g.refusal("find the other nodes", []loss{{of: OfNodes, why: why}})
@@ -91,6 +95,24 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 		g.addNodes(f, members, pve.ParseDatacenter(a.Text("datacenter")), words("root-groups"), string(a.Text("root-key")))
 	}
 	return f, nil
+}
+
+// behind returns the addresses to which a jump host connects for a user, on the way to other hosts of the site.
+func behind(site *inventory.Site, jump inventory.Host, user string) (addresses []string) {
+	for _, h := range site.Hosts {
+		for i, word := range h.SSH.Jump {
+			hop, _ := input.ParseLogin(word) // the site has been validated
+			if word != jump.Name && (hop.Host != jump.Address || cmp.Or(hop.User, root.Name) != user) {
+				continue
+			}
+			next := h.Address
+			if i+1 < len(h.SSH.Jump) {
+				next = h.SSH.Jump[i+1]
+			}
+			addresses = append(addresses, next)
+		}
+	}
+	return addresses
 }
 
 // addNodes adds the logins of the other nodes. The host's own key stands for theirs: all are in one file.

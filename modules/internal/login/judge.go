@@ -28,6 +28,8 @@ func (l loss) what() string { return cmp.Or(l.effect, losers[l.of]) }
 
 var losers = map[string]string{OfPxrun: "pxrun could not log in again", OfNodes: "the other nodes could not log in"}
 
+const noJump = "pxrun could not reach the hosts behind this jump host"
+
 // settle refuses the losses that are sure and that the task does not allow, and warns of the others.
 func (g *Guard) settle(gate string, losses []loss) error {
 	var refused, told []loss
@@ -135,6 +137,8 @@ func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool)
 			losses = append(losses, loss{
 				of: l.of, why: refuses(l, cmp.Or(setting, group)), unsure: unsure && setting == "", connection: l.Spec(),
 			})
+		} else if setting = s.AgainstJumps(l.Login); setting != "" {
+			losses = append(losses, loss{of: l.of, effect: noJump, why: fmt.Sprintf("sshd has %q", setting), connection: l.Spec()})
 		}
 	}
 	if err != nil || len(losses) > 0 {
@@ -165,6 +169,8 @@ func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, 
 		if read = names; !slices.Contains(sshkey.Fingerprints(strings.Split(all, "\n")), l.key) && !strings.Contains(all, "cert-authority") {
 			why := fmt.Sprintf("the key %s would not be in %s", l.key, cmp.Or(strings.Join(files, " or "), "a file that sshd reads"))
 			losses = append(losses, loss{of: l.of, why: why, unsure: unsure})
+		} else if len(l.Behind) > 0 && sshkey.ForbidsForwarding(all, l.key) {
+			losses = append(losses, loss{of: l.of, effect: noJump, why: "the options of the key " + l.key + " would forbid forwarding"})
 		}
 	}
 	return losses, nil

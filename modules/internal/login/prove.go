@@ -19,7 +19,7 @@ import (
 type wayBack struct {
 	// save keeps the old state in the folder "saved", and undo puts it back. look prints the state.
 	save, undo, look string
-	// activate puts the change into effect, and reactivate the old state. Both need systemd.
+	// activate puts the change into effect, and reactivate the old state.
 	activate, reactivate string
 	// leaves says what the undo leaves different from before.
 	leaves string
@@ -31,12 +31,12 @@ func (g *Guard) protect(ctx context.Context, c *module.Change, f *facts, way way
 	if !g.keeps(OfPxrun) {
 		return nil
 	}
+	c.Shown = c.Text() + " (" + how + "reverted unless a new login works)"
 	if !f.root || !f.systemd {
 		g.attend(c, way)
 		return nil
 	}
 	change := c.Apply
-	c.Shown = c.Text() + " (" + how + "reverted unless a new login works)"
 	// A node whose sshd restarts would spoil the proof of another.
 	slots := map[string]int{"logins of " + g.host(): 1}
 	if len(f.peers) > 0 {
@@ -172,8 +172,8 @@ func runs(ctx context.Context, conn transport.Conn) error {
 	return errors.Join(err, r.Err(c))
 }
 
-// loginTime is how long a new login may take without a guard.
-const loginTime = 15 * time.Second
+// How long a new login may take without a guard. After a revert it may have to wait out the pause that follows refused logins.
+const loginTime, revertedTime = 15 * time.Second, time.Minute
 
 // attend is protect without a guard on the host: pxrun logs in again after the change, and takes it back itself if it can.
 func (g *Guard) attend(c *module.Change, way wayBack) {
@@ -183,7 +183,7 @@ func (g *Guard) attend(c *module.Change, way wayBack) {
 		if _, dials := t.(module.Redialer); !dials || !g.keeps(OfPxrun) {
 			return change(ctx, t)
 		}
-		if err := g.logIn(ctx); err != nil && ctx.Err() == nil {
+		if err := g.logIn(ctx, loginTime); err != nil && ctx.Err() == nil {
 			t.Warn(g.host(), "a new login fails already before this change: "+err.Error())
 			return change(ctx, t)
 		}
@@ -212,14 +212,20 @@ func (g *Guard) attended(ctx context.Context, way wayBack, change func(context.C
 	if err := change(ctx, g.t); err != nil {
 		return err
 	}
-	lost := g.logIn(context.WithoutCancel(ctx))
+	var lost error
+	if way.activate != "" {
+		lost = in(way.activate)
+	}
+	if lost == nil {
+		lost = g.logIn(context.WithoutCancel(ctx), loginTime)
+	}
 	if lost == nil {
 		return nil
 	}
 	if way.undo == "" {
 		return fmt.Errorf("no new login works after this change: %w\nRepair that on the host's console", lost)
 	}
-	if err := errors.Join(in(way.undo), g.logIn(context.WithoutCancel(ctx))); err != nil {
+	if err := errors.Join(in(way.undo+"\n"+way.reactivate), g.logIn(context.WithoutCancel(ctx), revertedTime)); err != nil {
 		return fmt.Errorf("no new login works after this change: %w\nNor does one after its revert: %w", lost, err)
 	}
 	reverted := &module.RevertedError{Cause: fmt.Errorf("the change was reverted, because no new login worked: %w", lost)}
@@ -227,9 +233,9 @@ func (g *Guard) attended(ctx context.Context, way wayBack, change func(context.C
 }
 
 // logIn tries a new login. Its error is plain text: the run's own connection works, so the host must not count as unreachable.
-func (g *Guard) logIn(ctx context.Context) error {
+func (g *Guard) logIn(ctx context.Context, limit time.Duration) error {
 	var last error
-	err := g.t.WaitFor(ctx, module.Condition{Name: "a new login works", Timeout: loginTime, Check: func(ctx context.Context) error {
+	err := g.t.WaitFor(ctx, module.Condition{Name: "a new login works", Timeout: limit, Check: func(ctx context.Context) error {
 		conn, err := g.t.(module.Redialer).DialAnew(ctx, g.host(), "")
 		if err == nil {
 			err = runs(ctx, conn)

@@ -16,12 +16,13 @@ var (
 	servers = []string{"ssh", "sshd", "ssh.socket", "sshd.socket"}
 	// carriers must run.
 	carriers = map[string]string{
-		"networking":       "it brings the network up",
-		"systemd-networkd": "it brings the network up",
-		"NetworkManager":   "it brings the network up",
-		"pve-cluster":      "root's keys are in /etc/pve, which it serves",
-		"sysinit.target":   "sshd needs it",
-		"system.slice":     "sshd runs in it",
+		"networking":        "it brings the network up",
+		"systemd-networkd":  "it brings the network up",
+		"NetworkManager":    "it brings the network up",
+		"pve-cluster":       "root's keys are in /etc/pve, which it serves",
+		"sysinit.target":    "sshd needs it",
+		"multi-user.target": "it starts sshd",
+		"system.slice":      "sshd runs in it",
 	}
 	// enders stop sshd when they start.
 	enders = []string{
