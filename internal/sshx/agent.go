@@ -21,7 +21,7 @@ type agents struct {
 	mu    sync.Mutex
 	conns []net.Conn
 
-	signing sync.WaitGroup
+	requests sync.WaitGroup
 }
 
 type agentList struct {
@@ -34,9 +34,13 @@ func (a *agents) keys(ctx context.Context, socket string) ([]ssh.Signer, error) 
 	if socket == "" {
 		return nil, nil
 	}
-	list, err := a.lists.get(ctx, socket, func() (agentList, error) {
-		keys, err := a.list(context.WithoutCancel(ctx), socket)
-		return agentList{keys, err}, nil // a failure is remembered too
+	var list agentList
+	err := a.await(ctx, func() (err error) {
+		list, err = a.lists.get(ctx, socket, func() (agentList, error) {
+			keys, err := a.list(context.WithoutCancel(ctx), socket)
+			return agentList{keys, err}, nil // a failure is remembered too
+		})
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -62,25 +66,28 @@ func (a *agents) list(ctx context.Context, socket string) ([]ssh.Signer, error) 
 	return keys, conn.SetDeadline(time.Time{}) // a signature may wait for a person
 }
 
-// sign gives up on a signature when ctx ends. The request itself ends with its answer, or with close.
 func (a *agents) sign(ctx context.Context, request func() (*ssh.Signature, error)) (*ssh.Signature, error) {
 	var signature *ssh.Signature
+	if err := a.await(ctx, func() (err error) { signature, err = request(); return err }); err != nil {
+		return nil, err
+	}
+	return signature, nil
+}
+
+// await gives up on a request when ctx ends. The request itself ends with its answer, or with close.
+func (a *agents) await(ctx context.Context, request func() error) error {
 	done := make(chan error, 1)
-	a.signing.Go(func() {
-		var err error
-		signature, err = request()
-		done <- err
-	})
+	a.requests.Go(func() { done <- request() })
 	select {
 	case err := <-done:
-		return signature, err
+		return err
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 }
 
 func (a *agents) close() {
-	defer a.signing.Wait()
+	defer a.requests.Wait()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, conn := range a.conns {

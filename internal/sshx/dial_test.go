@@ -372,6 +372,28 @@ func TestAgentThatHangsIsGivenUp(t *testing.T) {
 	require.ErrorContains(t, err, "timeout")
 }
 
+func TestAnInterruptEndsTheWaitForAnAgentsKeys(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "agent")
+	l, err := net.Listen("unix", socket)
+	require.NoError(t, err)
+	defer l.Close()
+	ctx, interrupt := context.WithCancel(t.Context())
+	asked := make(chan net.Conn, 1)
+	go func() {
+		defer interrupt()
+		c, err := l.Accept()
+		if err == nil {
+			_, _ = c.Read(make([]byte, 1))
+		}
+		asked <- c
+	}()
+	k := agents{patience: time.Hour}
+	defer k.close()
+	_, err = k.keys(ctx, socket)
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, (<-asked).Close())
+}
+
 func encrypt(t *testing.T, path, phrase string) string {
 	t.Helper()
 	raw, err := os.ReadFile(path)

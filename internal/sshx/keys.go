@@ -178,7 +178,7 @@ func (o offer) fingerprint() string { return ssh.FingerprintSHA256(o.PublicKey()
 // offers lists the keys for an endpoint, the likeliest first: sshd answers each wrong one late, and hangs up after six.
 func (d *Dialer) offers(ctx context.Context, ep endpoint, question ask, pause func() func()) ([]offer, error) {
 	inAgent, err := d.agents.keys(ctx, ep.agent)
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		d.note(fmt.Sprintf("the SSH agent cannot be used: %v", err))
 	}
 	if d.logins.keysSuffice(ep) {
