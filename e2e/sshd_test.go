@@ -89,6 +89,20 @@ func TestARevokedKeyLeavesTheFilesOfEveryMatch(t *testing.T) {
 	require.Contains(t, out, "Permission denied")
 }
 
+func TestALoginByKeyAndPassword(t *testing.T) {
+	t.Parallel()
+	s := newSSHDSite(t)
+	s.h.sh(`echo ops:word-7 | chpasswd; printf 'PasswordAuthentication yes\nAuthenticationMethods publickey,password\n' \
+		>/etc/ssh/sshd_config.d/both.conf; systemctl restart ssh`)
+	s.file(sshdDropIn, "X11Forwarding no")
+	out, exit := s.atTerminal([]string{"plan", "site.hcl"}, "Password", "word-7\n")
+	require.Zero(t, exit, "%s", out)
+	s.declare("account", "name = \"ops\"\npassword_hash = \"*\"")
+	out, exit = s.atTerminal([]string{"plan", "site.hcl"}, "Password", "word-7\n")
+	require.Equal(t, 6, exit, "%s", out)
+	require.Contains(t, out, "may need its present password")
+}
+
 func TestAJumpHostGoesOnForwarding(t *testing.T) {
 	t.Parallel()
 	s := newSSHDSite(t)

@@ -197,7 +197,7 @@ func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 		key = o.fingerprint()
 		h.dialer.logins.keys.prefer(key)
 	}
-	return &peer{conn: conn, channels: channels, requests: requests, key: key}, nil
+	return &peer{conn: conn, channels: channels, requests: requests, key: key, answered: try.answered}, nil
 }
 
 // clientConfig prefers what is cheap: curve25519 and AES-GCM cost a fraction of the alternatives on both sides.
@@ -305,6 +305,9 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused: too many authentication failures (MaxAuthTries) with %d keys to offer", h.ep.user, len(try.offers)),
 			"name the right key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, name its .pub file")
+	case phase == phaseAuthenticate && try.answered && errors.Is(err, io.EOF):
+		return h.unreachable(phase, errors.New("the server closed the connection during the login"),
+			"answer within sshd's LoginGraceTime, or check the sshd log on the host")
 	case phase == phaseAuthenticate:
 		return h.unreachable(phase, errors.New(text), "check the sshd log on the host")
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):

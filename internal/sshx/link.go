@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -42,7 +43,7 @@ func newLink(ep endpoint, peer *peer, wire *wireConn, every time.Duration, count
 	l := &link{
 		name: ep.name, client: &goph.Client{Client: &ssh.Client{Conn: peer.conn}}, wire: wire, become: newBecome(ep.become),
 		timeout: ep.timeout, pool: newPool(ep.sessions), dead: make(chan struct{}),
-		announce: "export PXRUN_LOGIN=" + quote(peer.key+" "+ep.user) + ";",
+		announce: "export PXRUN_LOGIN=" + quote(peer.key+" "+ep.user) + " PXRUN_ANSWERED=" + strconv.FormatBool(peer.answered) + ";",
 	}
 	l.spawn(func() { l.tend(peer, every, count) })
 	return l
@@ -54,6 +55,7 @@ type peer struct {
 	channels <-chan ssh.NewChannel
 	requests <-chan *ssh.Request
 	key      string // the fingerprint of the key that it accepted, or "none"
+	answered bool   // it got a password or a code
 }
 
 // tend refuses what the server asks for, sees to it that the server is alive, and notes the end of the connection.

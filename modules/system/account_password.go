@@ -29,8 +29,8 @@ func (a accountArgs) passwordReads() []transport.Command {
 }
 
 // needsPassword reports whether pxrun's own login, or its sudo, may rest on the account's password.
-func (s accountState) needsPassword(forSudo bool) bool {
-	return s.exists && s.login && (s.loginKey == "" || s.loginKey == "none" || forSudo)
+func (s accountState) needsPassword(besideKey bool) bool {
+	return s.exists && s.login && (s.loginKey == "" || s.loginKey == "none" || besideKey)
 }
 
 func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
@@ -44,7 +44,7 @@ func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accoun
 		return nil, err
 	}
 	summary := "set the password of " + a.Name
-	if s.needsPassword(!host.SSH.Become.Password.Empty()) {
+	if s.needsPassword(s.logins.Answered() || !host.SSH.Become.Password.Empty()) {
 		if r := s.logins.Unless(login.OfPxrun, &module.Refusal{
 			Host: host.Name, Gate: summary, Saw: "pxrun logs in with this account, and may need its present password",
 			Fix: "log in with a key and without a password for sudo, or as another user",

@@ -44,6 +44,8 @@ type Login struct {
 	From       netip.Addr
 	To         netip.AddrPort
 	ByPassword bool
+	// Answers says that the login gives a password or a code, even if it has a key.
+	Answers bool
 	// Behind are the addresses of the hosts that are reached through this login.
 	Behind []string
 }
@@ -167,7 +169,7 @@ func (s Settings) offers(l Login) bool {
 		if l.ByPassword {
 			return list != "publickey"
 		}
-		return list == "any" || list == "publickey"
+		return l.Answers || list == "any" || list == "publickey"
 	})
 }
 

@@ -38,6 +38,9 @@ func (g *Guard) Account(ctx context.Context, c *module.Change, user string, grou
 	return g.protect(ctx, c, f, wayBack{look: look, undo: shellescape.QuoteCommand(undo)}, "")
 }
 
+// Answered reports whether pxrun's login took more than a key.
+func (g *Guard) Answered() bool { return g.answered }
+
 // Unless adds the override to a refusal that protects a login. If the task allows that loss, it warns and returns nil.
 func (g *Guard) Unless(login string, r *module.Refusal) *module.Refusal {
 	if !g.keeps(login) {

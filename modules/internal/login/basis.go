@@ -21,10 +21,11 @@ import (
 // readLimit bounds reads that a hung pmxcfs or file server would hold up.
 const readLimit = 20 * time.Second
 
-// basisScript is sent with every task on a file, so it starts few programs. The connection sets PXRUN_LOGIN.
+// basisScript is sent with every task on a file, so it starts few programs. The connection sets the two variables.
 const basisScript = `# find the files that a login rests on
 user=${PXRUN_LOGIN#* } home=/root
 echo "login $PXRUN_LOGIN"
+echo "answered $PXRUN_ANSWERED"
 set -- /etc/ssh /etc/ssh/* /etc/ssh/sshd_config.d/* /etc/network/interfaces /root /root/.ssh /root/.ssh/* /root/.bashrc
 if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
 	home=${entry%:*} && home=${home##*:}
@@ -103,6 +104,7 @@ type Guard struct {
 	user       sshd.User // pxrun's
 	key        string    // the fingerprint of its key, if that is known
 	byPassword bool
+	answered   bool     // the login took a password or a code, with or without a key
 	config     string   // the lines of sshd's configuration, PAM and .bashrc that name files
 	mentioned  []string // the paths in those lines
 	links      [][2]string
@@ -122,6 +124,8 @@ func New(ctx context.Context, t module.Target, allowed []string) (*Guard, error)
 			if g.key, _, _ = strings.Cut(rest, " "); g.key == "none" {
 				g.key, g.byPassword = "", true
 			}
+		case "answered":
+			g.answered = rest == "true"
 		case "passwd":
 			if f := strings.Split(rest, ":"); len(f) == 7 {
 				g.user = sshd.User{Name: f[0], UID: f[2], Home: f[5]}

@@ -78,7 +78,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 		socket: slices.Contains(words("socket"), "active"), custom: a.Get("options").RC == 0,
 	}
 	f.links, _ = interfaces.ParseLinks(a.Text("links")) // a host without iproute2 has no interfaces file either
-	own := expected{of: OfPxrun, key: g.key, Login: sshd.Login{User: g.user, ByPassword: g.byPassword}}
+	own := expected{of: OfPxrun, key: g.key, Login: sshd.Login{User: g.user, ByPassword: g.byPassword, Answers: g.answered}}
 	own.Groups, own.hasPassword = words("groups"), !g.t.Host().SSH.Password.Empty()
 	if ends := words("connection"); len(ends) == 4 {
 		from, _ := netip.ParseAddr(ends[0]) // what is no address counts as unknown
