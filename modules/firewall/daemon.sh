@@ -32,15 +32,23 @@ failing() {
 
 # load makes pve-firewall read the files now instead of within 10 s, and returns when the kernel has their rules. It
 # also starts a daemon that was stopped. Only errors after the restart count: earlier ones are about earlier files.
+#
+# The status shows some differences for ever: an entry such as 10.0.0.5/24 in a set, and the chain of a removed
+# protection_synflood. So a whole round without an error counts too. It ends with the list for ebtables, after which the
+# daemon reads its chains back from the kernel.
 load() {
-	began=$(date +%s)
+	began=$(date +%s) started='' round=0
 	pve-firewall restart || return
 	until loaded; do
-		error=$(said_since "$began" | sed -n '/starting server/,$p' | last_error)
+		said=$(said_since "$began" | sed -n '/starting server/,$p')
+		error=$(echo "$said" | last_error)
+		if [ -z "$started" ] && [ -n "$said" ]; then started=$(date +%s); fi
+		if [ -z "$error" ] && [ -n "$started" ] && [ "$round" -gt "$started" ]; then return; fi
 		if [ -n "$error" ] || [ "$(date +%s)" -ge $((began + 40)) ]; then
 			echo "pve-firewall cannot load the rules: $(explain "${error:-no result within 40 s}")"
 			return 1
 		fi
+		round=$(stat -c %Y /var/lib/pve-firewall/ebtablescmdlist 2>/dev/null || echo 0)
 		sleep 1
 	done
 }
@@ -48,17 +56,21 @@ load() {
 # load_as_before is for old rules that did not load whole. The node must filter all the same.
 load_as_before() { load >/dev/null || ! unloaded | grep -qx PVEFW-INPUT || load; }
 
-# proxmox-firewall loads all rules in one transaction every 5 s, and logs only a failure.
+# await_nftables GUEST ENABLED: proxmox-firewall loads all rules in one transaction every 5 s, and logs only a failure.
+# A guest has chains only while its firewall is enabled. The daemon may rest for 10 s after the cluster's is turned on.
 await_nftables() {
 	sleep 1
 	began=$(date +%s)
-	sleep 7
-	error=$(said_since "$began" | last_error)
-	if [ -z "$error" ] && systemctl -q is-active proxmox-firewall && nft list table bridge proxmox-firewall-guests >/dev/null; then
-		return
-	fi
-	echo "proxmox-firewall cannot load the rules: ${error:-it has no table for guests}"
+	for _ in 1 2 3; do
+		sleep 7
+		error=$(said_since "$began" | last_error)
+		[ -z "$error" ] || break
+		if nft list chain bridge proxmox-firewall-guests "guest-$1-in" >/dev/null 2>&1; then
+			if "$2" && systemctl -q is-active proxmox-firewall; then return; fi
+		elif ! "$2"; then return; fi
+	done
+	echo "proxmox-firewall cannot load the rules: ${error:-no result; look: systemctl status proxmox-firewall}"
 	return 1
 }
 
-load_guest() { if nftables; then await_nftables; else loaded || load; fi; }
+load_guest() { if nftables; then await_nftables "$@"; else loaded || load; fi; }

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -45,7 +46,7 @@ func (w *world) writeGuest(ctx context.Context, t module.Target, text string) er
 	if err := w.replace(ctx, t, old, text); err != nil {
 		return err
 	}
-	failure := w.loadGuest(ctx, t)
+	failure := w.loadGuest(ctx, t, text)
 	if _, refused := errors.AsType[notLoaded](failure); !refused {
 		return failure
 	}
@@ -55,7 +56,7 @@ func (w *world) writeGuest(ctx context.Context, t module.Target, text string) er
 	ctx = context.WithoutCancel(ctx)
 	err := w.replace(ctx, t, text, old)
 	if err == nil && len(w.failing()) == 0 {
-		err = w.loadGuest(ctx, t)
+		err = w.loadGuest(ctx, t, old)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nThe revert could not be verified: %w", failure, err)
@@ -75,13 +76,14 @@ func (w *world) replace(ctx context.Context, t module.Target, old, text string) 
 type notLoaded struct{ error }
 
 // loadGuest returns when the guest's node has loaded the files. While the cluster's firewall is off, no node does.
-func (w *world) loadGuest(ctx context.Context, t module.Target) error {
+func (w *world) loadGuest(ctx context.Context, t module.Target, text string) error {
+	script := fmt.Sprintf("%sload_guest %d %t", daemonScript, w.Guest, fw.Parse(fw.Guest, text).Enabled())
 	for _, node := range w.affected() {
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
 			return err
 		}
-		r, err := conn.Run(ctx, transport.Command{Script: daemonScript + "load_guest", Mutates: true, Timeout: 2 * time.Minute})
+		r, err := conn.Run(ctx, transport.Command{Script: script, Mutates: true, Timeout: 2 * time.Minute})
 		if err != nil {
 			return fmt.Errorf("%s: the file is written, but whether its rules are loaded is not known: %w", node, err)
 		}
