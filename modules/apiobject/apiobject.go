@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -38,6 +39,7 @@ type args struct {
 	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API wants in every update."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set."`
 	object.Presence
+	flows.Override
 }
 
 // unsuitable are paths whose objects this module would handle wrongly.
@@ -84,7 +86,11 @@ func apiObject() module.Module {
 				return nil, err
 			}
 			module.Note(t, declared+a.Path)
-			return reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
+			changes, err := reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
+			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
+				err = proveFlows(ctx, t, a, changes[0])
+			}
+			return changes, err
 		},
 		Read: func(ctx context.Context, t module.Target, a args) (outputs, error) {
 			s, err := open(ctx, t, a)
@@ -99,6 +105,21 @@ func apiObject() module.Module {
 			return outputs{Values: have}, err
 		},
 	})
+}
+
+// proveFlows refuses a change of the firewall that closes a flow. This module cannot write rules, so a command or a file
+// often does. What those open is known only when the task is planned again, at its turn.
+func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) error {
+	gate := flows.Gate{Name: c.Summary, Host: c.Host, Allowed: a.AllowClosed}
+	err := gate.Read(ctx, t).Check(ctx, t, nil, name, c)
+	refusals, refused := errors.AsType[module.Refusals](err)
+	if refused && slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
+		return p.Module == "command" || p.Module == "script" || p.Imperative || path.Ext(p.ID) == ".fw"
+	}) {
+		t.Warn(c.Host, refusals[0].Saw+"; this task is refused unless an earlier one opens that")
+		return nil
+	}
+	return err
 }
 
 // open goes to the node that a path names: through another, pvesh would pass secrets on as arguments.

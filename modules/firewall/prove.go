@@ -102,5 +102,5 @@ func (w *world) closed(want fw.File, warn func(host, text string)) module.Refusa
 	if w.at == clusterPlace && !w.AllowCluster {
 		fix = "set allow_cluster = true, or add a rule that accepts it"
 	}
-	return flows.Gate{Name: w.gate, Host: w.actor, Allowed: w.AllowClosed}.Judge(losses, func(fw.Loss) string { return fix }, warn)
+	return flows.Gate{Name: w.gate, Host: w.actor, Allowed: w.AllowClosed}.Judge(losses, fix, warn)
 }

@@ -123,6 +123,55 @@ func TestAJoinIsProvedUnderTheFirewall(t *testing.T) {
 	})
 }
 
+func TestANodeJoinsBeforeTheTaskThatAdmitsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newFreshSite(t)
+		defer s.close()
+		network := taskOf("network", "n", `bridge "vmbr0" { address = "${self.address}/24" }`,
+			`interface "eno2" { address = "10.0.20.${substr(self.name, 3, 1)}/24" }`)
+		migration := taskOf("datacenter", "d", `migration = { type = "secure", network = "10.0.20.0/24" }`)
+		join, strict := taskOf("node_join", "j"), taskOf("firewall", "f", "allow_cluster = true", `policy_out = "drop"`)
+		s.tasks(0, "apply", network+taskOf("cluster_create", "c")+migration+strict)
+		s.shell(`sed -i '/^10.0.20.2$/d; /^192.0.2.22$/d' /etc/pve/firewall/cluster.fw`) // as if pve2 were new in the inventory
+
+		s.shell(`printf '[IPSET blacklist]\n10.0.20.2\n' >>/etc/pve/firewall/cluster.fw`)
+		require.Contains(t, s.tasks(engine.ExitRefused, "plan", join+strict), `allow_closed = ["migration"]`)
+		s.shell(`sed -i '/^10.0.20.2$/d' /etc/pve/firewall/cluster.fw`)
+		require.Regexp(t, "migration from .* until the firewall task", s.tasks(0, "apply", join+strict))
+		s.shellOn("pve2", "grep -qx 10.0.20.2 /etc/pve/firewall/cluster.fw")
+	})
+}
+
+func TestAnObjectOfTheAPIIsProvedUnderTheFirewall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		set := func(label, values string, more ...string) string {
+			return taskOf("api_object", label, append(more, `path = "/cluster/firewall/options"`, "values = { "+values+" }")...)
+		}
+		on, drop := set("on", "enable = true"), set("drop", `policy_in = "DROP"`)
+		s.shell(`mkdir -p /etc/pve/firewall; printf '[ALIASES]\nlocal_network 10.1.0.0/24\n' >/etc/pve/firewall/cluster.fw`)
+		out := s.tasks(engine.ExitRefused, "plan", on)
+		require.Regexp(t, `controller_ssh from .* into pve1: closed by policy_in = "drop" \(and 1 more`, out)
+		require.Contains(t, out, "use the module firewall")
+		s.tasks(0, "plan", set("on", "enable = true", `allow_closed = ["controller_ssh", "node_ssh", "node_api", "node_spice"]`))
+
+		// What a command does to the rules is known only after it.
+		command := func(run string) string { return taskOf("command", "c", `hosts = ["pve1"]`, `run = "`+run+`"`) }
+		require.Contains(t, s.tasks(0, "plan", command("true")+on), "refused unless an earlier one")
+		s.tasks(engine.ExitPartly, "apply", command("true")+on)
+		s.shell("! grep -q enable /etc/pve/firewall/cluster.fw")
+
+		s.tasks(0, "apply", set("accept", `policy_in = "ACCEPT"`)+on)
+		s.tasks(engine.ExitRefused, "plan", drop)
+		s.shell(`for n in pve1 pve2; do printf '[OPTIONS]\nnftables: 1\n' >/etc/pve/nodes/$n/host.fw; done`)
+		s.tasks(engine.ExitRefused, "plan", drop)
+		s.tasks(0, "apply", command("sed -i /local_network/d /etc/pve/firewall/cluster.fw")+drop)
+	})
+}
+
 func TestALinkAndAQDeviceAreProvedUnderTheFirewall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

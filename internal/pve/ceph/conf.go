@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -30,6 +31,15 @@ func ParseConf(text []byte) *Conf {
 	c.Size, _ = strconv.Atoi(global["osd_pool_default_size"])
 	c.MinSize, _ = strconv.Atoi(global["osd_pool_default_min_size"])
 	return c
+}
+
+// DaemonPorts are the ends of the range in which OSDs listen; 0 where the file names none.
+func (c *Conf) DaemonPorts() (first, last int) {
+	read := func(key string) int {
+		port, _ := strconv.Atoi(cmp.Or(c.sections["osd"][key], c.sections["global"][key]))
+		return port
+	}
+	return read("ms_bind_port_min"), read("ms_bind_port_max")
 }
 
 // Inited reports whether pveceph init has been run: the cluster has an id.

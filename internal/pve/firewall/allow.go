@@ -34,11 +34,15 @@ func (f File) AllowCluster(t Topology, further ...netip.Addr) File {
 	for _, port := range slices.Compact(slices.Sorted(maps.Values(t.LinkPorts))) {
 		links += fmt.Sprint(",", port)
 	}
+	ceph := "3300,6789,6800:7568"
+	if own := t.Uses[Ceph].daemonPorts(); own.First < own.Last && (own.First < 6800 || own.Last > 7568) {
+		ceph += fmt.Sprintf(",%d:%d", own.First, own.Last)
+	}
 	group := Group{Name: Own, Comment: comment}
 	for _, r := range []Rule{
 		{Protocol: udp, DPort: links, Comment: "corosync"},
 		{Protocol: tcp, DPort: "22,3128,5900:5999,8006,60000:60050", Comment: "SSH, consoles, API, migration"},
-		{Protocol: tcp, DPort: "3300,6789,6800:7568", Comment: "Ceph"},
+		{Protocol: tcp, DPort: ceph, Comment: "Ceph"},
 		{Macro: "Ping"},
 	} {
 		in, out := r, r

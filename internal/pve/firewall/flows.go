@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 )
@@ -51,7 +52,19 @@ type Topology struct {
 type Use struct {
 	Networks []netip.Prefix
 	Insecure bool
+	// Daemons are Ceph's ms_bind_port_min and ms_bind_port_max; 0 for the default.
+	Daemons Ports
 }
+
+// daemonPorts are the first ports of Ceph's range, as many as the macro Ceph has. A daemon takes the lowest free one.
+func (u Use) daemonPorts() Ports {
+	first := cmp.Or(u.Daemons.First, cephPorts.First)
+	last := first + cephPorts.Last - cephPorts.First
+	return Ports{first, min(last, cmp.Or(u.Daemons.Last, last), math.MaxUint16)}
+}
+
+// LinkPort is the UDP port of a corosync link.
+func (t Topology) LinkPort(link int) int { return cmp.Or(t.LinkPorts[link], 5405+link) }
 
 // The names of flows.
 const (
@@ -83,6 +96,7 @@ var (
 	apiPort        = Ports{8006, 8006}
 	spicePort      = Ports{3128, 3128}
 	migrationPorts = Ports{60000, 60050}
+	cephPorts      = Ports{6800, 7300}
 )
 
 // condition says when a need holds.
@@ -109,7 +123,7 @@ var needs = []struct {
 	{Replication, migrationPorts, whenInsecure},
 	{Ceph, Ports{3300, 3300}, ownNetwork},
 	{Ceph, Ports{6789, 6789}, ownNetwork},
-	{Ceph, Ports{6800, 7300}, ownNetwork},
+	{Ceph, cephPorts, ownNetwork},
 }
 
 // Flow is a packet that one node must let pass. A connection between two nodes is two flows.
@@ -188,7 +202,7 @@ func ends(name, way string, from, to Host, p Packet) (out, in Flow) {
 // for the answer to what went out, and accepts it before all rules.
 func (t Topology) links(from, to Host) (flows []Flow) {
 	for _, link := range slices.Sorted(maps.Keys(to.Links)) {
-		port := cmp.Or(t.LinkPorts[link], 5405+link)
+		port := t.LinkPort(link)
 		out, in := ends(Corosync, to.Links[link].String(), from, to, Packet{
 			Protocol: udp, Source: from.Links[link], Dest: to.Links[link], SourcePort: port, Ports: Ports{port, port},
 		})
@@ -201,6 +215,9 @@ func (t Topology) links(from, to Host) (flows []Flow) {
 func (t Topology) connections(from, to Host) (flows []Flow) {
 	for _, need := range needs {
 		use, used := t.Uses[need.name]
+		if need.ports == cephPorts {
+			need.ports = use.daemonPorts()
+		}
 		connect := func(way string, fallback, dest netip.Addr) {
 			source := cmp.Or(from.toward(dest).Prefix.Addr(), fallback)
 			out, in := ends(need.name, way, from, to, Packet{Protocol: tcp, Source: source, Dest: dest, Ports: need.ports})

@@ -1,12 +1,15 @@
 package flows
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/lazy"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 )
 
@@ -28,21 +31,78 @@ func ClosedByEdit(ctx context.Context, t module.Target, earlier, edit func(Files
 			nodes = append(nodes, h.Name)
 		}
 	}
-	r.States = pve.ReadCluster(ctx, nodes, pve.Options{}, t.Conn)
-	for _, s := range r.States {
-		if s.Host != host.Name && s.Err == nil {
-			if answers, err = ask(ctx, t, s.Host); err != nil {
-				return nil, err
-			}
-			r.Logins[s.Host] = LoginOf(answers)
-		}
+	if err := r.complete(ctx, t, nodes, func(string) bool { return true }); err != nil {
+		return nil, err
 	}
 	earlier(r.Files)
 	before, _ := r.Foresee(t) // its error is that of the next call
 	r.Files = maps.Clone(r.Files)
 	edit(r.Files)
 	after, err := r.Foresee(t)
-	return slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool {
-		return l.Old || l.Flow.Spare != "" || l.Verdict.OnNftables() || l.Flow.Name == fw.ControllerWeb
+	return slices.DeleteFunc(r.lostByEdit(before, after), func(l fw.Loss) bool {
+		return l.Old || l.Flow.Spare != "" || l.Verdict.OnNftables()
 	}), err
+}
+
+// lostByEdit leaves out the web interface, which pxrun reaches through SSH. A node that stays with nftables is judged
+// by the rules of iptables, which that back end is meant to match.
+func (r Reading) lostByEdit(before, after fw.State) []fw.Loss {
+	for node, file := range after.Nodes {
+		if old := before.Nodes[node]; before.Cluster.Enabled() && old.Option("nftables") == "1" {
+			delete(old.Options, "nftables")
+			delete(file.Options, "nftables")
+		}
+	}
+	return slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool { return l.Flow.Name == fw.ControllerWeb })
+}
+
+const apiObject = "api_object"
+
+// APIPath matches the paths at which the API changes what nodes admit, apart from the rules.
+var APIPath = lazy.Compile(`^/(?:cluster|nodes/([^/]+))/firewall/(?:options$|aliases/([^/]+)$|ipset/([^/]+)/(.+))`)
+
+// editByAPI makes the change of an object that APIPath matches.
+func editByAPI(files Files, c module.Change) {
+	m := APIPath.FindStringSubmatch(strings.TrimPrefix(c.ID, apiObject+"/"))
+	if m == nil {
+		return
+	}
+	node, alias, set, entry := m[1], m[2], m[3], strings.ReplaceAll(strings.ToLower(m[4]), "%2f", "/")
+	scope, path := fw.Cluster, ClusterFile
+	if node == "localhost" {
+		node = c.Host
+	}
+	if node != "" {
+		scope, path = fw.Node, NodeFile(node)
+	}
+	f, values := fw.Parse(scope, files[path]), fieldsOf(c)
+	switch i := slices.IndexFunc(f.Sets, func(s fw.Set) bool { return s.Name == set }); {
+	case alias != "" && (values["cidr"] != "" || c.Action == module.Delete):
+		f.Aliases = slices.DeleteFunc(f.Aliases, func(a fw.Alias) bool { return strings.EqualFold(a.Name, alias) })
+		if c.Action != module.Delete {
+			f.Aliases = append(f.Aliases, fw.Alias{Name: alias, CIDR: values["cidr"]})
+		}
+	case i >= 0:
+		entries := slices.DeleteFunc(f.Sets[i].Entries, func(e fw.Entry) bool { return strings.EqualFold(e.Value, entry) })
+		if f.Sets[i].Entries = entries; c.Action != module.Delete { // an update without nomatch clears it
+			f.Sets[i].Entries = append(entries, fw.Entry{Value: cmp.Or(values["cidr"], entry), Except: values["nomatch"] == "1"})
+		}
+	case alias+set == "":
+		maps.Copy(f.Options, values) // Parse skips an option without a value
+	}
+	files[path] = f.String()
+}
+
+// fieldsOf are the fields of an object that a change sets. Those that it removes are empty.
+func fieldsOf(c module.Change) map[string]string {
+	fields := map[string]string{}
+	before, _ := c.Before.(map[string]any)
+	for name := range before {
+		fields[name] = ""
+	}
+	after, _ := c.After.(map[string]any)
+	for name, value := range after {
+		fields[name] = fmt.Sprint(value)
+	}
+	return fields
 }

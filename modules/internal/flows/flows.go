@@ -53,7 +53,7 @@ func (g Gate) allows(flow string) (allowed bool, argument, override string) {
 }
 
 // Judge has one refusal for each kind of flow. What is allowed, spare or closed already gets a warning.
-func (g Gate) Judge(losses []fw.Loss, fix func(fw.Loss) string, warn func(host, text string)) (refusals module.Refusals) {
+func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) (refusals module.Refusals) {
 	closes, stays, spare := map[string][]fw.Loss{}, map[string][]string{}, map[string][]string{}
 	for _, l := range losses {
 		name := l.Flow.Name
@@ -97,7 +97,7 @@ func more(all int) string {
 	return fmt.Sprintf(" (and %d more)", all-1)
 }
 
-func remedy(l fw.Loss, usual func(fw.Loss) string) string {
+func remedy(l fw.Loss, usual string) string {
 	switch {
 	case l.Verdict.OnNftables():
 		return "pxrun cannot follow the rules of the nftables back end: check them yourself with nft list ruleset"
@@ -106,7 +106,7 @@ func remedy(l fw.Loss, usual func(fw.Loss) string) string {
 	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
 		return `put the controller's address into the cluster's ip_set "management", and drop it in no rule`
 	}
-	return usual(l)
+	return usual
 }
 
 // Losses compares two states, without the nodes that do not answer.
@@ -127,8 +127,8 @@ type ahead struct {
 
 func (a ahead) Planned() []module.Planned { return a.planned }
 
-// Check refuses the changes of a module if they create or move a flow that the firewall does not admit. It follows
-// Read. states are the nodes that the plan has read; the others are read only if the changes matter to the firewall.
+// Check refuses the changes of a module if they create, move or close a flow that the firewall then does not admit. It
+// follows Read. states are the nodes that the plan has read; the others are read only if the changes matter.
 func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState, of string, changes ...module.Change) error {
 	situation := module.SituationOf(t)
 	if t.Cluster() == nil || len(changes) == 0 || situation.Comparing || slices.Contains(situation.Deferred, "firewall") {
@@ -156,40 +156,65 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 		return nil
 	}
 	r.Logins = map[string]*fw.Login{g.Host: LoginOf(g.answers)}
-	if err := r.complete(ctx, t, changes); err != nil {
+	changed := func(node string) bool {
+		return of == apiObject || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Host == node })
+	}
+	if err := r.complete(ctx, t, t.Cluster().Nodes, changed); err != nil {
 		return err
 	}
 	before, _ = r.Foresee(t) // neither has failed above
 	after, _ = r.Foresee(then)
 	before.Spreading, after.Spreading = of == "network", of == "network" // the nodes are planned at once
-	losses := slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool { return l.Old })
-	if refusals := g.Judge(losses, openFirst, t.Warn); len(refusals) > 0 {
+	lost := r.Losses
+	fix := "accept it in a firewall task before this one; allow_cluster = true does, for the addresses that the nodes have then"
+	switch of {
+	case apiObject:
+		lost, fix = r.lostByEdit, "use the module firewall, whose allow_cluster = true opens it"
+	case "sdn_apply":
+		fix = "accept it in a firewall task before this one; allow_cluster = true does, after the tasks that declare SDN"
+	case "node_join":
+		lost = r.lostByJoin
+	}
+	losses := slices.DeleteFunc(lost(before, after), func(l fw.Loss) bool { return l.Old })
+	if refusals := g.Judge(losses, fix, t.Warn); len(refusals) > 0 {
 		return refusals
 	}
 	return nil
 }
 
-func openFirst(l fw.Loss) string {
-	switch l.Flow.Name {
-	case fw.VXLAN, fw.BGP, fw.BFD, fw.OSPF, fw.WireGuard:
-		return "accept it in a firewall task before this one; allow_cluster = true does, after the tasks that declare SDN"
+// lostByJoin spares the flows that the join itself does not need, if allow_cluster opens them when its task runs again.
+// A new node has no guests and no daemons that could miss them until then.
+func (r Reading) lostByJoin(before, after fw.State) []fw.Loss {
+	losses := r.Losses(before, after)
+	rest, addresses, allowed := after.Cluster.WithoutOwn()
+	if !allowed {
+		return losses
 	}
-	return "accept it in a firewall task before this one; allow_cluster = true does, for the addresses that the nodes have then"
+	after.Cluster = rest.AllowCluster(after.Topology, addresses...)
+	lasting := r.Losses(before, after)
+	for i, l := range losses {
+		joins := l.Flow.Name == fw.NodeSSH || l.Flow.Name == fw.NodeAPI ||
+			l.Flow.Name == fw.Corosync && l.Flow.Ports.First == after.LinkPort(0)
+		if !joins && !slices.ContainsFunc(lasting, func(m fw.Loss) bool { return m.Flow == l.Flow }) {
+			losses[i].Flow.Spare = "it stays closed until the firewall task with allow_cluster runs again"
+		}
+	}
+	return losses
 }
 
 // complete reads the nodes that are missing, and the logins of those that change.
-func (r *Reading) complete(ctx context.Context, t module.Target, changes []module.Change) error {
-	missing := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(node string) bool {
+func (r *Reading) complete(ctx context.Context, t module.Target, nodes []string, changed func(node string) bool) error {
+	missing := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
 		return slices.ContainsFunc(r.States, func(s pve.NodeState) bool { return s.Host == node })
 	})
 	r.States = slices.Concat(r.States, pve.ReadCluster(ctx, missing, pve.Options{}, t.Conn))
-	for _, c := range changes {
-		if r.Logins[c.Host] == nil {
-			answers, err := ask(ctx, t, c.Host)
+	for _, s := range r.States {
+		if changed(s.Host) && s.Err == nil && r.Logins[s.Host] == nil {
+			answers, err := ask(ctx, t, s.Host)
 			if err != nil {
 				return err
 			}
-			r.Logins[c.Host] = LoginOf(answers)
+			r.Logins[s.Host] = LoginOf(answers)
 		}
 	}
 	return nil

@@ -45,6 +45,8 @@ func (r Reading) Foresee(t module.Target) (s fw.State, err error) {
 	for _, p := range t.Planned() {
 		if file, ok := p.Intent.(Written); ok {
 			files[file.Path] = file.Text
+		} else if p.Module == apiObject {
+			editByAPI(files, p.Change)
 		}
 	}
 	s.Cluster, s.Nodes, s.Uses = fw.Parse(fw.Cluster, files[ClusterFile]), map[string]fw.File{}, uses(files, t.Planned())
@@ -162,7 +164,8 @@ func uses(files Files, earlier []module.Planned) map[string]fw.Use {
 	if datacenter["migration"] == "" && config.Bool(cmp.Or(datacenter["migration_unsecure"], "0")) {
 		datacenter["migration"] = "insecure"
 	}
-	all := map[string]fw.Use{fw.Ceph: {Networks: prefixes(cephs)}}
+	first, last := conf.DaemonPorts()
+	all := map[string]fw.Use{fw.Ceph: {Networks: prefixes(cephs), Daemons: fw.Ports{First: first, Last: last}}}
 	for _, name := range []string{fw.Migration, fw.Replication} {
 		if parts := config.ParseProperties(datacenter[name], "type"); len(parts) > 0 || name == fw.Migration {
 			all[name] = fw.Use{Networks: prefixes(parts["network"]), Insecure: parts["type"] == "insecure"}
@@ -206,13 +209,8 @@ func editSDN(s fw.SDN, path string, c module.Change) {
 	default:
 		return
 	}
-	before, _ := c.Before.(map[string]any)
-	after, _ := c.After.(map[string]any)
-	s.Set(key, after)
-	for name := range before {
-		if after[name] == nil {
-			delete(s[key], name)
-		}
+	for name, value := range fieldsOf(c) {
+		s.Set(key, map[string]any{name: value})
 	}
 	if c.Action == module.Delete {
 		delete(s, key)

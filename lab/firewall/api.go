@@ -1,0 +1,30 @@
+package firewall
+
+import (
+	"context"
+	"regexp"
+
+	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
+)
+
+// addOptionPaths adds the options of the cluster. Unlike Proxmox VE, a change leaves the rest of the file as it is.
+func addOptionPaths(node *cluster.Node) {
+	const path = "/cluster/firewall/options"
+	policy := pvetool.Option{Check: pvetool.OneOf("ACCEPT", "REJECT", "DROP")}
+	node.API().Handle(pvetool.Route{Verb: "get", Path: path, Do: func(context.Context, pvetool.Request) (any, error) {
+		return parse(node.Peek(clusterFile), nil).cluster.options, nil
+	}})
+	node.API().Handle(pvetool.Route{
+		Verb: "set", Path: path,
+		Options: map[string]pvetool.Option{"enable": {Check: pvetool.AtLeast(0)}, "policy_in": policy, "policy_out": policy},
+		Do: func(_ context.Context, r pvetool.Request) (any, error) {
+			text := string(node.Peek(clusterFile))
+			for name, value := range r.Options.Values {
+				text = "[OPTIONS]\n" + name + ": " + value + "\n" + regexp.MustCompile(`(?m)^`+name+`:.*\n`).ReplaceAllString(text, "")
+			}
+			_ = r.Proc.View().MkdirAll("/etc/pve/firewall", 0o755) // the write tells of a failure
+			return nil, r.Proc.View().WriteFile("/etc/pve/"+clusterFile, []byte(text), 0o640)
+		},
+	})
+}
