@@ -296,7 +296,7 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	switch {
 	case phase == phaseAuthenticate && try.withheld:
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
-			"this login has worked before, so pxrun asks for no password. A node refuses keys until pve-cluster runs: "+
+			"this login has worked before, so no password is asked for. A node refuses keys until pve-cluster runs: "+
 				"check that on its console, or set password in the host's ssh block")
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):

@@ -28,7 +28,8 @@ type templateArgs struct {
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed, as the refusal names them." example:"[\"account www-data\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
 
 // Validate checks what the tags can't say.
@@ -43,6 +44,7 @@ func (a templateArgs) file() fileArgs {
 	return fileArgs{
 		Path: a.Path, State: "file", Mode: a.Mode, Owner: a.Owner, Group: a.Group,
 		Parents: a.Parents, Backup: a.Backup, Force: a.Force, Validator: a.Validator, AllowLost: a.AllowLost,
+		AllowInUse: a.AllowInUse,
 	}
 }
 

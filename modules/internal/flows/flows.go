@@ -102,9 +102,9 @@ func remedy(l fw.Loss, usual string) string {
 	case l.Verdict.OnNftables():
 		return "pxrun cannot follow the rules of the nftables back end: check them yourself with nft list ruleset"
 	case l.Verdict.Blacklisted():
-		return fmt.Sprintf(`take %s out of the ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
+		return fmt.Sprintf(`take %s out of the firewall task's ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
 	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
-		return `put the controller's address into the cluster's ip_set "management", and drop it in no rule`
+		return `put the controller's address into the ip_set "management" of the cluster's firewall task, and drop it in no rule`
 	}
 	return usual
 }

@@ -16,13 +16,14 @@ var (
 	servers = []string{"ssh", "sshd", "ssh.socket", "sshd.socket"}
 	// carriers must run.
 	carriers = map[string]string{
-		"networking":        "it brings the network up",
-		"systemd-networkd":  "it brings the network up",
-		"NetworkManager":    "it brings the network up",
-		"pve-cluster":       "root's keys are in /etc/pve, which it serves",
-		"sysinit.target":    "sshd needs it",
-		"multi-user.target": "it starts sshd",
-		"system.slice":      "sshd runs in it",
+		"networking":            "it brings the network up",
+		"systemd-networkd":      "it brings the network up",
+		"NetworkManager":        "it brings the network up",
+		"pve-cluster":           "root's keys are in /etc/pve, which it serves",
+		"sysinit.target":        "sshd needs it",
+		"multi-user.target":     "it starts sshd",
+		"systemd-user-sessions": "it lets other users than root in",
+		"system.slice":          "sshd runs in it",
 	}
 	// enders stop sshd when they start.
 	enders = []string{
@@ -37,7 +38,7 @@ var (
 	// helpers may carry a connection, know its user or hold the user's keys.
 	helpers = []string{
 		"wg-quick@*", "openvpn*", "tailscaled", "zerotier-one", "netbird", "strongswan*", "ipsec", "frr", "bird*", "keepalived",
-		"openvswitch-switch", "ovs*", "ifup@*", "dhcpcd*", "sssd", "nslcd", "winbind", "autofs", "systemd-user-sessions", "*.mount",
+		"openvswitch-switch", "ovs*", "ifup@*", "dhcpcd*", "sssd", "nslcd", "winbind", "autofs", "*.mount",
 	}
 )
 

@@ -59,7 +59,7 @@ func (n *node) login(ctx context.Context, addresses ...string) error {
 	case n.fresh != nil:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("%s does not answer a new SSH connection", n.name)
+		return fmt.Errorf("%s does not answer a new SSH connection, or refuses the login", n.name)
 	}
 	return fmt.Errorf("no new SSH connection: %w", errs[0])
 }
