@@ -10,13 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// declaring adds a cluster whose runbook declares /root/a and /root/b on pve3, and takes 5 s to plan. It is applied, and
+// declaring adds a cluster whose runbook declares /srv/a and /srv/b on pve3, and takes 5 s to plan. It is applied, and
 // compared every ten minutes from 02:00 on.
 func (n *night) declaring() {
 	n.cluster("pve", 3)
 	n.site += "runbook \"site\" {\n cluster = cluster.pve\n hosts = [\"pve3\"]\n"
 	for _, name := range []string{"a", "b"} {
-		n.site += fmt.Sprintf("task \"file\" %[1]q {\n path = \"/root/%[1]s\"\n content = \"wanted\"\n}\n", name)
+		n.site += fmt.Sprintf("task \"file\" %[1]q {\n path = \"/srv/%[1]s\"\n content = \"wanted\"\n}\n", name)
 	}
 	n.site += "task \"command\" \"slow\" {\n run = \"true\"\n unless = \"sleep 5\"\n}\n}\n"
 	n.schedule("nightly", "site", "*/10 * * * *", `action = "drift"`)
@@ -25,7 +25,7 @@ func (n *night) declaring() {
 }
 
 func (n *night) edit(name, text string) {
-	require.NoError(n.t, n.labOf("pve3").Machine("pve3").FS.WriteFile("/root/"+name, []byte(text), 0o644))
+	require.NoError(n.t, n.labOf("pve3").Machine("pve3").FS.WriteFile("/srv/"+name, []byte(text), 0o644))
 }
 
 func TestADifferenceIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
@@ -34,19 +34,19 @@ func TestADifferenceIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
 		n.edit("a", "edited")
 		n.servers("ann", "bob")
 		n.ends("nightly", "ok")
-		n.received("pager", `found drift\n/root/a on pve3: content is "edited", declared "wanted"\nNothing`)
-		require.Equal(t, "edited", n.file("pve3", "/root/a"))
+		n.received("pager", `found drift\n/srv/a on pve3: content is "edited", declared "wanted"\nNothing`)
+		require.Equal(t, "edited", n.file("pve3", "/srv/a"))
 
 		n.edit("a", "edited again")
 		n.edit("b", "edited")
 		n.skipTo("2027-01-10 02:10")
 		n.ends("nightly", "ok", "ok")
-		n.received("pager", `found drift\n/root/b [^\n]*\nNothing was changed. Now: 2 differences`)
+		n.received("pager", `found drift\n/srv/b [^\n]*\nNothing was changed. Now: 2 differences`)
 
 		n.edit("a", "wanted")
 		n.skipTo("2027-01-10 02:20")
 		n.ends("nightly", "ok", "ok", "ok")
-		n.received("pager", `is gone\nGone: /root/a [^\n]*\nNow: 1 difference`)
+		n.received("pager", `is gone\nGone: /srv/a [^\n]*\nNow: 1 difference`)
 		n.skipTo("2027-01-10 02:30")
 		n.ends("nightly", "ok", "ok", "ok", "ok")
 		n.received("pager")
