@@ -2,7 +2,7 @@ mounted() {
 	! unmounted "$1" || { echo "$bare is not mounted, so nothing is written below it: mount it first" >&2; return 1; }
 }
 settle() {
-	sync -- "$1/" 2>/dev/null || sync -f -- "$1/" || return
+	sync -- "$1/" 2>/dev/null || if [ -r "$1/" ]; then sync -f -- "$1/"; else sync; fi || return
 	case $1/ in /etc/pve/*) set -- /var/lib/pve-cluster/config.db-wal; [ ! -r "$1" ] || sync -- "$1" ;; esac
 }
 inherit() {
@@ -12,6 +12,7 @@ inherit() {
 		chown -- "${user:-${4%:*}}:${group:-${4#*:}}" "$2" || return
 	fi
 	cp --attributes-only --preserve=mode,xattr -- "$1" "$2" && return
+	[ "$(id -u)" != 0 ] && cp --attributes-only --preserve=mode -- "$1" "$2" && return # only root may set some attributes
 	! cp --version >/dev/null 2>&1 && chmod "$(stat -L -c %a -- "$1")" "$2" # BusyBox cannot copy more than the mode
 }
 replace() (
