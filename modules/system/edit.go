@@ -69,6 +69,9 @@ func (e edit) settled(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if len(once) > compareLimit {
+		return "", fmt.Errorf("%s would grow beyond 8 MiB: replace it as a whole with the module file", e.path)
+	}
 	if twice, err := e.change(once); err != nil || twice != once {
 		return "", fmt.Errorf("%s would be changed again by every run: the task does not recognize what it writes", e.path)
 	}

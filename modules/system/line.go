@@ -155,9 +155,12 @@ func (a lineArgs) editLine(lines []string) ([]string, *module.Refusal) {
 	found := find(lines, line, a.Match)
 	switch {
 	case a.Ensure == "absent":
-		for _, i := range slices.Backward(found) {
-			lines = slices.Delete(lines, i, i+1)
+		var kept []string
+		from := 0
+		for _, i := range found {
+			kept, from = append(kept, lines[from:i]...), i+1
 		}
+		lines = append(kept, lines[from:]...)
 	case len(found) == 0:
 		lines = a.insert(lines, line)
 	case len(found) == len(find(lines, line, "")):
