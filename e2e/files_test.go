@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -93,14 +94,54 @@ func TestAHomeWithWhatOthersUseIsNotDeleted(t *testing.T) {
 	h := newHost(t, hostSpec{name: "web1"})
 	a := newAdmin(t, h)
 	h.sh("mv /home /srv/home; ln -s srv/home /home; useradd -m bob; mkdir /home/bob/d /mnt/d; touch /home/bob/d/own /mnt/d/other")
-	a.tasksOn(h, "task \"account\" \"t\" {\nname = \"bob\"\nensure = \"absent\"\nremove_home = true\n}")
+	a.tasksOn(h, "task \"account\" \"t\" {\nname = \"bob\"\nensure = \"absent\"\nremove_home = true\n"+
+		`allow_in_use = ["mount /mnt/d", "mount /srv/home/bob/d"]`+"\n}") // a mount cannot be allowed
 	for from, to := range map[string]string{"/mnt/d": "/srv/home/bob/d", "/srv/home/bob/d": "/mnt/d"} {
 		h.sh("mount --bind " + from + " " + to)
-		a.pxrun("apply", "site.hcl", "--auto-approve").exits(6).says("the mount " + to)
+		a.pxrun("apply", "site.hcl", "--auto-approve").exits(6).says("the mount "+to, "unmount "+to)
 		h.sh("umount " + to)
 	}
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
 	require.Equal(t, "/mnt/d/other\n", h.sh("find /srv/home /mnt -type f"))
+}
+
+func TestALineIsSetInAFileOfUpTo8MiB(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, hostSpec{name: "web1"})
+	a := newAdmin(t, h)
+	a.tasksOn(h, "task \"line\" \"t\" {\npath = \"/srv/f\"\nline = \"x\"\n}")
+	const fill = "yes $(printf %%01023d 0) | head -c %d >/srv/f"
+	for size, said := range map[int]string{8 << 20: "would grow beyond 8 MiB", 65 << 20: "not a text of up to 8 MiB"} {
+		h.sh(fmt.Sprintf(fill, size))
+		a.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says(said)
+	}
+	h.sh(fmt.Sprintf(fill, 2<<20))
+	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
+	require.Equal(t, "2097154\nx\n", h.sh("wc -c </srv/f; tail -n 1 /srv/f"))
+}
+
+func TestAUserWithoutRootChangesOwnFiles(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, hostSpec{name: "web1"})
+	a := newAdmin(t, h)
+	h.sh(`useradd -m -p '*' bob; cd /home/bob; cp -r /root/.ssh .; mkdir conf.d; echo old | tee conf.d/a marked gone; chown -R bob: .
+mkdir -m 1733 /srv/drop; install -m 600 /dev/null /etc/crypttab`)
+	require.NoError(t, unix.Setxattr(h.path("/home/bob/marked"), "security.mark", []byte("1"), 0))
+	a.tasksOn(h, `task "file" "write" {
+  for_each = ["/home/bob/conf.d/a", "/home/bob/marked", "/srv/drop/f"]
+  path     = each.value
+  content  = "new\n"
+  backup   = true
+}
+task "file" "remove" {
+  path  = "/home/bob/gone"
+  state = "absent"
+}`)
+	_, runbook, _ := strings.Cut(a.read("site.hcl"), "\n")
+	a.write("site.hcl", fmt.Sprintf("host \"web1\" {\naddress = %q\nssh { user = \"bob\" }\n}\n%s", h.address, runbook))
+	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
+	require.Equal(t, "bob\n./.local/state/pxrun/files/home/bob/conf.d/a.pxrun~\n./marked.pxrun~\n",
+		h.sh("stat -c %U /srv/drop/f; cd /home/bob; grep -rlx old . | sort"))
 }
 
 func TestNewOptionsOfAMountAreTriedBeforeTheyAreListed(t *testing.T) {

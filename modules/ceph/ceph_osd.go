@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
 //go:embed ceph_osd.md
@@ -205,15 +206,12 @@ func (w *world) unused(host, gate string, d *ceph.Disk) bool {
 		w.fail(err)
 		return false
 	}
-	var saw []string
-	for _, use := range h.OfDisk(d) {
-		saw = append(saw, use.Saw)
+	saw, fix := inuse.Tell(h.OfDisk(d))
+	if saw != "" {
+		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), saw), "a disk that nothing needs",
+			"lsblk -f "+d.Path, "name another disk, or take this one out of use first: "+fix)
 	}
-	if len(saw) > 0 {
-		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), strings.Join(saw, "; ")), "a disk that nothing needs",
-			"lsblk -f "+d.Path, "name another disk, or take this one out of use first")
-	}
-	return len(saw) == 0
+	return saw == ""
 }
 
 // mayWipe reports whether a permission is for what lies on the disk now. OSDs and databases of this cluster, and what cannot be

@@ -181,8 +181,8 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 	case strings.Contains(cmd.Script, "/proc/self/mountinfo"): // nobody needs a disk
 		return reply(frames("mounts", "", 0, "node", c.n.name, 0, "accounts", "", 0, "tables", "", 0, "units", "", 0,
 			"storages", "", 0, "guests", "", 0, "devices", "{}", 0, "groups", "", 0))
-	case strings.HasPrefix(cmd.Script, "# resolve links"):
-		return reply(strings.Join(cmd.Argv, "\n"))
+	case strings.HasPrefix(cmd.Script, "# read links"):
+		return reply("")
 	case strings.Contains(cmd.Script, "@@%s begin"):
 		return reply(s.snapshot(c.n))
 	case strings.HasSuffix(text, "-s -f json"):

@@ -95,6 +95,11 @@ func (w *rewiring) read(ctx context.Context) error {
 	if w.nodeNetwork, err = readNetwork(ctx, conn); err != nil {
 		return fmt.Errorf("%s: read the network: %w", w.host, err)
 	}
+	for _, s := range w.sourced {
+		if strings.HasSuffix(s.path, ".pxrun~") {
+			w.t.Warn(w.host, s.path+" is a backup by an older pxrun, but ifupdown2 reads it: move it out of its directory")
+		}
+	}
 	if earlier, ok := members.PlannedNetwork(w.t, w.host); ok {
 		w.links, w.hosts, w.forecast = earlier.Links, earlier.Hosts, members.NetworkComing(w.t)
 		w.file, err = interfaces.Parse(earlier.Interfaces)

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
 const (
@@ -128,9 +129,9 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct disks")
 		return
 	}
-	users := n.users(d)
-	for _, use := range n.uses.OfDisk(d) {
-		users = append(users, use.Saw)
+	users, fix := n.users(d), "name another disk, or take this one out of use first"
+	if saw, ending := inuse.Tell(n.uses.OfDisk(d)); saw != "" {
+		users, fix = append(users, saw), fix+": "+ending
 	}
 	for _, other := range slices.Sorted(maps.Keys(reserved)) {
 		if n.Links[other] == d.Path {
@@ -142,7 +143,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 	case slices.ContainsFunc(v.disks, func(other poolDisk) bool { return other.Path == d.Path }):
 		v.refuse(saw+"it is named twice", "each disk once", "ls -l "+blockdev.ByID, "remove one of the names")
 	case len(users) > 0:
-		v.refuse(saw+strings.Join(users, "; "), want, m.Look, "name another disk, or take this one out of use first")
+		v.refuse(saw+strings.Join(users, "; "), want, m.Look, fix)
 	case m.Found != ceph.Free && v.args.Wipe[name] != d.Word():
 		v.refuse(saw+m.Saw, want, m.Look, "").Override = blockdev.Outdated(v.args.Wipe[name]) +
 			fmt.Sprintf("if nothing on it is needed: wipe = { %q = %q }", name, d.Word())

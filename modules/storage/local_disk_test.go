@@ -191,6 +191,7 @@ func TestADiskThatTheBootNeedsIsNotWiped(t *testing.T) {
 		} {
 			target.Must("pve1", fmt.Sprintf(`echo "%s" >%s`, entry, file))
 			refuses(t, target, m, permitted, file)
+			refuses(t, target, m, permitted, "and remove its entry from")
 			target.Must("pve1", "rm "+file)
 		}
 		require.Len(t, target.Converge(m, permitted), 2)

@@ -38,6 +38,8 @@ type accountArgs struct {
 	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
 
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the home directory that do not keep it from being deleted, as the refusal names them." example:"[\"guest 100\"]"`
 }
 
 var accountName = lazy.Compile(`^[a-z_][a-z0-9_.-]{0,31}$`)
@@ -185,7 +187,9 @@ func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountSt
 		return "", nil
 	}
 	home := path.Clean("/" + s.home)
-	return taking{gate: "delete " + home, path: home, users: (*inuse.Host).OfTree, allowed: []string{"account " + a.Name}}.check(ctx, t)
+	allowed := append([]string{"account " + a.Name}, a.AllowInUse...)
+	// A mount cannot be allowed: userdel would empty it, and then fail on its mount point.
+	return taking{gate: "delete " + home, path: home, users: (*inuse.Host).OfTree, allowed: allowed, firm: "mount"}.check(ctx, t)
 }
 
 func (a accountArgs) removal(host string, s accountState) []module.Change {

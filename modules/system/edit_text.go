@@ -25,7 +25,7 @@ type textFile struct {
 var readTextFile = "# read a text file\n" + noteUnmounted + `p=$(readlink -m -- "$1") || exit
 note "${p%/*}"
 printf '%s\n' "$p"
-if [ -f "$p" ]; then stat -c %h "$p" && cat "$p"
+if [ -f "$p" ]; then stat -c %h "$p" && head -c ` + fmt.Sprint(compareLimit+1) + ` "$p"
 elif [ -e "$p" ]; then echo "it is not a regular file" >&2; exit 1
 else echo 0; fi
 `
@@ -47,13 +47,13 @@ func readText(ctx context.Context, t module.Target, path string, c transport.Com
 
 // parseText reads what readTextFile prints: the real path, the number of hard links, and the content.
 func parseText(path string, r transport.Result) (textFile, error) {
-	point, out := cutUnmounted(string(r.Stdout))
+	point, out := cutNote(string(r.Stdout), "unmounted")
 	parts := strings.SplitN(out, "\n", 3)
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
 		return textFile{}, fmt.Errorf("read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
-	case len(parts[2]) > transport.OutputLimit || strings.ContainsRune(parts[2], 0):
-		return textFile{}, fmt.Errorf("%s is not a text of less than 1 MiB: replace it as a whole with the module file", path)
+	case len(parts[2]) > compareLimit || strings.ContainsRune(parts[2], 0):
+		return textFile{}, fmt.Errorf("%s is not a text of up to 8 MiB: replace it as a whole with the module file", path)
 	case parts[1] != "0" && parts[1] != "1":
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
 	}

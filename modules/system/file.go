@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -38,7 +39,7 @@ type fileArgs struct {
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed, as the refusal names them." example:"[\"account www-data\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed or replaced, as the refusal names them." example:"[\"account www-data\"]"`
 }
 
 // Validate checks what the tags can't say.
@@ -128,8 +129,11 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, r
 	}
 	todo, coming, err := a.decide(ctx, t, have, want)
-	if err != nil || todo.nothing() {
+	if err != nil {
 		return nil, err
+	}
+	if todo.nothing() {
+		return a.moveCopy(t, have), nil
 	}
 	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
 		t.Warn(t.Host().Name, fmt.Sprintf("%s gets a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
@@ -146,7 +150,10 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		Before: before, After: after, Intent: a.intent(want), Predicted: coming,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}
-	return guardPath(ctx, logins, changes, a.touches(have))
+	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
+		return nil, err
+	}
+	return append(a.moveCopy(t, have), changes...), nil
 }
 
 // decide compares, and refuses a write below an unmounted mount point and the removal of what is in use.
@@ -160,10 +167,19 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed
 		t.Warn(t.Host().Name, fmt.Sprintf("%s is not mounted, so %s may still exist", have.unmounted, a.Path))
 	}
-	if todo, err = compareFile(have, a, want); err != nil || have.kind == "absent" || have.kind == a.State {
+	if todo, err = compareFile(have, a, want); err != nil || !todo.takes(have) {
 		return todo, coming, err
 	}
-	ending, err := taking{"remove " + a.Path, path.Clean(a.Path), (*inuse.Host).OfFile, a.AllowInUse, true}.check(ctx, t)
+	k := taking{gate: "remove " + a.Path, path: path.Clean(a.Path), users: (*inuse.Host).OfFile, allowed: a.AllowInUse}
+	if a.State != "absent" {
+		k.gate = "replace " + a.Path
+	}
+	if a.State == "link" && have.kind == "link" { // an account loses nothing if its home is switched, as /var/www often is
+		k.users = func(h *inuse.Host, name string) []inuse.Use {
+			return slices.DeleteFunc(h.OfFile(name), func(u inuse.Use) bool { return u.Kind == "account" })
+		}
+	}
+	ending, err := k.check(ctx, t)
 	return todo, cmp.Or(coming, ending), err
 }
 

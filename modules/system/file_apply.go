@@ -13,8 +13,23 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
+// placeCopy defines `place_copy FILE`, for use after `unmounted`. $beside is the copy's name beside the file. $copy is
+// another name if a copy beside it would be in effect, and else empty.
+//
 //go:embed file_backup.sh
-var backupScript string
+var placeCopy string
+
+// backupScript keeps $2 as the copy of $1, and prints where if that is not beside it.
+var backupScript = safefile.Script("keep a copy of a file", placeCopy+`mounted "${1%/*}" || exit
+[ -f "$2" ] || exit 0
+place_copy "$1"
+if [ -n "$copy" ]; then
+	mounted "${copy%/*}" && mkdir -p "${away%/pxrun/files}" && (umask 077 && mkdir -p "${copy%/*}") || exit
+	echo "$copy"
+fi
+replace "${copy:-$beside}" '' '' '' "$2" <"$2" || exit
+touch -r "$2" -- "${copy:-$beside}" 2>/dev/null
+[ -z "$copy" ] || { rm -f -- "$beside" && settle "${beside%/*}"; }`)
 
 // The scripts end when their work is on the disk. $1 is the path.
 const (
@@ -48,7 +63,7 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 		}
 	}
 	if a.Backup && (w.content || w.replace) && w.action != module.Create {
-		if err := a.keepCopy(ctx, t); err != nil {
+		if err := a.keepCopy(ctx, t, a.Path); err != nil {
 			return module.Untouched(err)
 		}
 	}
@@ -69,10 +84,22 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 	return w.permissions(ctx, t, a, a.Mode)
 }
 
-// keepCopy keeps a copy of what will be lost, and says where if that is not beside it.
-func (a fileArgs) keepCopy(ctx context.Context, t module.Target) error {
-	script := safefile.Script("keep a copy of a file", backupScript)
-	r, err := run(ctx, t, transport.Command{Script: script, Argv: []string{a.Path}, Mutates: true})
+// moveCopy plans to move a copy that an older version left where it is in effect, if there is one.
+func (a fileArgs) moveCopy(t module.Target, have state) []module.Change {
+	if have.copyTo == "" {
+		return nil
+	}
+	host, old := t.Host().Name, a.Path+".pxrun~"
+	return []module.Change{{
+		ID: host + "/" + old, Host: host, Action: module.Update, Intent: edit{},
+		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(have.copyTo)),
+		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old) },
+	}}
+}
+
+// keepCopy keeps a file as the copy of the path, and says where if that is not beside it.
+func (a fileArgs) keepCopy(ctx context.Context, t module.Target, from string) error {
+	r, err := run(ctx, t, transport.Command{Script: backupScript, Argv: []string{a.Path, from}, Mutates: true})
 	if err != nil {
 		return fmt.Errorf("%s: %w", a.Path, err)
 	}

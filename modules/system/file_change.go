@@ -23,6 +23,13 @@ type fileWork struct {
 
 func (w fileWork) nothing() bool { return w == (fileWork{}) }
 
+// takes reports whether the work takes away what others may use. New content does if the old one is large enough to be
+// a disk image or swap. A key or a credentials file is there to be changed.
+func (w fileWork) takes(have state) bool {
+	const smallestImage = 1 << 20
+	return have.kind != "absent" && (w.replace || w.content && have.size >= smallestImage)
+}
+
 // compareFile decides. It refuses to put one kind of thing in the place of another unless it was told to.
 func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 	if a.State == "absent" {

@@ -15,9 +15,9 @@ type taking struct {
 	gate, path string
 	// users is the question to ask, such as (*inuse.Host).OfFile.
 	users func(*inuse.Host, string) []inuse.Use
-	// allowed names the users that do not count. overridable says that it comes from the argument allow_in_use.
-	allowed     []string
-	overridable bool
+	// allowed names the users that do not count. Users of the kind firm always count.
+	allowed []string
+	firm    string
 }
 
 // check refuses if somebody needs the path. If earlier tasks may end all its uses, it returns the reason for a forecast.
@@ -27,24 +27,23 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 	if err != nil {
 		return "", err
 	}
-	var saw, names []string
+	var uses []inuse.Use
+	var names []string
 	for _, u := range k.users(h, k.path) {
 		switch {
-		case slices.Contains(k.allowed, u.Name):
+		case u.Kind != k.firm && slices.Contains(k.allowed, u.Name):
 		case slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return mayEnd(p, host, u) }):
 			coming = "an earlier task may end its use by " + u.Name
 		default:
-			saw, names = append(saw, u.Saw), append(names, fmt.Sprintf("%q", u.Name))
+			uses, names = append(uses, u), append(names, fmt.Sprintf("%q", u.Name))
 		}
 	}
-	if len(saw) == 0 {
+	if len(uses) == 0 {
 		return coming, nil
 	}
-	r := &module.Refusal{
-		Host: host, Gate: k.gate, Saw: strings.Join(saw, "; "), Want: "a path that nothing else uses", Look: "findmnt",
-		Fix: "end that use first, by hand or with an earlier task",
-	}
-	if k.overridable {
+	r := &module.Refusal{Host: host, Gate: k.gate, Want: "a path that nothing else uses", Look: "findmnt"}
+	r.Saw, r.Fix = inuse.Tell(uses)
+	if !slices.ContainsFunc(uses, func(u inuse.Use) bool { return u.Kind == k.firm }) {
 		r.Override = "allow_in_use = [" + strings.Join(names, ", ") + "]"
 	}
 	return "", r

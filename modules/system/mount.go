@@ -88,7 +88,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	case a.Ensure != "absent":
 		coming, err = needMount(t, "mount "+a.Path, s.facts["unmounted"])
 	case s.source != "" || a.listed(s):
-		coming, err = taking{"unmount " + a.Path, a.Path, (*inuse.Host).OfMount, a.AllowInUse, true}.check(ctx, t)
+		coming, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
 	}
 	if err != nil {
 		return nil, err

@@ -8,19 +8,19 @@ import (
 	"github.com/pxrun/pxrun/internal/safefile"
 )
 
-// noteUnmounted begins a read. It defines `note DIR`, which prints a line for cutUnmounted if DIR is below a mount point
+// noteUnmounted begins a read. It defines `note DIR`, which prints the note "unmounted" if DIR is below a mount point
 // where nothing is mounted.
 var noteUnmounted = safefile.Unmounted + `note() { ! unmounted "$1" || echo "unmounted $bare"; }
 `
 
-// cutUnmounted takes the line of noteUnmounted from the start of an output. The mount point is "" without it.
-func cutUnmounted(out string) (point, rest string) {
-	line, noted := strings.CutPrefix(out, "unmounted ")
+// cutNote takes a line with a name and a value from the start of an output. The value is "" without it.
+func cutNote(out, name string) (value, rest string) {
+	line, noted := strings.CutPrefix(out, name+" ")
 	if !noted {
 		return "", out
 	}
-	point, rest, _ = strings.Cut(line, "\n")
-	return point, rest
+	value, rest, _ = strings.Cut(line, "\n")
+	return value, rest
 }
 
 // needMount refuses to write below a mount point where nothing is mounted; "" is no such point. If an earlier task may

@@ -21,6 +21,28 @@ type Use struct {
 	reach  reach
 }
 
+// endings say how to end each kind of use. %s is the user.
+var endings = map[string]string{
+	"mount":   "unmount %s, and remove its entry from /etc/fstab or its mount unit",
+	"swap":    "run swapoff %s, and remove its entry from /etc/fstab or its swap unit",
+	"loop":    "run losetup -d /dev/%s",
+	"crypt":   "close %s with cryptsetup, and remove its entry from /etc/crypttab",
+	"storage": "remove the storage %s, or take this node out of its nodes",
+	"guest":   "take the path out of the configuration of guest %s and of its snapshots",
+	"account": "remove the account %s, or give it another home directory with usermod -d",
+	"unknown": "start or repair pve-cluster.service",
+}
+
+// Tell says what the uses are, and how to end them.
+func Tell(uses []Use) (saw, fix string) {
+	var seen, fixes []string
+	for _, u := range uses {
+		seen = append(seen, u.Saw)
+		fixes = append(fixes, strings.Replace(endings[u.Kind], "%s", strings.TrimPrefix(u.Name, u.Kind+" "), 1))
+	}
+	return strings.Join(seen, "; "), strings.Join(fixes, "; ")
+}
+
 // reach is how much a use needs of what lies in its folder.
 type reach int
 
@@ -34,7 +56,7 @@ const (
 type Host struct {
 	uses    []Use
 	mounts  []mount
-	links   map[string]string // paths with their links resolved
+	links   map[string]string // the texts of symbolic links, by their locations
 	devices []device
 	groups  map[string]string // volume groups, by their physical volumes
 }
@@ -142,26 +164,39 @@ func (h *Host) find(needs func(Use) bool) (found []Use) {
 
 // passes reports whether the way to a use's target leads into a place, be it only to follow a link there.
 func (h *Host) passes(u Use, place string, in func(name, dir string) bool) bool {
-	for step := u.target; path.IsAbs(step) && step != "/"; step = path.Dir(step) {
-		if in(h.location(step), place) || in(h.real(step), place) {
-			return true
+	return path.IsAbs(u.target) && slices.ContainsFunc(h.way(u.target), func(step string) bool { return in(step, place) })
+}
+
+// way lists each directory and link that the kernel passes for an absolute path. It ends with the resolved path.
+func (h *Host) way(name string) (steps []string) {
+	const maxLinks = 40 // as in the kernel
+	at, followed := "/", 0
+	for rest := strings.Split(name[1:], "/"); len(rest) > 0; {
+		step := path.Join(at, rest[0])
+		steps, rest = append(steps, step), rest[1:]
+		text, isLink := h.links[step]
+		if !isLink || followed == maxLinks {
+			at = step
+			continue
 		}
+		if path.IsAbs(text) {
+			at = "/"
+		}
+		rest, followed = append(strings.Split(strings.TrimPrefix(text, "/"), "/"), rest...), followed+1
 	}
-	return false
+	return steps
 }
 
 // real resolves all links of a path. location leaves its last element alone.
 func (h *Host) real(name string) string {
-	if resolved, ok := h.links[name]; ok {
-		return resolved
+	if !path.IsAbs(name) {
+		return name
 	}
-	return h.location(name)
+	steps := h.way(name)
+	return steps[len(steps)-1]
 }
 
 func (h *Host) location(name string) string {
-	if !path.IsAbs(name) || name == "/" {
-		return name
-	}
 	return path.Join(h.real(path.Dir(name)), path.Base(name))
 }
 

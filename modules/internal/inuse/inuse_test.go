@@ -56,7 +56,8 @@ func parsed(t *testing.T, failing ...string) *Host {
 	h, err := parse(frame.Of(answers))
 	require.NoError(t, err)
 	h.links = map[string]string{
-		"/home": "/tank/home", "/var/lib/vz/dump": "/mnt/backup/dump", "/opt/l": "/mnt/far",
+		"/home": "/tank/home", "/var/lib/vz/dump": "/mnt/backup/dump", "/opt/l": "../way/on/hop",
+		"/way": "/mnt/between", "/mnt/between/on/hop": "/mnt/far/", "/loop": "loop",
 		"/dev/disk/by-id/ata-E-part1": "/dev/sde1", "/dev/disk/by-id/ata-G": "/dev/sdg",
 	}
 	return h
@@ -95,6 +96,9 @@ func TestWhoUsesAFile(t *testing.T) {
 		"/root/smb":                  "mount /mnt/win",
 		"/mnt/unit":                  "mount /mnt/unit",
 		"/opt/l":                     "storage linked",
+		"/way":                       "storage linked",
+		"/mnt/between/on/hop":        "storage linked",
+		"/loop/f":                    "",
 		"/home":                      "account ann, account anna",
 		"/srv/raw":                   "guest 101",
 		"/var/lib/vz/images/1/d.raw": "storage local",
@@ -111,6 +115,7 @@ func TestWhoUsesAMount(t *testing.T) {
 	for point, want := range map[string]string{
 		"/mnt/backup":          "storage local",
 		"/var/lib/vz/images/7": "storage local",
+		"/mnt/between":         "storage linked",
 		"/mnt/e":               "mount /mnt/a",
 		"/srv/media/films":     "guest 100",
 		"/jail/home":           "mount /jail/home/bob/my share",

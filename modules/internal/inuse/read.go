@@ -20,10 +20,11 @@ import (
 
 const readSeconds = 20
 
-// grepAll prints lines of those of some files that exist, each behind its file's name.
+// grepAll prints lines of those of some files that exist, each behind its file's name. It skips what a user without root
+// may not read: such a user can remove only own files.
 func grepAll(name, pattern, files string) frame.Read {
 	return frame.Read{Name: name, Seconds: readSeconds, Command: `sh -c 'set --; for f in ` + files +
-		`; do [ ! -f "$f" ] || set -- "$@" "$f"; done; [ $# -eq 0 ] || grep -aHE "` + pattern + `" "$@" || [ $? -eq 1 ]'`}
+		`; do [ ! -r "$f" ] || set -- "$@" "$f"; done; [ $# -eq 0 ] || grep -aHE "` + pattern + `" "$@" || [ $? -eq 1 ]'`}
 }
 
 func pathReads() []frame.Read {
@@ -35,8 +36,9 @@ func pathReads() []frame.Read {
 		{Name: "accounts", Seconds: readSeconds, Command: "getent passwd"},
 		grepAll("tables", `^\s*[^#[:space:]]`, "/etc/fstab /etc/crypttab /proc/swaps /sys/block/loop*/loop/backing_file"),
 		grepAll("units", `^\s*(What|Where)\s*=`, "/etc/systemd/system/*.mount /etc/systemd/system/*.swap /run/systemd/system/*.mount"),
-		{Name: "storages", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then cat /etc/pve/storage.cfg; ` +
-			`elif [ -d /etc/pve ] && ! mountpoint -q /etc/pve; then echo "/etc/pve is not mounted"; exit 1; fi'`},
+		{Name: "storages", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -r /etc/pve/storage.cfg ]; then cat /etc/pve/storage.cfg; ` +
+			`elif { [ -d /etc/pve ] || [ -d /var/lib/pve-cluster ]; } && ! mountpoint -q /etc/pve; then ` +
+			`echo "/etc/pve is not mounted"; exit 1; fi'`},
 		guests,
 	}
 }
@@ -109,11 +111,22 @@ func parse(a frame.Answers) (*Host, error) {
 // mayHang has the file systems that wait for a server, or mount one when they are looked at.
 var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
 
-// resolveScript has a slower way for BusyBox.
-const resolveScript = `# resolve links
-readlink -m -- "$@" 2>/dev/null || for p; do readlink -f -- "$p" || printf '%s\n' "$p"; done`
+// linksScript prints the location and the text of each link among its arguments, and of each link that those lead over.
+const linksScript = `# read links
+seen=
+while [ $# -gt 0 ]; do
+	link=$1 && shift
+	[ -L "$link" ] || continue
+	cd -P -- "${link%/*}/" || exit
+	link=${PWD%/}/${link##*/}
+	case $seen in *"<$link>"*) continue ;; esac
+	seen="$seen<$link>" to=$(readlink -- "$link") || exit
+	printf '%s\n' "$link" "$to"
+	case $to in /*) ;; *) to=$PWD/$to ;; esac
+	while [ -n "$to" ]; do set -- "$@" "$to"; to=${to%/*}; done
+done`
 
-// resolve asks where each step of each path leads. It stays out of shares, unless the path in question is on them.
+// resolve reads the links on the way to each path. It stays out of shares, unless the path in question is on them.
 func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) error {
 	steps, own := map[string]bool{}, h.mountOf(path.Dir(name))
 	for _, u := range append([]Use{{target: name}}, h.uses...) {
@@ -123,18 +136,17 @@ func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) er
 			}
 		}
 	}
-	asked := append(slices.Sorted(maps.Keys(steps)), "/")
-	c := transport.Command{Script: resolveScript, Argv: asked, Timeout: readSeconds * time.Second}
+	c := transport.Command{Script: linksScript, Argv: slices.Sorted(maps.Keys(steps)), Timeout: readSeconds * time.Second}
 	r, err := conn.Run(ctx, c)
 	if err != nil {
 		return fmt.Errorf("%w; a link may lead to a share that does not answer (look: findmnt)", err)
 	}
-	lines := strings.Split(r.Out(), "\n")
-	if r.Exit != 0 || r.Dropped > 0 || len(lines) != len(asked) {
-		return fmt.Errorf("readlink resolved %d of %d paths: %s", len(lines), len(asked), r.Stderr)
+	lines := strings.Split(string(r.Stdout), "\n")
+	if r.Exit != 0 || len(lines)%2 == 0 {
+		return fmt.Errorf("the links on the way cannot be read: %s", r.Stderr)
 	}
-	for i, step := range asked {
-		h.links[step] = lines[i]
+	for pair := range slices.Chunk(lines[:len(lines)-1], 2) {
+		h.links[pair[0]] = pair[1]
 	}
 	return nil
 }
