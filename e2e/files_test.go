@@ -161,15 +161,17 @@ func TestAShareThatDoesNotAnswerCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	h, a := withDisk(t)
 	// Nobody serves this mount, so every access waits, as on a hard mount of NFS.
-	h.sh(`mkdir /mnt/nas; touch /mnt/f; echo 'nas:/x /mnt/nas fuse.sshfs nofail 0 0' >>/etc/fstab; exec 9<>/dev/fuse
+	h.sh(`mkdir /mnt/nas; touch /mnt/f; ln -s /mnt/nas/ /mnt/way; useradd -M -d /mnt/way bob
+echo 'nas:/x /mnt/nas fuse.sshfs nofail 0 0' >>/etc/fstab; exec 9<>/dev/fuse
 mount -i -t fuse.sshfs -o fd=9,rootmode=40000,user_id=0,group_id=0 nas:/x /mnt/nas && { sleep infinity >/dev/null 2>&1 & }`)
 	a.tasksOn(h, `task "file" "beside" {
   path  = "/mnt/f"
   state = "absent"
 }
 task "mount" "t" {
-  path   = "/mnt/nas"
-  ensure = "absent"
+  path         = "/mnt/nas"
+  ensure       = "absent"
+  allow_in_use = ["account bob"]
 }`)
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
 	require.NotContains(t, h.sh("cat /etc/fstab /proc/mounts"), "/mnt/nas")

@@ -112,6 +112,7 @@ func parse(a frame.Answers) (*Host, error) {
 var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
 
 // linksScript prints the location and the text of each link among its arguments, and of each link that those lead over.
+// Those may end at the mount point of a dead share, where test would hang and readlink does not.
 const linksScript = `# read links
 seen=
 while [ $# -gt 0 ]; do
@@ -123,7 +124,10 @@ while [ $# -gt 0 ]; do
 	seen="$seen<$link>" to=$(readlink -- "$link") || exit
 	printf '%s\n' "$link" "$to"
 	case $to in /*) ;; *) to=$PWD/$to ;; esac
-	while [ -n "$to" ]; do set -- "$@" "$to"; to=${to%/*}; done
+	while [ -n "$to" ]; do
+		case $to in */) ;; *) ! readlink -- "$to" >/dev/null || set -- "$@" "$to" ;; esac
+		to=${to%/*}
+	done
 done`
 
 // resolve reads the links on the way to each path. It stays out of shares, unless the path in question is on them.
