@@ -30,13 +30,15 @@ put() {
 	if same "$@"; then return; fi
 	# The file is read once: another node may be replacing it.
 	if cat "$3" >found 2>/dev/null && ! same old "$2" found && ! same new "$2" found; then mv found "edited.$2"; fi
-	if [ -z "$shared" ]; then
-		put_local "$@"
-	elif [ -e "$1.$2" ]; then
-		mkdir -p "${3%/*}" && cat "$1.$2" >"$ballot.$node.tmp" && mv -f "$ballot.$node.tmp" "$3"
-	else
-		rm -f "$3"
-	fi
+	if [ -z "$shared" ]; then put_local "$@"; else (put_shared "$@"); fi
+}
+
+# put_shared works from inside the mount. If pmxcfs stops meanwhile, no path leads to the bare mount point.
+put_shared() {
+	cd /etc/pve && [ -e .members ] || return
+	file=.${3#/etc/pve} tmp=.${ballot#/etc/pve}.$node.tmp
+	[ -e "$dir/$1.$2" ] || { rm -f "$file"; return; }
+	mkdir -p "${file%/*}" && cat "$dir/$1.$2" >"$tmp" && mv -f "$tmp" "$file"
 }
 
 # put_local writes through a symbolic link. The new file starts as a copy of the present one, for its mode, owner and ACL.
@@ -63,7 +65,8 @@ put_local() {
 are_old() { each same old; }
 are_new() { each same new; }
 
-writable() { touch "$ballot.$node" 2>/dev/null && rm -f "$ballot.$node"; }
+mounted() { [ -e /etc/pve/.members ]; }
+writable() { mounted && touch "$ballot.$node" 2>/dev/null && rm -f "$ballot.$node"; }
 uses_ha() { [ -e /etc/pve/ha/resources.cfg ]; }
 count() { corosync-quorumtool -s 2>/dev/null | sed -n 's/^Total votes: *\([0-9]*\).*/\1/p' >votes; }
 # well: the cluster has all the votes that it had, and /etc/pve takes writes, which is what HA needs.
@@ -73,7 +76,9 @@ well() {
 	[ -z "$wrote" ] || bounded 3 writable
 }
 
-offer() { if [ -n "$first" ]; then touch "$ballot.armed"; else until [ -e "$ballot.armed" ]; do sleep 0.2; done; fi; }
+offer() {
+	if [ -n "$first" ]; then mounted && touch "$ballot.armed"; else until [ -e "$ballot.armed" ]; do sleep 0.2; done; fi
+}
 closed() { [ ! -e "$ballot.armed" ] && [ ! -e "$ballot.open" ]; }
 decided() { if [ -n "$shared" ]; then bounded 3 closed; else [ -L verdict ]; fi; }
 
@@ -145,7 +150,7 @@ settle() {
 	writable || return
 	rm "$ballot.armed" 2>/dev/null || mv "$ballot.open" "$ballot.revert" 2>/dev/null
 	if [ -e "$ballot.revert" ]; then each put old && rm -f "$ballot.revert"; fi
-	closed && [ ! -e "$ballot.revert" ] || return
+	closed && [ ! -e "$ballot.revert" ] && mounted || return
 	if [ -s activated ] && ! are_old; then touch stays; fi
 }
 

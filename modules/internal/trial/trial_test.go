@@ -286,6 +286,20 @@ func TestFilesKeepTheirLinksAndPermissions(t *testing.T) {
 	})
 }
 
+func TestTheGuardNeverWritesIntoTheBareMountPoint(t *testing.T) {
+	onLab(t, "pmxcfs has stopped", 1, func(b *bench) {
+		b.dieAfter("pve1", "start")
+		trial := b.firewall(allowWeb)
+		require.Error(b.t, b.try(trial))
+		const look = "find /etc/pve"
+		before := b.Must("pve1", "sleep 2; systemctl stop pve-cluster; mkdir /etc/pve/priv; "+look)
+		b.Must("pve1", "! sh "+root+"/open/guard each put new; sleep 90")
+		require.Equal(b.t, before, b.Must("pve1", look))
+		b.Must("pve1", "test -L "+OpenLink+" && rmdir /etc/pve/priv && systemctl start pve-cluster && sleep 60")
+		b.isBack(trial)
+	})
+}
+
 func TestTheOpenTrialOfAnEarlierVersionIsUnderstood(t *testing.T) {
 	earlier, err := os.ReadFile("testdata/guard-without-snapshot.sh")
 	require.NoError(t, err)
