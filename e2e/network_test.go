@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit/netdraw"
 	"github.com/stretchr/testify/require"
 )
@@ -102,7 +103,7 @@ func TestTheGuardRestoresTheKernelWithoutPxrunAndLeavesOthersTheirs(t *testing.T
 		ip addr add 10.8.0.1/24 brd + dev vmbr0 label vmbr0:1; ip addr add 10.8.0.2/24 dev vmbr0; ip addr add 10.8.0.3/24 dev nic2
 		ip addr add fd00::1/64 dev vmbr0; ip -6 route add fd01::/64 via fd00::9 metric 7; ip route add blackhole 10.66.0.0/16
 		ip route add 10.67.0.0/16 table 7 nexthop via 10.8.0.8 dev vmbr0 nexthop via 10.8.0.9 dev vmbr0 weight 2
-		ip link add tap100i0 type veth peer name veth100i0`)
+		ip addr add fd00:6::6/64 dev vmbr0 valid_lft 600 preferred_lft 500; ip link add tap100i0 type veth peer name veth100i0`)
 	const order = "ip route show 10.8.0.0/24; ip -o -4 addr show dev vmbr0 secondary"
 	before, first := h.kernel(), h.sh(order)
 	a.nodeSite(h, networkTask("interface \"nic1\" {\naddress = \""+h.address+"/24\"\nmtu = 9000\n}\nbridge \"vmbr0\" { address = \"\" }"))
@@ -124,6 +125,7 @@ func TestTheGuardRestoresTheKernelWithoutPxrunAndLeavesOthersTheirs(t *testing.T
 	}
 	require.Equal(t, lasting, h.kernel())
 	require.Equal(t, first, h.sh(order))
+	require.Contains(t, h.sh("ip -6 addr show dev vmbr0 dynamic"), "fd00:6::6/64")
 	require.Equal(t, h.installed()+"640\n", h.sh("cat /root/net; stat -c %a /root/net"))
 	a.pxrun("plan", "site.hcl").exits(0).says("was reverted: no confirmation arrived within 20 s")
 }
@@ -140,6 +142,21 @@ func TestNeighboursLearnTheNewMACOfABridge(t *testing.T) {
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(0)
 	require.Equal(t, mac("nic1"), mac("vmbr0"))
 	require.Eventually(t, func() bool { return strings.Count(neighbour.sh("ip neigh"), mac("nic1")) == 2 }, 30*time.Second, time.Second)
+}
+
+func TestAnAddressThatHasJustGoneIsNotAnnounced(t *testing.T) {
+	t.Parallel()
+	h, neighbour := newHost(t, hostSpec{name: "speaker"}), newHost(t, hostSpec{name: "listener"})
+	const other = "02:00:00:00:00:99"
+	neighbour.sh("for a in 10.88.0.1 10.88.1.1; do ip neigh replace $a dev eth0 lladdr " + other + " nud stale; done")
+	h.write("/root/neighbours.py", reach.Neighbours)
+	// This ip takes the first address away right after it has shown it.
+	h.write("/root/ip", "#!/bin/sh\nPATH=${PATH#*:}\nip \"$@\"\nip addr del 10.88.0.1/24 dev eth0 || true\n")
+	h.sh(`chmod +x /root/ip; ip addr add 10.88.0.1/24 dev eth0; ip addr add 10.88.1.1/24 dev eth0
+		PATH=/root:$PATH python3 /root/neighbours.py announce 10.88.0.1/24 10.88.1.1/24 >/dev/null 2>&1 &`)
+	told := func(address string) bool { return !strings.Contains(neighbour.sh("ip neigh show "+address), other) }
+	require.Eventually(t, func() bool { return told("10.88.1.1") }, 30*time.Second, 200*time.Millisecond)
+	require.False(t, told("10.88.0.1"))
 }
 
 func TestLargePacketsAreTriedBehindAFirewall(t *testing.T) {

@@ -83,6 +83,19 @@ func TestWhatARevertLeavesIsNamedUntilItIsGone(t *testing.T) {
 	})
 }
 
+func TestAGuestThatStartsDuringARevertedChangeIsNamed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newWiredSite(t, 1, 1500)
+		defer s.close()
+		s.shell(`qm set 100 --net0 virtio,bridge=vmbr0; qm set 101 --net0 virtio,bridge=vmbr0; qm start 100
+			systemd-run -q sh -c 'until grep -q 10.9.0.1 /etc/network/interfaces; do sleep 1; done; sleep 3; qm start 101'`)
+		out := s.network(engine.ExitFailed, "apply", strayAddress)
+		require.Contains(t, out, "guest 101 started during the failed change")
+		require.NotContains(t, out, "guest 100 started")
+	})
+}
+
 func TestASlowReloadDoesNotHoldTheRevertUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,8 +127,7 @@ func TestALargerMTUIsProvedBetweenTheNodes(t *testing.T) {
 					}
 					if switches == 9000 {
 						out := s.network(0, "apply", jumbo)
-						require.Contains(t, out, "pve1: MTU 9000 of vmbr0 is not proved")
-						require.NotContains(t, out, "pve2: MTU 9000")
+						require.NotContains(t, out, "pve2: MTU 9000 of vmbr0 is not proved")
 						require.NotContains(t, s.network(0, "apply", strings.ReplaceAll(jumbo, "9000", "1500")), "not proved")
 						return
 					}
@@ -128,6 +140,19 @@ func TestALargerMTUIsProvedBetweenTheNodes(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestANeighbourProvesTheMTUOfASingleNode(t *testing.T) {
+	const jumbo = "interface \"nic0\" { mtu = 9000 }\nbridge \"vmbr0\" { mtu = 9000 }\n"
+	for _, size := range []int{9000, 1500} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newWiredSite(t, 1, size)
+			defer s.close()
+			require.Contains(t, s.network(0, "plan", jumbo), "MTU 9000 of vmbr0 stays unproved")
+			out := s.network(0, "apply", jumbo)
+			require.Equal(t, size == 1500, strings.Contains(out, "MTU 9000 of vmbr0 is not proved"), out)
+		})
 	}
 }
 

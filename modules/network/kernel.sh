@@ -6,7 +6,7 @@
 #   announce   tells the neighbours which MAC address each IP address has
 #   restore    reloads the network, and corrects what still differs
 #
-# pxrun sets above: names (the interfaces of both versions of the file), had (their old addresses), neighbours (a program).
+# pxrun sets above: names (the interfaces of both versions of the file), neighbours (a program).
 set -f
 
 # A fact is a line "KIND DEVICE VALUE...". What changes by itself is no fact: the ports of guests, carrier, and addresses
@@ -107,7 +107,18 @@ differences() {
 	{ cat before; printf '@now\n%s\n' "$present"; } | awk -v "names=$names" "$subtract"
 }
 
-note() { facts >before && [ -s before ]; }
+# A reload also drops IPv6 addresses that a router has given, and its next advertisement may be ten minutes away. They
+# are noted with their lifetimes, so that they come back and still expire.
+note() {
+	ip -6 -o addr show | awk '/ dynamic / && !/ temporary / { print $2, $4, $(NF - 2) + 0, $NF + 0 }' >expiring
+	facts >before && [ -s before ]
+}
+
+renew() {
+	while read -r dev address valid preferred; do
+		ip addr add "$address" dev "$dev" valid_lft "$valid" preferred_lft "$preferred" 2>/dev/null
+	done <expiring
+}
 
 describe() {
 	how=$1 kind=$2 dev=$3
@@ -178,7 +189,10 @@ mend() {
 	done
 }
 
-announce() { python3 -c "$neighbours" announce $had >/dev/null 2>&1 & }
+# A port may get its carrier after the guard has ended, so this goes on in the background, for a limited time.
+announce() {
+	timeout -k 1 40 python3 -c "$neighbours" announce $(awk '$1 == "addr" { print $4 }' before) >/dev/null 2>&1 &
+}
 
 # The HA watchdog does not wait for a slow reload, so the kernel is also corrected while one goes on.
 restore() {
@@ -189,6 +203,7 @@ restore() {
 	[ -s reloaded ] || { mend; announce; }
 	until [ -s reloaded ]; do sleep 0.1; done
 	mend
+	renew
 	announce
 	return "$(cat reloaded)"
 }

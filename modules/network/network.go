@@ -167,6 +167,7 @@ func (w *rewiring) change() module.Change {
 		Intent: members.Network{Interfaces: w.merged.String(), Hosts: w.newHosts, Links: w.After(), Names: w.names},
 		Apply:  w.apply,
 	}
+	_, c.Impact.Warnings = w.sizes()
 	if w.newHosts != w.hosts {
 		c.Summary += "; move the node's name in " + hostsPath
 		c.Before = masked(w.file.String()) + "\n# " + hostsPath + "\n" + w.hosts

@@ -27,6 +27,7 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 		return module.Untouched(err)
 	}
 	large := w.largePackets(ctx, t)
+	var joined []string
 	change := trial.Trial{
 		Name: "network", Nodes: []string{w.host}, Within: w.args.Within,
 		Snapshot: w.snapshot(), Activate: "ifreload -a\nsh snapshot announce", Restore: "sh snapshot restore",
@@ -40,7 +41,14 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 			return errors.Join(before.Prove(ctx, fresh), inEffect(ctx, conn, w.Change, w.declaredNames()), w.answer(ctx, conn, gateways))
 		},
 		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
-			return errors.Join(before.Reverted(ctx, fresh), w.restored(ctx, fresh[w.host]))
+			now, err := readLinks(ctx, fresh[w.host])
+			if err != nil {
+				return err
+			}
+			joined = w.Joined(now)
+			// The snapshot lacks the settings of bonds, and the VLANs of bridges' ports.
+			back := interfaces.Change{Old: w.Old, New: w.Old, Links: w.Links}
+			return errors.Join(before.Reverted(ctx, fresh), unmet(back.Unproved(nil, now)))
 		},
 	}
 	if w.newHosts != w.hosts {
@@ -54,6 +62,10 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 		change.Address = map[string]string{w.host: t.Host().Address}
 	}
 	if err := trial.Run(ctx, t, change); err != nil {
+		for _, id := range joined {
+			t.Warn(w.host, "guest "+id+" started during the failed change, and may keep its MTU or, with a tag, its uplink: "+
+				"stop and start the guest")
+		}
 		return err
 	}
 	for _, text := range large.unproved {
@@ -67,21 +79,8 @@ var kernelScript string
 
 // snapshot is the script with which the guard notes the kernel's state, and brings it back.
 func (w *rewiring) snapshot() string {
-	var had []string
-	for _, a := range w.Old.Addresses() {
-		had = append(had, a.String())
-	}
-	return fmt.Sprintf("names=%s\nhad=%s\nneighbours=%s\n\n%s", shellescape.Quote(strings.Join(w.Names(), " ")),
-		shellescape.Quote(strings.Join(had, " ")), shellescape.Quote(reach.Neighbours), kernelScript)
-}
-
-// restored checks what the snapshot lacks: the settings of bonds, and the VLANs of bridges' ports.
-func (w *rewiring) restored(ctx context.Context, conn transport.Conn) error {
-	now, err := readLinks(ctx, conn)
-	if err != nil {
-		return err
-	}
-	return unmet(interfaces.Change{Old: w.Old, New: w.Old, Links: w.Links}.Unproved(nil, now))
+	return fmt.Sprintf("names=%s\nneighbours=%s\n\n%s", shellescape.Quote(strings.Join(w.Names(), " ")),
+		shellescape.Quote(reach.Neighbours), kernelScript)
 }
 
 // inEffect checks that the kernel has what the file says: ifreload can succeed without that.

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -15,6 +18,8 @@ import (
 
 // usualMTU is what every switch carries.
 const usualMTU = 1500
+
+const mostNeighbours = 8
 
 // sizeProof sends the largest packets that both ends allow between a node and the others, in both directions. The nodes
 // change one at a time, so a larger MTU can first be tried when the second node gets it.
@@ -41,19 +46,29 @@ type way struct {
 	own, peer string
 }
 
-func (w *rewiring) largePackets(ctx context.Context, t module.Target) *sizeProof {
-	p := &sizeProof{w: w, t: t}
+// sizes names the interfaces whose MTU is tried, and tells the plan what may stay unproved.
+func (w *rewiring) sizes() (tried, doubts []string) {
 	resized := w.Resized()
 	for _, i := range resized {
 		below := func(upper interfaces.Interface) bool { return upper.Parent == i.Name }
 		switch {
 		case i.Kind == interfaces.Bridge && len(i.Ports) == 0 || slices.Contains(w.args.Allow, "mtu:"+i.Name):
 		case len(i.Addresses) > 0 || i.Dynamic4:
-			p.resized = append(p.resized, i.Name)
+			tried = append(tried, i.Name)
+			if i.MTU > usualMTU {
+				doubts = append(doubts, fmt.Sprintf("MTU %d of %s stays unproved on a node as long as no other node and no "+
+					"neighbour has it: check the MTU of the switch ports", i.MTU, i.Name))
+			}
 		case i.Kind == interfaces.Bridge && i.MTU > usualMTU && !slices.ContainsFunc(resized, below):
-			t.Warn(w.host, fmt.Sprintf("MTU %d of %s cannot be proved: large packets need an address there", i.MTU, i.Name))
+			doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be proved without an address there", i.MTU, i.Name))
 		}
 	}
+	return tried, doubts
+}
+
+func (w *rewiring) largePackets(ctx context.Context, t module.Target) *sizeProof {
+	p := &sizeProof{w: w, t: t}
+	p.resized, _ = w.sizes()
 	p.holds = len(p.resized) == 0
 	if c := t.Cluster(); c != nil && !p.holds {
 		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(name string) bool { return name == w.host })
@@ -93,13 +108,12 @@ func (p *sizeProof) prove(ctx context.Context, conn transport.Conn) error {
 		return err
 	}
 	var ways []way
-	p.unproved = nil
+	var alone interfaces.Links
 	for _, name := range p.resized {
 		own, _ := links.Get(name)
 		found := p.ways(own)
 		if own.MTU > usualMTU && !slices.ContainsFunc(found, func(w way) bool { return w.Size == own.MTU }) {
-			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s is not proved: no other node has it in that network yet. "+
-				"Large packets are tried when the next node gets it", own.MTU, name))
+			alone = append(alone, own)
 		}
 		ways = append(ways, found...)
 	}
@@ -120,8 +134,38 @@ func (p *sizeProof) prove(ctx context.Context, conn transport.Conn) error {
 	if err == nil {
 		err = p.judge(ways, results)
 	}
-	p.holds = err == nil
-	return err
+	if err != nil {
+		return err
+	}
+	p.holds = true
+	for _, own := range alone {
+		if !p.neighbourTakes(ctx, conn, own) {
+			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s is not proved: no other node has it in that network, and "+
+				"no neighbour answers packets of that size. They are tried again when the next node gets it", own.MTU, own.Name))
+		}
+	}
+	return nil
+}
+
+// neighbourTakes tries the gateways of an interface and some machines that it has talked to, such as a NAS. Only an answer
+// counts: a drop may be the neighbour's own MTU.
+func (p *sizeProof) neighbourTakes(ctx context.Context, conn transport.Conn, own interfaces.Link) bool {
+	declared, _ := p.w.New.Get(own.Name)
+	known := slices.Clone(declared.Gateways)
+	table, _ := conn.Run(ctx, transport.Command{Argv: []string{"ip", "neigh", "show", "dev", own.Name}, Timeout: 3 * time.Second})
+	for _, word := range strings.Fields(table.Out()) {
+		if a, err := netip.ParseAddr(word); err == nil && !slices.Contains(known, a) {
+			known = append(known, a)
+		}
+	}
+	var probes []reach.Probe
+	for _, a := range known {
+		if a.IsGlobalUnicast() && len(probes) < mostNeighbours {
+			probes = append(probes, reach.Probe{To: a, Size: own.MTU})
+		}
+	}
+	r, err := conn.Run(ctx, reach.Command(probes, reach.Pace{}))
+	return err == nil && slices.ContainsFunc(reach.Parse(probes, r.Out()), func(r reach.Result) bool { return r.Fits })
 }
 
 // judge names the first way that fails. Silence may be a link that is still coming up; a second drop is final.

@@ -89,6 +89,19 @@ func (c Change) guestsOn(bridge string) (ids []string) {
 	return ids
 }
 
+// Joined lists the guests that have since been plugged into a bridge whose MTU or ports the change sets. A guest takes both
+// at its start, and no revert reaches them.
+func (c Change) Joined(now Links) (ids []string) {
+	later := Change{Old: c.Old, New: c.New, Links: now}
+	for _, i := range c.New {
+		if old, _ := c.Old.Get(i.Name); i.Kind == Bridge && (old.MTU != i.MTU || !slices.Equal(old.Ports, i.Ports)) {
+			known, all := slices.Concat(ids, c.guestsOn(i.Name)), later.guestsOn(i.Name)
+			ids = append(ids, slices.DeleteFunc(all, func(id string) bool { return slices.Contains(known, id) })...)
+		}
+	}
+	return ids
+}
+
 // leadsTo reports whether a guests' bridge is an interface, or reaches the cable through it. Proxmox VE makes vmbr0v10 for
 // a tag of vmbr0, and SDN joins a VNet to that with the veth pair ln_VNET and pr_VNET.
 func (c Change) leadsTo(bridge, lower string) bool {

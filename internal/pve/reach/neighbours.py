@@ -93,23 +93,34 @@ def probe(own, peer, size):
     return "dropped" if answers(0, to) else "silent"
 
 
+def still_has(link, address):
+    """A revert may have taken the address away, or changed the MAC address, since the link was read."""
+    return any(now["address"] == link["address"] and address in [a["local"] for a in now["addr_info"]]
+               for now in ip("addr") if now["ifindex"] == link["ifindex"])
+
+
 def announce_link(link, known, own_macs, gateways):
     for a in link["addr_info"]:
         address = a["local"]
         if a["scope"] == "host" or a.get("tentative"):
             continue
+        # A mistyped address must not take the traffic of the machine that has it.
+        if a["family"] == "inet" and address not in known and arp(link, "0.0.0.0", address, wait=0.3) - own_macs:
+            continue
+        if not still_has(link, address):
+            continue
         if a["family"] == "inet6":
             with open("/proc/sys/net/ipv6/conf/%s/forwarding" % link["ifname"]) as forwarding:
                 flags = OVERRIDE | (ROUTER if int(forwarding.read()) else 0)
             discover(link, address, "ff02::1", ADVERTISEMENT, flags, address, b"\2\1" + mac_of(link))
-        # A mistyped address must not take the traffic of the machine that has it.
-        elif address in known or arp(link, "0.0.0.0", address, wait=0.3) <= own_macs:
+        else:
             # Some routers ignore a gratuitous ARP, but all learn from a request for their own address.
             for target in [address] + gateways:
                 arp(link, address, target)
 
 
-def announce(*known):
+def announce(*prefixes):
+    known = {prefix.partition("/")[0] for prefix in prefixes}
     # A port may take seconds to get its carrier, and half a minute to pass STP.
     for pause in 0, 1, 1, 1, 2, 2, 3, 3, 5, 7, 10:
         time.sleep(pause)
