@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
 )
 
@@ -39,14 +40,64 @@ func (o ownCluster) allow(cluster, who string, at hcl.Range) diag.List {
 		o.runbook, o.name, place(o.at), who, cluster), at)
 }
 
-// allowHosts refuses the nodes of other clusters than the one that the runbook, or its caller, names.
-func (bu *builder) allowHosts(names []string, attr *hcl.Attribute) diag.List {
+// warnOfHosts points out the nodes of other clusters than the one that the runbook, or its caller, names.
+func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
 	for _, cluster := range bu.l.clustersOf(names) {
-		if wrong := bu.own.allow(cluster, attr.Name, attr.Expr.Range()); wrong != nil {
-			return wrong
+		if bu.own.name != "" && cluster != bu.own.name {
+			return diag.Warning("Node of another cluster", fmt.Sprintf(
+				"%s names a node of the cluster %q, but the runbook %q is for the cluster %q (%s). "+
+					"The run takes only that cluster's lease, and changes only that cluster's settings.",
+				attr.Name, cluster, bu.own.runbook, bu.own.name, place(bu.own.at)), attr.Expr.Range())
 		}
 	}
 	return nil
+}
+
+// throughCluster are the modules that work on one host, but by way of the runbook's cluster.
+var throughCluster = []string{"drain", "fence_device", "handover", "release"}
+
+// keepToCluster refuses a task that would work on the runbook's cluster where it names another, or the reverse.
+func (bu *builder) keepToCluster(t *engine.Task, block *engine.Rolling) {
+	if bu.cluster == nil || len(bu.l.skeleton.clusters) < 2 {
+		return
+	}
+	spec, hosts := t.Module.Spec(), t.Hosts
+	whole := spec.Scope == module.PerCluster && spec.Name != "pause"
+	bound := whole || slices.Contains(throughCluster, spec.Name)
+	if bound || spec.Name == "lua" { // a script gets the cluster as a global
+		bu.l.report(bu.own.allow(bu.cluster.name, "its caller", t.Range))
+	}
+	if !bound {
+		return
+	}
+	judge := func(s engine.Scope, names []string) diag.List {
+		if names == nil && block != nil {
+			names, _, _ = block.Over(s)
+		}
+		if t.DelegateTo != "" {
+			names = []string{t.DelegateTo}
+		}
+		clusters := bu.l.clustersOf(names)
+		other := slices.IndexFunc(clusters, func(c string) bool { return c != bu.cluster.name })
+		if other < 0 || whole && slices.Contains(clusters, bu.cluster.name) {
+			return nil
+		}
+		return diag.Error("Task for another cluster", fmt.Sprintf(
+			"This task is given a node of the cluster %q, but %s works with the runbook's cluster, which is %q. "+
+				"Move it to a runbook with cluster = cluster.%[1]s.", clusters[other], spec.Name, bu.cluster.name), t.Range)
+	}
+	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := hosts(s)
+		if unknown == nil {
+			diags = slices.Concat(diags, judge(s, names))
+		}
+		return names, unknown, diags
+	}
+	bu.checks = append(bu.checks, func() {
+		if names, unknown, _ := hosts(engine.Scope{}); unknown == nil {
+			bu.l.report(judge(engine.Scope{}, names))
+		}
+	})
 }
 
 // clustersOf are the clusters that have a node among some hosts.
@@ -72,31 +123,28 @@ func (bu *builder) clustersIn(hosts *hcl.Attribute) (clusters []string) {
 	return clusters
 }
 
-// allowCall refuses a task that would have the runbook which inner builds work on another cluster: a used runbook gets
-// the cluster and the hosts of its caller.
+// allowCall refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
+// runbook gets the cluster and the hosts of its caller.
 func (bu *builder) allowCall(inner *builder, called, task *hcl.Block) diag.List {
-	own, targets := bu.l.ownClusterOf(called), bu.clustersIn(bu.hosts)
-	if own.name != "" {
-		inner.own = own
-	}
+	content, _, _ := called.Body.PartialContent(runbookSchema)
+	own, named := bu.l.ownClusterOf(called), bu.clustersIn(content.Attributes["hosts"])
+	targets := bu.clustersIn(bu.hosts)
 	if bu.cluster != nil && (own.name != "" || bu.hosts == nil) {
 		targets = append(targets, bu.cluster.name)
 	}
-	return inner.allowTargets(called, targets, "the task at "+place(task.DefRange), task.DefRange)
+	if own.name != "" {
+		inner.own, named = own, append(named, own.name)
+	} else if len(named) > 0 {
+		own = ownCluster{called.Labels[0], named[0], content.Attributes["hosts"].Range}
+	}
+	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(named, c) })
+	if i < 0 || !leavesToCaller(called, content) {
+		return nil
+	}
+	return own.allow(targets[i], "the task at "+place(task.DefRange), task.DefRange)
 }
 
-// allowTargets refuses clusters that a runbook does not name. Without the attribute cluster, it names those of its hosts.
-func (bu *builder) allowTargets(runbook *hcl.Block, targets []string, who string, at hcl.Range) diag.List {
-	own := bu.l.ownClusterOf(runbook)
-	named := []string{own.name}
-	if own.name == "" {
-		content, _, _ := runbook.Body.PartialContent(runbookSchema)
-		if named = bu.clustersIn(content.Attributes["hosts"]); len(named) > 0 {
-			own = ownCluster{runbook.Labels[0], named[0], content.Attributes["hosts"].Range}
-		}
-	}
-	if i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(named, c) }); i >= 0 {
-		return own.allow(targets[i], who, at)
-	}
-	return nil
+// leavesToCaller reports whether a runbook uses the hosts or the cluster that it is given.
+func leavesToCaller(runbook *hcl.Block, content *hcl.BodyContent) bool {
+	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(content.Blocks.OfType("rolling")) > 0
 }

@@ -1,9 +1,14 @@
 package runbooks_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
@@ -33,8 +38,7 @@ host "web" { address = "192.0.2.30" }
 func site(head, step string) string { return "runbook \"site\" {\n" + head + "\n" + step + "\n}\n" }
 
 func TestARunbookIsKeptFromOtherClusters(t *testing.T) {
-	const ofA, ofB, onB, siteOfA = "cluster = cluster.a", `"b" (site.hcl:8)`, `"b" (site.hcl:12)`, `"a" (site.hcl:21)`
-	command := func(attribute string) string { return "task \"command\" \"t\" {\n" + attribute + "\nrun = \"true\"\n}" }
+	const ofA, ofB, onB = "cluster = cluster.a", `"b" (site.hcl:8)`, `"b" (site.hcl:12)`
 	between := func(step string) string { return "runbook \"between\" {\nhosts = [host.web]\n" + step + "\n}\n" }
 	schedule := "schedule \"s\" {\nrunbook = runbook.of_b\ncluster = cluster.a\ncron = \"0 2 * * *\"\n}\n"
 	for name, c := range map[string]struct {
@@ -46,14 +50,8 @@ func TestARunbookIsKeptFromOtherClusters(t *testing.T) {
 		"applied":            {text: site(ofA, `task "apply_runbook" "t" { name = "of_b" }`), named: ofB, line: 22},
 		"the caller's hosts": {text: site("hosts = cluster.a.nodes", `task "of_b" "t" {}`), named: ofB, line: 22},
 		"its own hosts":      {text: site(ofA, `task "on_b" "t" {}`), named: onB, line: 22},
-		"a runbook's hosts":  {text: site(ofA+"\nhosts = cluster.b.nodes", command("")), named: siteOfA, line: 22},
-		"a task's hosts":     {text: site(ofA, command(`hosts = ["a1", "b1"]`)), named: siteOfA, line: 23},
-		"a used task's":      {text: site(ofA, `task "between" "t" {}`) + between(command(`hosts = ["b1"]`)), named: siteOfA, line: 27},
-		"delegated":          {text: site(ofA, command(`delegate_to = "b1"`)), named: siteOfA, line: 23},
-		"a rolling block":    {text: site(ofA, "rolling \"r\" {\nover = cluster.b.nodes\n"+command("")+"\n}"), named: siteOfA, line: 23},
 		"a schedule":         {text: schedule, named: ofB, line: 22},
 		"a run":              {runbook: "of_b", named: ofB, line: 7},
-		"a run, by hosts":    {runbook: "on_b", named: onB, line: 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, diags := load(t, twoClusters+c.text, runbooks.Options{Runbook: c.runbook, Cluster: "a"})
@@ -75,4 +73,35 @@ func TestARunbookWorksOnItsOwnClusterOrItsCallers(t *testing.T) {
 			require.Equal(t, []string{"b1"}, hosts)
 		}
 	}
+}
+
+func TestANodeOfAnotherClusterIsRefusedOnlyToAModuleThatNeedsTheCluster(t *testing.T) {
+	const ofA, refused = "cluster = cluster.a", "Task for another cluster"
+	bodies := map[string]string{"command": `run = "true"`, "release": "", "user_group": ""}
+	for name, text := range map[string]string{
+		"a runbook's hosts": site(ofA+"\nhosts = cluster.b.nodes", "TASK\n}"),
+		"a task's hosts":    site(ofA, "TASK\nhosts = [\"b1\"]\n}"),
+		"delegated":         site(ofA, "TASK\ndelegate_to = \"b1\"\n}"),
+		"a rolling block":   site(ofA, "rolling \"r\" {\nover = cluster.b.nodes\nTASK\n}\n}"),
+		"a used runbook":    site(ofA, `task "used" "u" {}`) + "runbook \"used\" {\nTASK\nhosts = [\"b1\"]\n}\n}\n",
+		"one of b":          site(ofA, `task "used" "u" {}`) + "runbook \"used\" {\ncluster = cluster.b\nTASK\nhosts = [\"b1\"]\n}\n}\n",
+		"a run's cluster":   site("hosts = cluster.b.nodes", "TASK\n}"),
+	} {
+		for kind, body := range bodies {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				text := twoClusters + strings.Replace(text, "TASK", "task \""+kind+"\" \"t\" {\n"+body, 1)
+				_, diags := load(t, text, runbooks.Options{Runbook: "site", Cluster: "a", Modules: module.NewRegistry(modules.All()...)})
+				require.Equal(t, kind != "command", diags.HasErrors(), "%v", diags)
+				require.Equal(t, kind != "command", slices.ContainsFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == refused }))
+			})
+		}
+	}
+}
+
+func TestANodeOfAnotherClusterIsPointedOut(t *testing.T) {
+	text := site("cluster = cluster.a\nhosts = [\"a1\", \"b1\"]", "task \"command\" \"t\" { run = \"true\" }\ntask \"user_group\" \"g\" {}")
+	_, diags := load(t, twoClusters+text, runbooks.Options{Modules: module.NewRegistry(modules.All()...)})
+	require.Len(t, diags, 1)
+	require.False(t, diags.HasErrors())
+	require.Equal(t, "Node of another cluster", diags[0].Summary)
 }

@@ -141,7 +141,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu.blockNames, bu.plainNames = map[string]bool{}, l.plainNames(b, content)
 	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
-		bu.checks = append(bu.checks, func() { l.report(bu.allowTargets(b, []string{chosen.name}, "this run", b.DefRange)) })
+		l.report(bu.own.allow(chosen.name, "this run", b.DefRange))
 		bu.cluster = chosen
 	}
 	if bu.cluster != nil {
@@ -187,16 +187,18 @@ func (l *loader) runbookCluster(content *hcl.BodyContent, body hcl.Body) *cluste
 	if len(l.skeleton.clusters) != 1 {
 		return nil
 	}
-	only := l.skeleton.clusters[0]
-	for _, t := range bodyVariables(body) {
-		if name, _ := step(t, 1); t.RootName() == "cluster" && (name == "nodes" || name == "name") {
-			return only
-		}
-	}
-	if content.Attributes["hosts"] == nil && tasksWithoutHosts(content.Blocks) {
-		return only
+	if usesOwnCluster(body) || content.Attributes["hosts"] == nil && tasksWithoutHosts(content.Blocks) {
+		return l.skeleton.clusters[0]
 	}
 	return nil
+}
+
+// usesOwnCluster reports whether a runbook refers to cluster.nodes or cluster.name.
+func usesOwnCluster(body hcl.Body) bool {
+	return slices.ContainsFunc(bodyVariables(body), func(t hcl.Traversal) bool {
+		name, _ := step(t, 1)
+		return t.RootName() == "cluster" && (name == "nodes" || name == "name")
+	})
 }
 
 // tasksWithoutHosts reports whether some task leaves its hosts to the runbook.

@@ -61,6 +61,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
 	t.Hosts = bu.taskHosts(t, content, p)
+	bu.keepToCluster(t, p.rolling)
 	if each, ok := content.Attributes["for_each"]; ok {
 		t.Items = bu.itemsFunc(each, sc, p)
 		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
@@ -127,7 +128,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 		if len(names) != 1 && !diags.HasErrors() {
 			diags = diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), at)
 		}
-		bu.l.report(append(diags, bu.allowHosts(names, content.Attributes["delegate_to"])...))
+		bu.l.report(append(diags, bu.warnOfHosts(names, content.Attributes["delegate_to"])...))
 		if !diags.HasErrors() {
 			t.DelegateTo = names[0]
 		}
@@ -205,7 +206,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if names == nil {
 			names = []string{} // none; nil would leave it to a rolling block
 		}
-		return names, nil, append(diags, bu.allowHosts(names, attr)...)
+		return names, nil, append(diags, bu.warnOfHosts(names, attr)...)
 	}
 	if u.constant() {
 		names, unknown, diags := evaluate(engine.Scope{})
