@@ -110,6 +110,10 @@ func (r *Redactor) withholdIn(before *any, after any) (changed bool) {
 // noSecret matches settings of nsswitch.conf and corosync.conf that are written like secrets.
 var noSecret = lazy.Compile(`^(?:passwd:\s+(?:files|compat)\b.*|token:\s*\d+)$`)
 
+// secretSetting matches what configuration files call a secret, besides what InText knows.
+var secretSetting = lazy.Compile(`(?i)(?:^|[_.-])(?:pw|psk|pass|passphrase)["']?\s*[=:]\s*[^\s=:]|<(?:password|secret|token|api_?key)>[^<]|` +
+	`^(?:auth_pass|requirepass|masterauth|r[ow]community6?|bindpw|rootpw|wpa-psk)\s|(?:^|\blogin \S+ )password\s+\S+$`)
+
 // suspicion says why a line of an old text may hold a secret. Those that the redactor knows are masked anyway.
 func (r *Redactor) suspicion(before, after string) func(line string) string {
 	r.Recognize(before)
@@ -123,10 +127,10 @@ func (r *Redactor) suspicion(before, after string) func(line string) string {
 		})
 	}
 	return func(line string) string {
-		switch {
+		switch unknown := strings.ReplaceAll(r.Redact(line), Masked, ""); {
 		case slices.ContainsFunc(leads, func(lead string) bool { return strings.HasPrefix(line, lead) }):
 			return "a secret takes its place"
-		case InText(strings.ReplaceAll(r.Redact(line), Masked, "")) && !noSecret.MatchString(line):
+		case (InText(unknown) || secretSetting.MatchString(unknown)) && !noSecret.MatchString(line):
 			return "it looks like a secret"
 		}
 		return ""

@@ -107,3 +107,13 @@ func TestOldSecretsAreWithheldAndOtherOldValuesAreNot(t *testing.T) {
 	}, secret.Shown(shown))
 	require.Equal(t, before, secret.Actual(shown))
 }
+
+func TestOldLinesOfCommonConfigurationFilesAreJudged(t *testing.T) {
+	for line, withheld := range map[string]bool{
+		"DB_PW=old": true, "  auth_pass old": true, "rocommunity old": true, "<password>old</password>": true,
+		"machine m login l password old": true, "\tpassword old": true, "smtp_pass: old": true,
+		"PasswordAuthentication yes": false, "password required pam_unix.so": false, "bypass=1": false,
+	} {
+		require.Equal(t, withheld, secret.Shown(secret.NewRedactor().WithholdOld(line, "new")) != line, line)
+	}
+}
