@@ -70,7 +70,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, remove what is left and " + c.Summary
 		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
 	}
-	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, p.shown(o.edit)
+	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
 	c.Slots = p.storageSlots(c.Host, storagesOf(g))
 	for _, slot := range o.holds {
 		c.Slots[slot] = 1

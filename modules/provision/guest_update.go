@@ -122,8 +122,8 @@ func (l *lifecycle) withGuest(act func(context.Context, module.Target, observed)
 }
 
 // differences are the fields of an edit as a plan shows them, with when each takes effect.
-func differences(edit guestconf.Edit) (names []string, before, after map[string]string) {
-	before, after = map[string]string{}, map[string]string{}
+func differences(edit guestconf.Edit) (names []string, was, is any) {
+	before, after := map[string]string{}, map[string]string{}
 	for _, f := range edit.Fields {
 		if names = append(names, f.Name); f.Before != "" {
 			before[f.Name] = f.Before
@@ -137,7 +137,19 @@ func differences(edit guestconf.Edit) (names []string, before, after map[string]
 			after[f.Name] = f.After
 		}
 	}
-	return names, before, after
+	return names, withWholeKeys(before), withWholeKeys(after)
+}
+
+// withWholeKeys shows fields as they are, and has saved plans compare them as they always did.
+func withWholeKeys(fields map[string]string) any {
+	compared := map[string]string{}
+	for name, text := range fields {
+		compared[name] = guestconf.Abbreviated(name, text)
+	}
+	if maps.Equal(compared, fields) {
+		return fields
+	}
+	return secret.ShowAs(compared, fields)
 }
 
 func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {

@@ -97,7 +97,15 @@ func hidden(text string) string {
 
 var keyData = lazy.Compile(`AAAA[A-Za-z0-9+/]{20,}([A-Za-z0-9+/]{8}=*)`)
 
-// keyNames shortens encoded public keys for a plan.
+// Abbreviated is a field as saved plans compare it: with only the ends of its public keys.
+func Abbreviated(name, text string) string {
+	if name != "sshkeys" && name != "ssh-public-keys" {
+		return text
+	}
+	return keyData.ReplaceAllString(text, "…$1")
+}
+
+// keyNames decodes public keys for a plan.
 func keyNames(encoded string) string {
-	return keyData.ReplaceAllString(strings.Join(lines(config.DecodeText(encoded)), ", "), "…$1")
+	return strings.Join(lines(config.DecodeText(encoded)), ", ")
 }
