@@ -11,8 +11,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 	"github.com/spf13/cobra"
 )
@@ -107,7 +109,7 @@ func runExec(ctx context.Context, a *app, o execOptions) error {
 	}
 	bus, began := a.execBus(), a.Now()
 	_ = bus.Emit(ctx, "", "", event.RunStarted{Command: "exec", Runbook: "exec", Tasks: 1, Hosts: hosts})
-	results := a.execAll(ctx, net, bus, hosts, command, o.parallelism)
+	results := a.execAll(ctx, net, bus, doc.Site, hosts, command, o.parallelism)
 	if !a.global.json {
 		if err := a.showExec(results); err != nil {
 			return err
@@ -131,14 +133,17 @@ func (a *app) execBus() *event.Bus {
 }
 
 // execAll runs the command everywhere at once. Results stand in the hosts' order.
-func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, hosts []string, command transport.Command, parallelism int) []execResult {
+func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, site *inventory.Site, hosts []string, command transport.Command,
+	parallelism int,
+) []execResult {
 	results := make([]execResult, len(hosts))
 	var live sync.Mutex
 	p := pool.New().WithMaxGoroutines(max(parallelism, 1))
 	for i, host := range hosts {
 		p.Go(func() {
 			began := a.Now()
-			results[i] = a.execOne(ctx, net, bus, host, command, &live)
+			h, _ := site.Host(host)
+			results[i] = a.execOne(ctx, net, bus, h, command, &live)
 			results[i].duration = a.Now().Sub(began)
 			done := event.HostDone{Status: results[i].status(), Duration: results[i].duration}
 			if results[i].err != nil {
@@ -153,11 +158,17 @@ func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, hosts [
 	return results
 }
 
-func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, host string, command transport.Command, live *sync.Mutex) execResult {
+func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, h inventory.Host, command transport.Command, live *sync.Mutex) execResult {
+	host := h.Name
 	conn, err := net.Conn(ctx, host)
 	if err != nil {
 		return execResult{host: host, err: err}
 	}
+	pve.LearnSecrets(ctx, conn, &a.secrets, h, "", func(host, text string) {
+		live.Lock()
+		defer live.Unlock()
+		a.note(host + ": " + text)
+	})
 	command.Abridge, command.OutputBlocks, command.Secrets = true, true, &a.secrets
 	switch {
 	case a.global.json:

@@ -8,28 +8,47 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
 )
 
-const readSecrets = `# read the secrets that output must not show
-cd /etc/pve/priv 2>/dev/null || exit 0
-grep -sH . token.cfg shadow.cfg notifications.cfg acme/plugins.cfg *.keyring */*.keyring */*.pw */*.secret */*.enc || true
-`
+// readSecrets succeeds without a word on a host that has no cluster database yet.
+var readSecrets = transport.Command{Timeout: 5 * time.Second, Script: `# read the secrets that output must not show
+cd /etc/pve/priv || { test ! -e /var/lib/pve-cluster/config.db; exit; }
+for f in token.cfg shadow.cfg notifications.cfg acme/plugins.cfg *.keyring */*.keyring */*.pw */*.secret */*.enc; do
+	if [ -f "$f" ]; then set -- "$@" "$f"; fi
+done
+grep -H -e . -- /dev/null "$@" || [ $? = 1 ]
+`}
 
 // heldSecret captures the secret in a line that readSecrets prints.
 var heldSecret = lazy.Compile(`(?m)^(?:token\.cfg:\S+ (\S+)|shadow\.cfg:[^:]+:([^:\n]+)|.*?\.cfg:\s+(?:password|token|data) (.+)|` +
 	`.*?\.cfg:\s+secret .*value=([^,\n]+)|.*?\.keyring:\s*key = (\S+)|` +
 	`.*?\.(?:pw|secret):(?:password=)?(.+)|.*?\.enc:.*"data": *"([^"]+))`)
 
-// LearnSecrets has the secrets masked that a node's cluster holds, such as those of API tokens: a user's command may print
-// one. They are read once for a cluster and a run. A failure stops nothing, since the command may be the cluster's repair.
-func LearnSecrets(ctx context.Context, conn transport.Conn, r *secret.Redactor, cluster, run string) {
-	if r == nil || cluster == "" {
+// SecretReads lists the read of LearnSecrets for the first task that asks, so that it travels with other reads.
+func SecretReads(r *secret.Redactor, h inventory.Host, run string) (reads []transport.Command) {
+	if r != nil && h.Cluster != "" {
+		r.Once("listed/"+h.Name+"/"+run, func() bool {
+			reads = append(reads, readSecrets)
+			return true
+		})
+	}
+	return reads
+}
+
+// LearnSecrets has the secrets masked that a node holds, such as those of API tokens: a user's command may print one.
+// They are read once for a node and a run. A failure is only a warning, since the command may be the node's repair.
+func LearnSecrets(ctx context.Context, conn transport.Conn, r *secret.Redactor, h inventory.Host, run string, warn func(host, text string)) {
+	if r == nil || h.Cluster == "" {
 		return
 	}
-	r.Once(cluster+"/"+run, func() bool {
-		result, err := conn.Run(ctx, transport.Command{Script: readSecrets, Timeout: 5 * time.Second})
+	r.Once(h.Name+"/"+run, func() bool {
+		result, err := conn.Run(ctx, readSecrets)
 		for _, m := range heldSecret.FindAllStringSubmatch(string(result.Stdout), -1) {
 			r.AddFound(m[1:]...)
+		}
+		if (err != nil || result.Exit != 0) && ctx.Err() == nil {
+			warn(h.Name, "/etc/pve/priv could not be read, so the cluster's tokens and passwords may show in the output of commands")
 		}
 		return err == nil || errors.As(err, new(*transport.TimeoutError))
 	})

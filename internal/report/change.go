@@ -64,7 +64,10 @@ func groupChanges(changes []module.Change) []changeGroup {
 
 // ofEach is a change as it is told of several hosts: "restart each".
 func ofEach(c module.Change) module.Change {
-	c.Summary, c.Predicted = eachFor(c.Summary, c.Host), eachFor(c.Predicted, c.Host)
+	if !strings.HasSuffix(c.ID, "/run") { // a user's command is shown as it will run
+		c.Summary = eachFor(c.Summary, c.Host)
+	}
+	c.Predicted = eachFor(c.Predicted, c.Host)
 	if c.Undo != nil {
 		undo := *c.Undo
 		undo.Summary = eachFor(undo.Summary, c.Host)

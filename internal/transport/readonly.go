@@ -16,22 +16,14 @@ func (e *ReadOnlyError) Error() string {
 }
 
 // ReadOnly is the middleware for planning: it refuses every command that mutates, and Put, before anything is sent.
-func ReadOnly(next Conn) Conn {
-	return Refusing(next, func(command string) error { return &ReadOnlyError{Command: command} })
-}
+func ReadOnly(next Conn) Conn { return readOnly{next} }
 
-// Refusing is ReadOnly with another error.
-func Refusing(next Conn, refuse func(command string) error) Conn { return readOnly{next, refuse} }
-
-type readOnly struct {
-	next   Conn
-	refuse func(command string) error
-}
+type readOnly struct{ next Conn }
 
 // Run refuses a mutating command.
 func (r readOnly) Run(ctx context.Context, c Command) (Result, error) {
 	if c.Mutates {
-		return Result{}, r.refuse(c.String())
+		return Result{}, &ReadOnlyError{Command: c.String()}
 	}
 	return r.next.Run(ctx, c)
 }
@@ -40,7 +32,7 @@ func (r readOnly) Run(ctx context.Context, c Command) (Result, error) {
 func (r readOnly) Batch(ctx context.Context, cs []Command) ([]Result, error) {
 	for _, c := range cs {
 		if c.Mutates {
-			return nil, r.refuse(c.String())
+			return nil, &ReadOnlyError{Command: c.String()}
 		}
 	}
 	return r.next.Batch(ctx, cs)
@@ -48,7 +40,7 @@ func (r readOnly) Batch(ctx context.Context, cs []Command) ([]Result, error) {
 
 // Put is always refused.
 func (r readOnly) Put(_ context.Context, f File) error {
-	return r.refuse("put " + f.Path)
+	return &ReadOnlyError{Command: "put " + f.Path}
 }
 
 // Get reads.

@@ -48,10 +48,13 @@ func environment(t module.Target, a access) lua.Environment {
 	for _, h := range t.Site().Hosts {
 		env.Hosts = append(env.Hosts, host(h, func(ctx context.Context, name string) (transport.Conn, error) {
 			conn, err := connect(ctx, name)
-			if err == nil { // a script may print what it reads
-				pve.LearnSecrets(ctx, conn, module.SecretsOf(t), h.Cluster, t.Run())
+			if err != nil {
+				return nil, err
 			}
-			return conn, err
+			// A script may print what it reads, also line by line.
+			secrets := module.SecretsOf(t)
+			pve.LearnSecrets(ctx, conn, secrets, h, t.Run(), t.Warn)
+			return transport.Trace(name, func(c transport.Traced) { secrets.Recognize(string(c.Result.Stdout)) })(conn), nil
 		}))
 	}
 	if t.Cluster() != nil {
@@ -83,14 +86,11 @@ func changing(t module.Target) func(ctx context.Context, host string) (transport
 		if !t.Selected(host) {
 			return looking(t)(ctx, host)
 		}
-		conn, err := t.Conn(ctx, host)
-		if h, _ := t.Site().Host(host); err == nil && t.Cluster() != nil && h.Cluster != "" && h.Cluster != t.Cluster().Name {
-			conn = transport.Refusing(conn, func(command string) error {
-				return fmt.Errorf("%s would change a node of the cluster %q, and this runbook is for the cluster %q: "+
-					"move the task to a runbook of that cluster", command, h.Cluster, t.Cluster().Name)
-			})
+		h, _ := t.Site().Host(host)
+		if c := t.Cluster(); c != nil && h.Cluster != "" && h.Cluster != c.Name && host != t.Host().Name {
+			t.Warn(host, fmt.Sprintf("the script uses this node of the cluster %q, and the run is for the cluster %q", h.Cluster, c.Name))
 		}
-		return conn, err
+		return t.Conn(ctx, host)
 	}
 }
 

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -69,15 +71,15 @@ func newCommand() module.Module {
 		Name: "command", Summary: "Run a command on each host", Doc: commandDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[commandArgs, commandResult]{
-		Probes: func(t module.Target, a commandArgs) []module.Probe { return probesOf(t, a.reads()...) },
+		Probes: func(t module.Target, a commandArgs) []module.Probe { return a.probes(t) },
 		Plan:   planCommand,
 		Read:   readCommand,
 	})
 }
 
 func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.Change, error) {
-	if a.ReadOnly {
-		return nil, nil
+	if err := learnSecrets(ctx, t); err != nil || a.ReadOnly {
+		return nil, err
 	}
 	due, predicted, err := a.due(ctx, t)
 	if err != nil || !due {
@@ -98,15 +100,13 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	if !a.ReadOnly {
 		return commandResult{}, nil
 	}
-	if err := learnSecrets(ctx, t); err != nil {
-		return commandResult{}, err
-	}
 	c := a.command()
 	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)
 	r, err := look(ctx, t, c)
 	if err != nil {
 		return commandResult{}, err
 	}
+	c.Secrets.Recognize(string(r.Stdout)) // an expression may take one line of a key
 	if echoer, ok := t.(module.Echoer); ok {
 		shown := r.Abridged(c.Secrets)
 		if shown.Dropped > 0 {
@@ -127,18 +127,53 @@ func (a commandArgs) name() string {
 	return oneLine(strings.Join(a.Argv, " "))
 }
 
-// shown is the whole script, or argv with its quoting, where name does not show that. Saved plans digest name, so it stays as it is.
+// passwordLines matches an input such as that of passwd or chpasswd.
+var passwordLines = lazy.Compile(`^(?:\S{6,}(?:\n|$))+$`)
+
+// shown is all that is run, where name does not show that. Saved plans digest name, so it stays as it is.
 func (a commandArgs) shown() string {
-	switch script := strings.TrimSpace(a.Run); {
+	script, where := cmp.Or(strings.TrimSpace(a.Run), transport.Words(a.Argv)), setting(a.Dir, a.Env)
+	text := "run " + script
+	switch {
 	case strings.Contains(script, "\n"):
-		return "run the script:\n  " + strings.ReplaceAll(script, "\n", "\n  ")
-	case script != "" && script != a.name():
-		return "run " + script
+		text = "run the script" + where + ":" + indented(script)
+	case where != "":
+		text = "run" + where + ": " + script
 	}
-	if words := transport.Words(a.Argv); words != "" && words != a.name() {
-		return "run " + words
+	switch input := a.Stdin.Reveal(); {
+	case a.Stdin.Sensitive():
+		text += "\nwith a secret input"
+	case secret.InText(input) || passwordLines.MatchString(input):
+		text += "\nwith an input that is withheld: it looks like a secret"
+	case input != "":
+		text += "\nwith the input:" + indented(input)
 	}
-	return ""
+	if text == "run "+a.name() {
+		return ""
+	}
+	return text
+}
+
+// setting says in which directory and with which variables a command runs, without values that look like secrets.
+func setting(dir string, env map[string]string) (text string) {
+	if dir != "" {
+		text = " in " + transport.Words([]string{dir})
+	}
+	for i, name := range slices.Sorted(maps.Keys(env)) {
+		value := transport.Words([]string{env[name]})
+		if secret.ByName(name, env[name]) || secret.InText(env[name]) {
+			value = secret.Masked
+		}
+		if i == 0 {
+			text += " with the environment"
+		}
+		text += " " + name + "=" + value
+	}
+	return text
+}
+
+func indented(text string) string {
+	return "\n  " + strings.ReplaceAll(strings.Trim(text, "\n"), "\n", "\n  ")
 }
 
 // command is what is run. In a directory of its own it needs a shell to go there.
@@ -160,9 +195,6 @@ func (a commandArgs) command() transport.Command {
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
 func perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
-	if err := learnSecrets(ctx, t); err != nil {
-		return err
-	}
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
 	var r transport.Result
 	var err error
@@ -181,11 +213,16 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 	return nil
 }
 
+// probes are the reads of the guards and of learnSecrets.
+func (g guards) probes(t module.Target) []module.Probe {
+	return probesOf(t, append(g.reads(), pve.SecretReads(module.SecretsOf(t), t.Host(), t.Run())...)...)
+}
+
 // learnSecrets precedes a command of the user, which may print what the host's cluster holds.
 func learnSecrets(ctx context.Context, t module.Target) error {
 	conn, err := t.Conn(ctx, t.Host().Name)
 	if err == nil {
-		pve.LearnSecrets(ctx, conn, module.SecretsOf(t), t.Host().Cluster, t.Run())
+		pve.LearnSecrets(ctx, conn, module.SecretsOf(t), t.Host(), t.Run(), t.Warn)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,7 +50,7 @@ func newScript() module.Module {
 		Name: "script", Summary: "Run a local script on each host", Doc: scriptDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[scriptArgs, struct{}]{
-		Probes: func(t module.Target, a scriptArgs) []module.Probe { return probesOf(t, a.reads()...) },
+		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t) },
 		Plan:   planScript,
 	})
 }
@@ -57,6 +58,9 @@ func newScript() module.Module {
 func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Change, error) {
 	text, err := a.text()
 	if err != nil {
+		return nil, err
+	}
+	if err := learnSecrets(ctx, t); err != nil {
 		return nil, err
 	}
 	due, predicted, err := a.due(ctx, t)
@@ -67,7 +71,7 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
 		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": a.Interpreter, "env": a.Env, "dir": a.Dir}},
-		Shown: a.shown(), Impact: module.Impact{Opaque: true},
+		Shown: a.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
 		},
@@ -96,17 +100,27 @@ func (a scriptArgs) name() string {
 	}
 }
 
-// shown is the whole script and its arguments, where name does not show them. Saved plans digest name, so it stays as it is.
-func (a scriptArgs) shown() string {
-	text, script, with := "run "+a.name(), strings.TrimSpace(a.Content.Reveal()), ""
+// shown is the whole script and how it is run, where name does not show that. Saved plans digest name, so it stays as it is.
+func (a scriptArgs) shown(script []byte) string {
+	how := ""
 	if len(a.Args) > 0 {
-		with = " with " + transport.Words(a.Args)
+		how = " with " + transport.Words(a.Args)
 	}
-	switch {
-	case a.Source == "" && !a.Content.Sensitive() && (with != "" || script != oneLine(script)):
-		return "run the script" + with + ":\n  " + strings.ReplaceAll(script, "\n", "\n  ")
-	case with != "":
-		return text + with
+	if !slices.Equal(a.Interpreter, []string{"/bin/sh"}) {
+		how += " by " + transport.Words(a.Interpreter)
+	}
+	how += setting(strings.TrimSuffix(a.Dir, "/"), a.Env)
+	switch body := strings.TrimSpace(string(script)); {
+	case a.Content.Sensitive() && how == "":
+		return ""
+	case a.Content.Sensitive():
+		return "run " + a.name() + how
+	case len(script) > foldedLimit || !isText(script):
+		return "run " + a.name() + how + " (binary or too large to show)"
+	case a.Source != "":
+		return "run " + a.name() + how + ":" + indented(body)
+	case how != "" || body != oneLine(body):
+		return "run the script" + how + ":" + indented(body)
 	}
 	return ""
 }
