@@ -133,8 +133,9 @@ func (a *app) execBus() *event.Bus {
 }
 
 // execAll runs the command everywhere at once. Results stand in the hosts' order.
-func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, site *inventory.Site, hosts []string, command transport.Command,
-	parallelism int,
+func (a *app) execAll(
+	ctx context.Context, net *network, bus *event.Bus, site *inventory.Site, hosts []string,
+	command transport.Command, parallelism int,
 ) []execResult {
 	results := make([]execResult, len(hosts))
 	var live sync.Mutex
@@ -158,7 +159,9 @@ func (a *app) execAll(ctx context.Context, net *network, bus *event.Bus, site *i
 	return results
 }
 
-func (a *app) execOne(ctx context.Context, net *network, bus *event.Bus, h inventory.Host, command transport.Command, live *sync.Mutex) execResult {
+func (a *app) execOne(
+	ctx context.Context, net *network, bus *event.Bus, h inventory.Host, command transport.Command, live *sync.Mutex,
+) execResult {
 	host := h.Name
 	conn, err := net.Conn(ctx, host)
 	if err != nil {

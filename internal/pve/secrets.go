@@ -38,7 +38,9 @@ func SecretReads(r *secret.Redactor, h inventory.Host, run string) (reads []tran
 
 // LearnSecrets has the secrets masked that a node holds, such as those of API tokens: a user's command may print one.
 // They are read once for a node and a run. A failure is only a warning, since the command may be the node's repair.
-func LearnSecrets(ctx context.Context, conn transport.Conn, r *secret.Redactor, h inventory.Host, run string, warn func(host, text string)) {
+func LearnSecrets(
+	ctx context.Context, conn transport.Conn, r *secret.Redactor, h inventory.Host, run string, warn func(host, text string),
+) {
 	if r == nil || h.Cluster == "" {
 		return
 	}

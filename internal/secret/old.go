@@ -111,8 +111,9 @@ func (r *Redactor) withholdIn(before *any, after any) (changed bool) {
 var noSecret = lazy.Compile(`^(?:passwd:\s+(?:files|compat)\b.*|token:\s*\d+)$`)
 
 // secretSetting matches what configuration files call a secret, besides what InText knows.
-var secretSetting = lazy.Compile(`(?i)(?:^|[_.-])(?:pw|psk|pass|passphrase)["']?\s*[=:]\s*[^\s=:]|<(?:password|secret|token|api_?key)>[^<]|` +
-	`^(?:auth_pass|requirepass|masterauth|r[ow]community6?|bindpw|rootpw|wpa-psk)\s|(?:^|\blogin \S+ )password\s+\S+$`)
+var secretSetting = lazy.Compile(`(?i)(?:^|[_.-])(?:pw|psk|pass|passphrase)["']?\s*[=:]\s*[^\s=:]|` +
+	`<(?:password|secret|token|api_?key)>[^<]|(?:^|\blogin \S+ )password\s+\S+$|` +
+	`^(?:auth_pass|requirepass|masterauth|r[ow]community6?|bindpw|rootpw|wpa-psk)\s`)
 
 // suspicion says why a line of an old text may hold a secret. Those that the redactor knows are masked anyway.
 func (r *Redactor) suspicion(before, after string) func(line string) string {
