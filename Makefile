@@ -110,7 +110,7 @@ bench: build ## measure pxrun against plain SSH clients and Ansible on this mach
 	$(GO) -C bench run .
 
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
-	$(PLAIN) $(GO) $(TEST) -count=1 -timeout 10m -tags e2e ./e2e/...
+	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 15m -tags e2e ./e2e/...
 
 demo: build ## pxrun demo: three simulated nodes are upgraded while their guests run
 	@./pxrun demo
