@@ -163,7 +163,7 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 		}
 		c.dialer.trace(c.host.Name, traceExchange, began)
 		for i, r := range some {
-			if cut := r.Whole(rest[i]); cut != nil {
+			if cut := r.Whole(rest[i]); cut != nil { //nolint:gosec // there is no result without a command
 				return results, fmt.Errorf("%s: %w", l.name, cut)
 			}
 			results = append(results, r)
