@@ -132,8 +132,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
-	if todo.nothing() {
-		return a.moveCopy(t, have), nil
+	moved, err := a.moveCopy(ctx, t, have)
+	if err != nil || todo.nothing() {
+		return moved, err
 	}
 	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
 		t.Warn(t.Host().Name, fmt.Sprintf("%s gets a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
@@ -153,7 +154,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
 		return nil, err
 	}
-	return append(a.moveCopy(t, have), changes...), nil
+	return append(moved, changes...), nil
 }
 
 // decide compares, and refuses a write below an unmounted mount point and the removal of what is in use.

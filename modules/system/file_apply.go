@@ -19,6 +19,9 @@ import (
 //go:embed file_backup.sh
 var placeCopy string
 
+// findPlace prints where the copy of $1 belongs, if not beside it in the directory $2.
+var findPlace = "# find the place of a backup\n" + placeCopy + `real=$2; place_copy "$1"; printf '%s\n' "$copy"`
+
 // backupScript keeps $2 as the copy of $1, and prints where if that is not beside it.
 var backupScript = safefile.Script("keep a copy of a file", placeCopy+`mounted "${1%/*}" || exit
 [ -f "$2" ] || exit 0
@@ -85,16 +88,20 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 }
 
 // moveCopy plans to move a copy that an older version left where it is in effect, if there is one.
-func (a fileArgs) moveCopy(t module.Target, have state) []module.Change {
-	if have.copyTo == "" {
-		return nil
+func (a fileArgs) moveCopy(ctx context.Context, t module.Target, have state) ([]module.Change, error) {
+	if !have.hasCopy {
+		return nil, nil
+	}
+	r, err := run(ctx, t, transport.Command{Script: findPlace, Argv: []string{path.Clean(a.Path), path.Dir(have.path)}})
+	if err != nil || r.Out() == "" {
+		return nil, err
 	}
 	host, old := t.Host().Name, a.Path+".pxrun~"
 	return []module.Change{{
 		ID: host + "/" + old, Host: host, Action: module.Update, Intent: edit{},
-		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(have.copyTo)),
+		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(r.Out())),
 		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old) },
-	}}
+	}}, nil
 }
 
 // keepCopy keeps a file as the copy of the path, and says where if that is not beside it.

@@ -27,15 +27,15 @@ type state struct {
 	target       string // of a link
 	full         bool   // a directory with something in it
 	unmounted    string // a mount point above it where nothing is mounted
-	copyTo       string // where a backup belongs that lies beside it and is in effect
+	hasCopy      bool   // a backup lies beside it
 }
 
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
 // first line is what traces show. Its arguments: the path, and whether the digest is wanted.
-var readFileState = "# read the state of a path\n" + noteUnmounted + placeCopy + `p=${1%/}
+var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/}
 note "${p%/*}"
 if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
-if [ -f "$p.pxrun~" ]; then place_copy "$p"; printf 'copy %s\n' "$copy"; fi
+if [ -f "$p.pxrun~" ]; then echo copy beside; fi
 p=$1
 if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
 elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
@@ -64,12 +64,12 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	}
 	point, out := cutNote(string(r.Stdout), "unmounted")
 	dir, out := cutNote(out, "in")
-	copyTo, out := cutNote(out, "copy")
+	copied, out := cutNote(out, "copy")
 	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
-	s.unmounted, s.copyTo = point, copyTo
+	s.unmounted, s.hasCopy = point, copied != ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
 	return s, nil
 }

@@ -34,7 +34,7 @@ if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
 fi
 for f; do if [ -L "$f" ]; then printf 'link %s\nto ' "$f"; readlink -m -- "$f"; fi; done
 if [ -e ` + trial.OpenLink + ` ]; then echo trial; fi
-grep -ahiE -e '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys|ForceCommand)' \
+LC_ALL=C grep -ahiE -e '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys|ForceCommand)' \
 	-e '^[^#]*pam_.*[[:space:]=]/' -e '^([^#]*[[:space:]])?(\.|source)[[:space:]]' ` + sshd.Main + ` ` + sshd.Main + `.d/* \
 	/etc/pam.d/sshd /etc/pam.d/sudo /etc/pam.d/common-* "$home/.bashrc" 2>/dev/null
 exit 0
@@ -104,9 +104,8 @@ type Guard struct {
 	user       sshd.User // pxrun's
 	key        string    // the fingerprint of its key, if that is known
 	byPassword bool
-	answered   bool     // the login took a password or a code, with or without a key
-	config     string   // the lines of sshd's configuration, PAM and .bashrc that name files
-	mentioned  []string // the paths in those lines
+	answered   bool   // the login took a password or a code, with or without a key
+	config     string // the lines of sshd's configuration, PAM and .bashrc that name files
 	links      [][2]string
 }
 
@@ -138,9 +137,6 @@ func New(ctx context.Context, t module.Target, allowed []string) (*Guard, error)
 			err = trial.Check(ctx, t, g.host())
 		default:
 			g.config += line
-			for _, m := range mention.FindAllStringSubmatch(line, -1) {
-				g.mentioned = append(g.mentioned, m[1]+m[2])
-			}
 		}
 	}
 	return g, err
@@ -191,10 +187,13 @@ func (g *Guard) roleOf(names []string, holds bool) (found role) {
 
 // patterns are the usual files, and those that sshd's configuration, PAM or .bashrc name.
 func (g *Guard) patterns() map[role][]string {
-	all := map[role][]string{daemon: sshd.Includes(g.config), atLogin: slices.Clone(g.mentioned)}
+	all := map[role][]string{daemon: sshd.Includes(g.config)}
 	for line := range strings.Lines(g.config) {
 		if keyword, args := sshd.Directive(line); named[keyword] != unrelated {
 			all[named[keyword]] = append(all[named[keyword]], args...)
+		}
+		for _, m := range mention.FindAllStringSubmatch(line, -1) {
+			all[atLogin] = append(all[atLogin], m[1]+m[2])
 		}
 	}
 	for r, patterns := range usual {
