@@ -31,15 +31,16 @@ type state struct {
 }
 
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
-// first line is what traces show. Its arguments: the path, and whether the digest is wanted.
-var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/}
+// first line is what traces show. Its arguments: the path, and whether the digest is wanted. Every task on a file sends it,
+// so it spares its programs the loading of a locale, and the last one a fork.
+var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/} LC_ALL=C
 note "${p%/*}"
 if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
 if [ -f "$p.pxrun~" ]; then echo copy beside; fi
 p=$1
 if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
 elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
-elif [ -f "$p" ]; then echo file; stat -c '%a %U %G %u %g %s' "$p"; if [ "$2" = yes ]; then sha256sum <"$p"; fi
+elif [ -f "$p" ]; then echo file; stat -c '%a %U %G %u %g %s' "$p"; if [ "$2" = yes ]; then exec sha256sum <"$p"; fi
 elif [ -e "$p" ]; then echo other; stat -c '%a %U %G %u %g %s' "$p"
 else echo absent; fi
 `
