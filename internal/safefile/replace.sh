@@ -17,6 +17,7 @@ inherit() {
 }
 replace() (
 	file=$1 size=${2-} mode=${3-} owner=${4-} like=${5:-$1} temp=
+	LC_ALL=C # each of the programs below would load a locale
 	mounted "${file%/*}" || exit
 	if [ -d "$file" ]; then echo "$file is a directory" >&2; exit 1; fi
 	trap '[ -z "$temp" ] || rm -rf -- "$temp"' EXIT

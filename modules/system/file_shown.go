@@ -26,12 +26,14 @@ const (
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, and with $2 its content.
 const readOldFile = `# read a file for the diff
 [ -f "$1" ] || exit 0
-p=$(readlink -f -- "$1") || exit
+p=$1 d=$1 LC_ALL=C
+while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
+[ -z "$d" ] || p=$(readlink -f -- "$1") || exit
 text=$2 d=$p
 set --
 while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
 modes=$(stat -c %a "$@") || exit
-printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then cat "$p"; fi
+printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then exec cat "$p"; fi
 `
 
 var (
