@@ -66,7 +66,8 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 	if err != nil {
 		return module.Untouched(err)
 	}
-	look := transport.Command{Script: way.look + "\nexit 0", Mutates: true} // never answered from what was fetched before
+	// Mutates keeps it from being answered by what was fetched before.
+	look := transport.Command{Script: way.look + "\nexit 0", Mutates: true, Quiet: true}
 	state, err := g.run(ctx, look)
 	if err != nil {
 		return module.Untouched(err)
