@@ -124,7 +124,7 @@ func TestAUserWithoutRootChangesOwnFiles(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, hostSpec{name: "web1"})
 	a := newAdmin(t, h)
-	h.sh(`useradd -m -p '*' bob; cd /home/bob; cp -r /root/.ssh .; mkdir conf.d; echo old | tee conf.d/a marked gone; chown -R bob: .
+	h.sh(`useradd -m -p '*' bob; cd /home/bob; cp -r /root/.ssh .; mkdir conf.d; echo old | tee conf.d/a marked old; chown -R bob: .
 mkdir -m 1733 /srv/drop; install -m 600 /dev/null /etc/crypttab`)
 	require.NoError(t, unix.Setxattr(h.path("/home/bob/marked"), "security.mark", []byte("1"), 0))
 	a.tasksOn(h, `task "file" "write" {
@@ -134,7 +134,7 @@ mkdir -m 1733 /srv/drop; install -m 600 /dev/null /etc/crypttab`)
   backup   = true
 }
 task "file" "remove" {
-  path  = "/home/bob/gone"
+  path  = "/home/bob/old"
   state = "absent"
 }`)
 	_, runbook, _ := strings.Cut(a.read("site.hcl"), "\n")

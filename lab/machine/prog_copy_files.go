@@ -96,7 +96,9 @@ type copyOptions struct {
 }
 
 func runCp(_ context.Context, p *Proc) int {
-	opts, paths, ok := p.getopt("arRpdfnTt:uviLPH", "archive=a", "recursive=r", "preserve", "preserve=", "force=f", "no-clobber=n", "no-target-directory=T", "target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L", "attributes-only")
+	opts, paths, ok := p.getopt("arRpdfnTt:uviLPH", "archive=a", "recursive=r",
+		"preserve", "preserve=", "force=f", "no-clobber=n", "no-target-directory=T",
+		"target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L", "attributes-only")
 	if !ok {
 		return 1
 	}
