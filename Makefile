@@ -35,7 +35,7 @@ API_RELEASE := fe67627
 APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 
 .DEFAULT_GOAL := help
-.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e demo demo-night picture clean
+.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -111,6 +111,9 @@ bench: build ## measure pxrun against plain SSH clients and Ansible on this mach
 
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
 	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 15m -tags e2e ./e2e/...
+
+accept: ## run the acceptance scripts on the lab, or with NODE=root@ADDRESS on a disposable cluster; takes ONLY=REGEX
+	$(PLAIN) $(GO) -C modules/kindstest $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'
 
 demo: build ## pxrun demo: three simulated nodes are upgraded while their guests run
 	@./pxrun demo

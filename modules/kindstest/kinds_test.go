@@ -1,18 +1,29 @@
 package kindstest_test
 
 import (
+	"bytes"
+	"cmp"
+	"context"
+	"flag"
+	"maps"
 	"os"
+	"os/signal"
+	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/rogpeppe/go-internal/txtar"
+	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,25 +35,76 @@ func TestEveryKindHasACase(t *testing.T) {
 	}
 }
 
+var realNodeLogin = flag.String("node", "", "run TestKinds on the disposable cluster of this node: root@ADDRESS")
+
 func TestKinds(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	require.NoError(t, err)
+	var cluster *realCluster
+	interrupted := t.Context()
+	if *realNodeLogin != "" {
+		var stop func()
+		interrupted, stop = signal.NotifyContext(interrupted, os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		cluster = openCluster(t, *realNodeLogin)
+	}
 	for _, file := range files {
 		archive, err := txtar.ParseFile(file)
 		require.NoError(t, err)
+		require.NoError(t, interrupted.Err())
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
+			if cluster != nil {
+				tell(interrupted, cluster.newSite(t, needsOf(archive), sectionOf(archive, "cleanup.sh")), archive)
+				return
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := story{site: newSite(t, 0)}
+				s := newSiteFor(t, needsOf(archive))
 				defer s.close()
-				for _, section := range archive.Files {
-					t.Log("section", section.Name)
-					s.section(section.Name, string(section.Data))
-				}
-				s.noSecretIsStored()
+				tell(t.Context(), s, archive)
 			})
 		})
 	}
+}
+
+func sectionOf(archive *txtar.Archive, name string) string {
+	for _, section := range archive.Files {
+		if section.Name == name {
+			return string(section.Data)
+		}
+	}
+	return ""
+}
+
+// needsOf lists the needs that a script names, and then those that it implies.
+func needsOf(archive *txtar.Archive) (wanted []string) {
+	for line := range strings.Lines(sectionOf(archive, "needs")) {
+		if line = strings.TrimSpace(line); line != "" {
+			wanted = append(wanted, line)
+		}
+	}
+	for _, word := range slices.Sorted(maps.Keys(implied)) {
+		if bytes.Contains(txtar.Format(archive), []byte(word)) && !slices.Contains(wanted, implied[word]) {
+			wanted = append(wanted, implied[word])
+		}
+	}
+	return wanted
+}
+
+// tell carries a script out.
+func tell(ctx context.Context, site *site, archive *txtar.Archive) {
+	s, at := story{site: site}, ""
+	defer func() {
+		if s.t.Failed() {
+			s.t.Log("in section", at)
+		}
+	}()
+	for _, section := range archive.Files {
+		at = section.Name
+		require.NoError(s.t, ctx.Err())
+		s.section(section.Name, s.named(string(section.Data)))
+	}
+	s.noSecretIsStored()
 }
 
 // story is a case while it is carried out.
@@ -56,6 +118,7 @@ func (s *story) section(name, text string) {
 	switch file, isFile := strings.CutPrefix(name, "files/"); {
 	case isFile:
 		s.write(file, text)
+	case name == "needs", name == "cleanup.sh":
 	case name == "site.hcl":
 		s.inventory += text
 	case name == "base.hcl":
@@ -67,7 +130,7 @@ func (s *story) section(name, text string) {
 	case name == "foreign.sh":
 		s.foreign(text)
 	case strings.HasSuffix(name, ".sh"):
-		s.shell(text)
+		s.shellOn(cmp.Or(strings.TrimSuffix(strings.TrimSuffix(name, path.Base(name)), "/"), "pve1"), text)
 	default:
 		require.Equal(s.t, ".hcl", filepath.Ext(name))
 		s.step(text)
@@ -98,40 +161,68 @@ func (s *story) step(text string) {
 		require.Equal(s.t, engine.ExitChanges, code, out)
 	default:
 		require.Zero(s.t, code, out)
+		s.reported(text)
 		s.imported(text)
 		return
 	}
-	s.holdLock()
+	released := s.holdLock()
 	code, out = s.run("apply", saved, "-vv", "-i", s.dir)
+	released()
 	if s.expected(text, "fails", out) {
 		require.NotZero(s.t, code, out)
+		s.reported(text)
 		return
 	}
 	require.Zero(s.t, code, out)
 	s.last = s.base + text
+	s.reported(text)
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 	s.imported(text)
 }
 
-func (s *story) holdLock() {
-	if s.lock == "" {
-		return
-	}
-	id, err := s.lab.AddFault(lab.Fault{Kind: "cfs-lock", Target: "pve2", Value: s.lock})
-	require.NoError(s.t, err)
-	s.lock = ""
-	s.pipes.Go(func() {
-		<-time.After(30 * time.Second)
-		if err := s.lab.ClearFault(id); err != nil {
-			s.t.Error(err)
+// reported checks what the API says against a step's expectations.
+func (s *story) reported(step string) {
+	s.t.Helper()
+	answers := map[string]string{}
+	for _, m := range regexp.MustCompile(`(?m)^\s*# api(-lacks)?: (\S+) (.+)$`).FindAllStringSubmatch(step, -1) {
+		lacks, path, pattern := m[1] != "", m[2], m[3]
+		if answers[path] == "" {
+			answers[path] = s.shell("pvesh get " + shellescape.Quote(path) + " --output-format json")
 		}
+		if lacks {
+			require.NotRegexp(s.t, pattern, answers[path], path)
+		} else {
+			require.Regexp(s.t, pattern, answers[path], path)
+		}
+	}
+}
+
+// holdLock takes the lock that a section has named for half a minute. Its result waits for the end of that.
+func (s *story) holdLock() (released func()) {
+	if s.lock == "" {
+		return func() {}
+	}
+	dir := shellescape.Quote("/etc/pve/priv/lock/" + s.lock)
+	s.lock = ""
+	s.shell("mkdir " + dir)
+	var holder conc.WaitGroup
+	holder.Go(func() {
+		<-time.After(30 * time.Second)
+		s.shell("rmdir " + dir)
 	})
+	return holder.Wait
 }
 
 // imported imports the cluster. Nothing may be left out because its plan is not empty.
 func (s *story) imported(step string) {
 	file := filepath.Join(s.home, "imported.hcl")
-	s.expect(0, "import", "root@192.0.2.11", "--identity", s.key(), "--guests", "--force", "-o", file)
+	args := []string{"import", s.named("root@192.0.2.11"), "--guests", "--force", "-o", file}
+	if s.real == nil {
+		args = append(args, "--identity", s.key())
+	} else if !strings.Contains(step, "# import: ") {
+		return
+	}
+	s.expect(0, args...)
 	text, err := os.ReadFile(file)
 	require.NoError(s.t, err)
 	require.NotContains(s.t, string(text), "# Left out")
@@ -150,5 +241,6 @@ func (s *story) foreign(script string) {
 	s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 	require.NotContains(s.t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "refused", "what apply repairs can be compared")
 	s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+	s.reported(s.last)
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 }

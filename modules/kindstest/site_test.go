@@ -57,10 +57,12 @@ totem {
 }
 `
 
-// site is a folder and the lab that it describes. The addresses exist only in memory.
+// site is a folder and the cluster that it describes. The addresses of a lab exist only in memory.
 type site struct {
 	t         testing.TB
 	lab       *lab.Lab
+	real      *realCluster      // in place of the lab
+	names     map[string]string // those of the real cluster, by the lab's
 	dir, home string
 	inventory string
 	modules   []module.Module  // in place of the built-in ones of the same names
@@ -132,7 +134,7 @@ func (s *site) write(name, text string) {
 
 // declare writes the site with a runbook of some tasks.
 func (s *site) declare(tasks string) {
-	s.write("site.hcl", s.inventory+"runbook \"site\" {\ncluster = cluster.lab\n"+tasks+"\n}\n")
+	s.write("site.hcl", s.inventory+s.named("runbook \"site\" {\ncluster = cluster.lab\n")+tasks+"\n}\n")
 }
 
 // run runs a command line. No secret may be in its output.
@@ -150,7 +152,7 @@ func (s *site) run(args ...string) (int, string) {
 func (s *site) streams(out *output) cli.Streams {
 	return cli.Streams{
 		Modules: builtIn.With(s.modules...), In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
-		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, s.env...),
+		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state(), s.agent()}, s.env...),
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, _ secret.String, title, body string) error {
 			_, err := fmt.Fprintln(&s.sent, title, body)
@@ -175,7 +177,18 @@ func (s *site) expect(want int, args ...string) string {
 	return out
 }
 
-func (s *site) dial(_ context.Context, _, address string) (net.Conn, error) {
+// agent is the variable that names the user's SSH agent. Only a real cluster is shown its keys.
+func (s *site) agent() string {
+	if s.real == nil {
+		return "SSH_AUTH_SOCK="
+	}
+	return "SSH_AUTH_SOCK=" + os.Getenv("SSH_AUTH_SOCK")
+}
+
+func (s *site) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if s.real != nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 	near, far, ended := distance.Pipe(time.Millisecond)
 	s.pipes.Go(ended)
 	if err := s.lab.Accept(address, far); err != nil {
@@ -185,19 +198,25 @@ func (s *site) dial(_ context.Context, _, address string) (net.Conn, error) {
 }
 
 // shell runs a script on pve1.
-func (s *site) shell(script string) {
+func (s *site) shell(script string) string {
 	s.t.Helper()
-	s.shellOn("pve1", script)
+	return s.shellOn("pve1", script)
 }
 
-func (s *site) shellOn(node, script string) {
+func (s *site) shellOn(node, script string) string {
 	s.t.Helper()
+	if s.real != nil {
+		out, err := s.real.exec(s.named(node), script)
+		require.NoError(s.t, err, script)
+		return out
+	}
 	var out output
 	code := s.lab.Machine(node).Exec(s.t.Context(), machine.Proc{
 		Argv: []string{"/bin/sh", "-ec", script}, Env: map[string]string{"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 	})
 	require.Zero(s.t, code, "%s%s", script, &out.text)
+	return out.text.String()
 }
 
 func (s *site) noSecretIn(where, text string) {

@@ -1,0 +1,112 @@
+package kindstest_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/stretchr/testify/require"
+)
+
+// need is something that not every cluster has.
+type need struct {
+	nodes int
+	// probe runs on each node of a real cluster, and succeeds if the node has it. It prints the names of what it has found.
+	probe string
+	// name is what scripts call it. It stands for the first name that all nodes print.
+	name string
+	// fit gives it to a node of the lab.
+	fit func(*lab.HostSpec, *lab.Formed)
+}
+
+// activeStorages prints the storages of a node whose type, content and sharing match.
+func activeStorages(kind, content string, shared int) string {
+	return fmt.Sprintf(`pvesh get /nodes/localhost/storage --output-format json | perl -MJSON -0777 -ne '
+		print "$_->{storage}\n" for sort { $a->{storage} cmp $b->{storage} }
+		grep { $_->{active} && $_->{type} =~ /%s/ && $_->{content} =~ /%s/ && $_->{shared} == %d } @{decode_json $_}'`,
+		kind, content, shared)
+}
+
+func addStorage(f *lab.Formed, section string) {
+	if f.Files == nil {
+		f.Files = map[string]string{}
+	}
+	if f.Files["storage.cfg"] == "" {
+		f.Files["storage.cfg"] = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\n" +
+			"lvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n"
+	}
+	if !strings.Contains(f.Files["storage.cfg"], section) {
+		f.Files["storage.cfg"] += "\n" + section
+	}
+}
+
+var needs = map[string]need{
+	"two nodes":   {nodes: 2},
+	"three nodes": {nodes: 3},
+	"bridge": {
+		name:  "vmbr0",
+		probe: `ip -o route show default | sed -n 's/.* dev \(vmbr[0-9]*\) .*/\1/p'; ls /sys/class/net | grep -x 'vmbr[0-9]*'`,
+	},
+	"disk storage": {name: "local-lvm", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 0)},
+	"thin pool":    {name: "local-lvm", probe: activeStorages("lvmthin", "images", 0)},
+	"shared storage": {
+		name: "shared-disks", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 1),
+		fit: func(_ *lab.HostSpec, f *lab.Formed) {
+			addStorage(f, "dir: shared-disks\n\tpath /srv/shared-disks\n\tshared 1\n\tcontent images,rootdir\n")
+		},
+	},
+	"ZFS": {
+		name: "local-zfs", probe: activeStorages("zfspool", "images", 0),
+		fit: func(h *lab.HostSpec, f *lab.Formed) {
+			h.Pools = append(h.Pools, "tank")
+			addStorage(f, "zfspool: local-zfs\n\tpool tank\n\tcontent images,rootdir\n")
+		},
+	},
+	"spare NIC": {
+		name: "nic1",
+		probe: `for n in /sys/class/net/*; do
+			[ -e $n/device ] || [ "$(cat $n/iflink)" != "$(cat $n/ifindex)" ] || continue
+			[ -e $n/master ] || [ -n "$(ip -o addr show dev ${n##*/} scope global)" ] || echo ${n##*/}
+		done`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.NICs = append(h.NICs, hardware.NIC{Name: "nic1"}) },
+	},
+	"containers": {
+		name: "tiny.tar.zst", probe: "ls -Sr /var/lib/vz/template/cache",
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			if h.Files == nil {
+				h.Files = map[string]string{}
+			}
+			h.Files["/var/lib/vz/template/cache/tiny.tar.zst"] = "an archive"
+		},
+	},
+	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
+	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
+}
+
+// implied are needs that a script has by using a name.
+var implied = map[string]string{
+	"pve2": "two nodes", "192.0.2.12": "two nodes", "pve3": "three nodes", "vmbr0": "bridge", "local-lvm": "disk storage",
+	"shared-disks": "shared storage",
+}
+
+// newSiteFor builds a lab that has what a script needs.
+func newSiteFor(t *testing.T, wanted []string) *site {
+	t.Helper()
+	nodes := 2
+	for _, name := range wanted {
+		_, known := needs[name]
+		require.True(t, known || strings.HasPrefix(name, "lab: "), "there is no need %q", name)
+		nodes = max(nodes, needs[name].nodes)
+	}
+	return newSiteWith(t, 0, nodes, func(spec *lab.Spec, f *lab.Formed) {
+		for _, name := range wanted {
+			for i := range spec.Hosts {
+				if fit := needs[name].fit; fit != nil {
+					fit(&spec.Hosts[i], f)
+				}
+			}
+		}
+	})
+}
