@@ -20,6 +20,8 @@ type Request struct {
 	Secrets map[string][]secret.String
 	// SecretAnswer keeps the answer from Command.Output.
 	SecretAnswer bool
+	// Slow says that the answer may take longer than pveproxy waits.
+	Slow bool
 }
 
 // Reveal returns all parameters, with the secrets in clear.

@@ -63,7 +63,7 @@ func (c *call) givenOptions() (map[string]string, error) {
 		delete(values, "cdrom")
 	}
 	for line := range strings.Lines(pvetool.DecodeText(values["sshkeys"])) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' && !publicKey.MatchString(line) {
+		if line = strings.TrimSpace(line); line != "" && (line[0] == '#' || !publicKey.MatchString(line)) {
 			return values, errors.New("SSH public key validation error")
 		}
 	}

@@ -124,6 +124,9 @@ func (p *planning) fromScratch() (origin, error) {
 	params := parameters(edit.Set)
 	params.Set("vmid", strconv.Itoa(p.ID))
 	params.Set("description", withMark(edit.Set["description"], p.ID))
+	if params.Has("smbios1") {
+		params.Set("smbios1", guestconf.WithUUID(params.Get("smbios1")))
+	}
 	if p.image != "" {
 		params.Set("ostemplate", p.image)
 		o.how = " from " + p.image

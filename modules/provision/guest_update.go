@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -189,11 +190,16 @@ func secretsOf(edit guestconf.Edit) map[string][]secret.String {
 	return all
 }
 
+// volumeWork matches the parameters with which a container's volume may be formatted or freed before the call answers.
+var volumeWork = lazy.Compile(`(^|&)(mp\d+=|delete=unused)`)
+
 // configCall changes a config. For a VM it starts a task, since it may copy an image.
 func configCall(g guest.Guest, params url.Values) api.Call {
 	c := guestCall(http.MethodPut, g, params, "config")
 	if g.Kind == guest.VM {
 		c.Method, c.Timeout = http.MethodPost, copyWait
+	} else if volumeWork.MatchString(params.Encode()) {
+		c.Slow, c.Timeout = true, copyWait
 	}
 	return c
 }

@@ -3,6 +3,7 @@ package provision
 import (
 	"crypto/sha256"
 	"crypto/sha512"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -51,8 +52,30 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 	if o.checksum != "" && o.checksum != sum && o.checksum != fmt.Sprintf("sha512:%x", sha512.Sum512(text)) {
 		return o, fmt.Errorf("checksum: the snippet %s has another one; correct it, or leave it out", f.name)
 	}
-	o.checksum = sum
+	plain, err := unixText(string(text))
+	if err != nil {
+		return o, fmt.Errorf("the snippet %s: %w", f.name, err)
+	}
+	if o.text.Sensitive() {
+		o.text = secret.Hidden(plain)
+	} else {
+		o.text = secret.Plain(plain)
+	}
+	o.checksum = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(plain)))
 	return o, nil
+}
+
+// unixText removes what editors of Windows add and what keeps cloud-init or the kernel from recognising a first line: a
+// byte order mark, and the carriage returns of a script.
+func unixText(text string) (string, error) {
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
+		return "", errors.New("it is UTF-16, which cloud-init ignores; save it as UTF-8")
+	}
+	text = strings.TrimPrefix(text, "\uFEFF")
+	if first, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
+		text = strings.ReplaceAll(text, "\r\n", "\n")
+	}
+	return text, nil
 }
 
 func (o *imageOrigin) readSource(t module.Target, f imageFile) error {

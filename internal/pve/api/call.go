@@ -31,6 +31,8 @@ type Call struct {
 	Secrets map[string][]secret.String
 	// SecretAnswer keeps the answer out of logs and journals.
 	SecretAnswer bool
+	// Slow says that the call works without a task, and may take longer than ProxyPatience. It is made with pvesh.
+	Slow bool
 	// Timeout bounds the call; 0 is transport.DefaultTimeout.
 	Timeout time.Duration
 }
@@ -59,7 +61,7 @@ func (c Call) Command() transport.Command {
 	}
 	r := &transport.Request{
 		Method: c.Method, Path: "/" + strings.TrimPrefix(path, "/"), Params: c.Params, Secrets: c.Secrets,
-		SecretAnswer: c.SecretAnswer,
+		SecretAnswer: c.SecretAnswer, Slow: c.Slow,
 	}
 	return transport.Command{
 		Argv: append([]string{"pvesh"}, arguments(r, r.Params)...), Request: r,

@@ -33,7 +33,7 @@ func hasBody(r *transport.Request) bool {
 // not decode a path as UTF-8.
 func sendable(r *transport.Request) bool {
 	ascii := !strings.ContainsFunc(r.Path, func(c rune) bool { return c > unicode.MaxASCII })
-	return ascii && !oversized(r) && (hasBody(r) || len(r.Secrets) == 0)
+	return ascii && !r.Slow && !oversized(r) && (hasBody(r) || len(r.Secrets) == 0)
 }
 
 // response is an answer of pveproxy.

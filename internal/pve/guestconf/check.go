@@ -20,7 +20,7 @@ var (
 	storageForm = lazy.Compile(`^(?i)[a-z][a-z0-9._-]*$`)
 	// newVolume is how the API is asked to allocate one.
 	newVolume = lazy.Compile(`^[^/:]+:(\d+(?:\.\d+)?)$`)
-	keyLine   = lazy.Compile(`^#|(?:^|\s)(?:ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/=]+(?:\s|$)`)
+	keyLine   = lazy.Compile(`^(?:[^#].*\s)?(?:ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/=]+(?:\s|$)`)
 )
 
 // families are those that each block may name.

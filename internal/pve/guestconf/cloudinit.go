@@ -25,17 +25,32 @@ func (c *comparison) cloudInit() {
 		c.update(key, wish{}, nil) // cancels its pending deletion
 	}
 	password := c.want.password.Reveal()
-	if password == "" || matches(c.have.Next["cipassword"], password) {
+	stored, isHash := c.have.Next["cipassword"], anyHash.MatchString(password)
+	switch {
+	case password == "" || stored == password:
+		return
+	case isHash && c.windows():
+		c.refuse("the password is a crypt hash", "Windows takes its password in plain text", "give the password itself")
+		return
+	case isHash && !c.creating() && !hashForm.MatchString(password):
+		c.refuseHash()
+		return
+	case matches(stored, password):
 		return
 	}
 	c.Secrets["cipassword"] = c.want.password
 	// An update hashes the password, but a creation stores it as it comes. Windows needs it in plain text.
-	if c.creating() && !c.windows() && !hashForm.MatchString(password) {
+	if c.creating() && !c.windows() && !isHash && !hashForm.MatchString(password) {
 		salt := rand.Text()[:16]
 		hash := crypt.KeySHACrypt(sha256.New, []byte(password), []byte(salt), standardRounds)
 		c.Secrets["cipassword"] = secret.New("$5$" + salt + "$" + string(hash))
 	}
-	c.field("cipassword", c.have.Next["cipassword"], password, c.when("cipassword", nil))
+	c.field("cipassword", stored, password, c.when("cipassword", nil))
+}
+
+func (c *comparison) refuseHash() {
+	c.refuse("the password is a crypt hash of a form that Proxmox VE would take for the password itself",
+		"a hash that it stores as it is", "make the hash with: openssl passwd -6")
 }
 
 func (c *comparison) newCloudInitDrive() {
@@ -68,6 +83,10 @@ const standardRounds = 5000
 var (
 	// hashForm is what Proxmox VE takes for a hash and stores as it is.
 	hashForm = lazy.Compile(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
+	// rootHashForm is the same for the root of a container (pve-container 6.1.10, LXC/Setup/Base.pm).
+	rootHashForm = lazy.Compile(`^\$(?:1|2[axy]?|5|6)\$[a-zA-Z0-9./]{1,16}\$[a-zA-Z0-9./]+$`)
+	// anyHash matches the hashes of crypt(5) and of Argon2.
+	anyHash  = lazy.Compile(`^\s*\$(?:[1567]|2[abxy]?|g?y|sha1|md5|argon2(?:id?|d))[$,]\S*\$[\w./+=]{22,}\s*$`)
 	shaCrypt = lazy.Compile(`^\$([56])\$(?:rounds=(\d{4,7})\$)?([^$]{0,16})\$([^$]+)$`)
 )
 
@@ -103,6 +122,11 @@ func Abbreviated(name, text string) string {
 		return text
 	}
 	return keyData.ReplaceAllString(text, "…$1")
+}
+
+// keyLines are the keys in a file. Proxmox VE refuses every other line, also a comment.
+func keyLines(text string) []string {
+	return slices.DeleteFunc(lines(strings.ReplaceAll(text, "\uFEFF", "")), func(line string) bool { return line[0] == '#' })
 }
 
 // keyNames decodes public keys for a plan.

@@ -120,6 +120,8 @@ func merge(base properties, w wish) properties {
 	merged := properties{}
 	if !w.whole {
 		maps.Copy(merged, base)
+	} else {
+		merged["uuid"] = base["uuid"] // of smbios1: licences and clusters know a VM by it
 	}
 	maps.Copy(merged, w.props)
 	for address, gateway := range (properties{"ip": "gw", "ip6": "gw6"}) {

@@ -2,6 +2,7 @@ package guestconf
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,11 @@ func Creation(want Want, env Env) (Edit, module.Refusals) {
 	want.wishes = withDefaults(want, env)
 	edit, refusals := Compare(Config{Kind: want.Kind}, want, env)
 	if want.Kind == guest.CT && want.password.Reveal() != "" {
+		if password := want.password.Reveal(); anyHash.MatchString(password) && !rootHashForm.MatchString(password) {
+			c := &comparison{have: Config{Kind: want.Kind}, want: want, env: env, refusals: refusals}
+			c.refuseHash()
+			refusals = c.refusals
+		}
 		edit.Secrets["password"] = want.password
 		edit.Fields = append(edit.Fields, Field{Name: "password", After: hidden("set"), When: Now})
 	}
@@ -28,6 +34,17 @@ func Creation(want Want, env Env) (Edit, module.Refusals) {
 		edit.Fields = append(edit.Fields, Field{Name: "ssh-public-keys", After: keyNames(keys), When: Now})
 	}
 	return edit, refusals
+}
+
+// WithUUID gives the smbios1 of a new VM a random UUID if it has none. Proxmox VE does so only if there is no smbios1.
+func WithUUID(smbios string) string {
+	if config.ParseProperties(smbios, "")["uuid"] != "" {
+		return smbios
+	}
+	b := make([]byte, 16)
+	rand.Read(b)
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4 of RFC 9562
+	return fmt.Sprintf("%s,uuid=%x-%x-%x-%x-%x", smbios, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // withDefaults adds what a new guest gets unless it is declared or listed for removal.
@@ -112,9 +129,10 @@ func (c Config) Clone(id int, name, storage string) Config {
 	for key, value := range c.Current {
 		switch f := formatOf(c.Kind, key); {
 		case family(key) == "unused", slices.Contains(states, key):
-		case f.nic:
+		case f.nic, key == "smbios1":
 			p := f.parse(value)
 			delete(p, "macaddr")
+			delete(p, "uuid")
 			values[key] = f.print(p)
 		default:
 			values[key] = value

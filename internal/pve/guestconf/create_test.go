@@ -59,3 +59,27 @@ func TestACloneOfAPlannedTemplateGetsNoDefaults(t *testing.T) {
 	require.True(t, g.Volumes[0].CloudInit)
 	require.Equal(t, int64(20<<30), g.Volumes[1].Size)
 }
+
+func TestAHashNeverBecomesThePassword(t *testing.T) {
+	const digest = "$0123456789abcdefghijklmnopqrstuvwxyzABCDEF1"
+	// Whether a new VM, an existing VM and a new container take it.
+	for hash, takes := range map[string][3]bool{
+		"$6$salt" + digest:             {true, true, true},
+		"$6$rounds=9000$salt" + digest: {true, true, false},
+		"$y$j9T$salt" + digest:         {true, false, false},
+		"$2b$12" + digest:              {true, false, false},
+	} {
+		want := wanted(t, vm, `cloud_init {|storage = "a"|password = hide("`+hash+`")|}`)
+		created, refusals := guestconf.Creation(want, running)
+		require.Equal(t, takes[0], refusals == nil, hash)
+		require.Equal(t, hash, created.Secrets["cipassword"].Reveal())
+		_, refusals = guestconf.Compare(guestconf.Config{Kind: vm}.After(created, 100), want, running)
+		require.Empty(t, refusals, hash)
+		_, refusals = guestconf.Compare(guestconf.Parse(vm, "cores: 1\n"), want, running)
+		require.Equal(t, takes[1], refusals == nil, hash)
+		_, refusals = guestconf.Compare(guestconf.Parse(vm, "ostype: win11\n"), want, running)
+		require.NotEmpty(t, refusals, hash)
+		_, refusals = guestconf.Creation(wanted(t, ct, `rootfs { storage = "a" }|password = hide("`+hash+`")`), running)
+		require.Equal(t, takes[2], refusals == nil, hash)
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/function"
 )
 
 var bodies = map[guest.Kind]*schema.Body{guest.VM: schema.For[guestconf.VM](), guest.CT: schema.For[guestconf.Container]()}
@@ -29,6 +30,10 @@ func decode(kind guest.Kind, source string) (guestconf.Want, error) {
 		return guestconf.Want{}, diags
 	}
 	scope := &hcl.EvalContext{Variables: map[string]cty.Value{"password": cty.StringVal("sésame").Mark(secret.Mark)}}
+	scope.Functions = map[string]function.Function{"hide": function.New(&function.Spec{
+		Params: []function.Parameter{{Type: cty.String}}, Type: function.StaticReturnType(cty.String),
+		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) { return args[0].Mark(secret.Mark), nil },
+	})}
 	value, diags := hcldec.Decode(file.Body, bodies[kind].Spec(), scope)
 	if diags.HasErrors() {
 		return guestconf.Want{}, diags

@@ -106,7 +106,7 @@ func (b *builder) option(path, key, text string, whole bool) {
 	case key == "description":
 		text = trimEnd(text)
 	case key == "sshkeys" && !whole && text != "":
-		text = strings.ReplaceAll(url.QueryEscape(strings.Join(lines(text), "\n")+"\n"), "+", "%20")
+		text = strings.ReplaceAll(url.QueryEscape(strings.Join(keyLines(text), "\n")+"\n"), "+", "%20")
 	case f.separator != "":
 		text = strings.Join(split(text), f.separator)
 	default:
@@ -192,7 +192,7 @@ func (c Container) Want() (Want, error) {
 	b := newBuilder(guest.CT, c.Name, c.Further)
 	c.Further = Further{}
 	arguments(b, "", c)
-	b.password, b.rootKeys = c.Password, lines(strings.Join(c.SSHKeys, "\n"))
+	b.password, b.rootKeys = c.Password, keyLines(strings.Join(c.SSHKeys, "\n"))
 	b.checkKeys("ssh_keys", strings.Join(b.rootKeys, "\n"))
 	if c.RootFS != nil {
 		b.checkProperties("rootfs", "rootfs", c.RootFS.Properties)

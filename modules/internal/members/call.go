@@ -45,18 +45,15 @@ func await(ctx context.Context, t module.Target, host string, task api.Task, lim
 		return err
 	}
 	var status api.TaskStatus
-	err = t.WaitFor(ctx, module.Condition{
-		Name: "the task " + task.UPID + " has ended", Timeout: limit,
-		Check: func(ctx context.Context) (err error) {
-			status, err = task.Status(ctx, conn)
-			switch {
-			case api.Says(err, "no such task"):
-				return module.Fatal(err)
-			case err == nil && !status.Ended():
-				return errors.New("it is still running")
-			}
-			return err
-		},
+	err = WaitForWork(ctx, t, "the task "+task.UPID+" has ended", limit, func(ctx context.Context) (err error) {
+		status, err = task.Status(ctx, conn)
+		switch {
+		case api.Says(err, "no such task"):
+			return module.Fatal(err)
+		case err == nil && !status.Ended():
+			return Working("it is still running")
+		}
+		return err
 	})
 	if err != nil {
 		return err
@@ -66,4 +63,25 @@ func await(ctx context.Context, t module.Target, host string, task api.Task, lim
 		t.Warn(host, warning)
 	}
 	return err
+}
+
+// Working is what a check answers that has seen the work go on.
+type Working string //nolint:errname // it reports no failure
+
+func (w Working) Error() string { return string(w) }
+
+// WaitForWork waits up to limit for work on a node, but only for taskWait while check cannot see it: a node that has
+// died never reports the end.
+func WaitForWork(ctx context.Context, t module.Target, name string, limit time.Duration, check func(context.Context) error) error {
+	seen := module.SituationOf(t).Elapsed
+	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: limit, Check: func(ctx context.Context) error {
+		err, now := check(ctx), module.SituationOf(t).Elapsed
+		if _, working := errors.AsType[Working](err); working {
+			seen = now
+		} else if err != nil && now-seen > taskWait {
+			return module.Fatal(fmt.Errorf("no answer for %s: %w\n  look: pvecm status\n  next: bring the node back, then pxrun resume",
+				taskWait, err))
+		}
+		return err
+	}})
 }
