@@ -32,11 +32,14 @@ type foreseen struct {
 	placed   map[string]int64         // their memory, by node
 	storages map[string]config.Section
 	joins    int
-	// opaque is a module whose changes could provide anything, networking one that could provide a bridge.
-	opaque, networking string
+	// opaque is a module whose changes could provide anything, networking one that could provide a bridge, system
+	// one that could provide a folder or device.
+	opaque, networking, system string
 }
 
 var opaqueModules = []string{"command", "script", "lua", "file", "template", "api_object"}
+
+var systemModules = []string{"mount", "local_disk", "multipath", "package", "kernel", "service", "line", "reboot"}
 
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {
@@ -74,11 +77,13 @@ func (f *foreseen) add(p *module.Planned) {
 	case p.Module == "cluster_create" || p.Module == "node_join":
 		f.joins++
 	case name != "" && p.Action != module.Delete:
-		f.storages[name] = plannedStorage(name, p.After)
+		f.storages[name], f.system = plannedStorage(name, p.After), p.Module
 	case slices.Contains(opaqueModules, p.Module):
 		f.opaque = p.Module
 	case strings.HasPrefix(p.Module, "sdn") || strings.HasPrefix(p.Module, "network"):
 		f.networking = p.Module
+	case slices.Contains(systemModules, p.Module):
+		f.system = p.Module
 	}
 }
 

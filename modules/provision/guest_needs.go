@@ -17,18 +17,19 @@ import (
 
 // needs are what a node must have for a guest, or for a change of it.
 type needs struct {
-	storages []string // that take its disks
-	files    []string // images, templates and snippets, as volume IDs
-	bridges  []string
-	mappings []string // as KIND/NAME
+	guest    guest.Guest // with its bridges, mappings and ties
+	storages []string    // that take its disks
+	files    []string    // images, templates and snippets, as volume IDs
+	// fits is what the ties say of the nodes among which pxrun chooses.
+	fits map[string]guest.Fit
 }
 
 // guestOf is the guest that parameters of the API describe.
 func guestOf(kind guest.Kind, id int, params url.Values) guest.Guest {
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(params)) {
-		if value := params.Get(key); !strings.Contains(value, "\n") {
-			text.WriteString(key + ": " + value + "\n")
+		if value := params.Get(key); !strings.Contains(value, "\n") || strings.HasPrefix(key, "lxc.") {
+			text.WriteString(key + ": " + strings.ReplaceAll(value, "\n", "\n"+key+": ") + "\n")
 		}
 	}
 	return guest.Parse(kind, id, "", text.String())
@@ -37,7 +38,7 @@ func guestOf(kind guest.Kind, id int, params url.Values) guest.Guest {
 // needsOf finds the needs in parameters of the API.
 func needsOf(kind guest.Kind, params url.Values) needs {
 	g := guestOf(kind, 0, params)
-	n := needs{bridges: g.Bridges, files: []string{params.Get("ostemplate"), params.Get("hookscript")}}
+	n := needs{guest: g, files: append(g.Snippets(), params.Get("ostemplate"))}
 	for _, v := range g.Volumes {
 		if v.CDROM && strings.Contains(v.File, ":iso/") {
 			n.files = append(n.files, v.File)
@@ -51,15 +52,11 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 			n.files = append(n.files, image)
 		}
 	}
-	n.files = append(n.files, slices.Sorted(maps.Values(config.ParseProperties(params.Get("cicustom"), "")))...)
 	n.files = slices.DeleteFunc(n.files, func(file string) bool { // a path, or another guest's disk, is not listed
 		_, name, _ := strings.Cut(file, ":")
 		content, _, _ := strings.Cut(name, "/")
 		return !slices.Contains([]string{"iso", "import", "vztmpl", "snippets"}, content)
 	})
-	for _, d := range g.Mapped {
-		n.mappings = append(n.mappings, d.Mapping)
-	}
 	return n
 }
 
@@ -79,10 +76,28 @@ func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
 	}
 	content := map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[p.kind]
 	_ = slices.ContainsFunc(n.storages, func(name string) bool { return ends(p.lacksStorage(node.Name, name, content)) }) ||
-		slices.ContainsFunc(n.bridges, func(name string) bool { return ends(p.lacksBridge(node, name)) }) ||
-		slices.ContainsFunc(n.mappings, func(name string) bool { return ends(p.lacksMapping(node.Name, name)) }) ||
-		slices.ContainsFunc(n.files, func(name string) bool { return ends(p.lacksFile(node.Name, name)) })
+		slices.ContainsFunc(n.guest.Bridges, func(name string) bool { return ends(p.lacksBridge(node, name)) }) ||
+		slices.ContainsFunc(n.guest.Mapped, func(d guest.Device) bool { return ends(p.lacksMapping(node.Name, d.Mapping)) }) ||
+		slices.ContainsFunc(n.files, func(name string) bool { return ends(p.lacksFile(node.Name, name)) }) ||
+		ends(p.lacksTie(node, n))
 	return found
+}
+
+// lacksTie asks the table of ties. What only a start needs does not count against the given node of a stopped guest.
+func (p *planning) lacksTie(node *guest.Node, n needs) lack {
+	fit, choosing := n.fits[node.Name]
+	if !choosing {
+		fit = guest.Fits(p.ctx, n.guest, []*guest.Node{node}, p.t.Conn)[node.Name]
+	}
+	l := lack{saw: fit.Absent, fix: "provide it there, or change the option or the node"}
+	g, _ := p.Guest(p.ID)
+	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
+		l.saw = cmp.Or(l.saw, fit.Lacks)
+	}
+	if l.saw != "" && p.earlier.system != "" {
+		l.coming = "an earlier " + p.earlier.system + " task may provide what it needs"
+	}
+	return l
 }
 
 // anything is why the plan cannot tell what earlier tasks provide; "" if it can.

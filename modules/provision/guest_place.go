@@ -38,7 +38,30 @@ func (p *planning) place(n needs, only string) (string, error) {
 			return node, err
 		}
 	}
-	return p.best(p.nodes, n)
+	if len(p.nodes) == 1 {
+		return p.best(p.nodes, n)
+	}
+	n.fits = guest.Fits(p.ctx, n.guest, slices.Collect(maps.Values(p.capacityOf(p.nodes).nodes)), p.t.Conn)
+	own := n.guest.Own()
+	if len(own) == 0 {
+		return p.best(p.nodes, n)
+	}
+	// A name does not say which node's folder or device is meant, unless the source of a clone uses it or one node alone has it.
+	homes := slices.DeleteFunc(slices.Clone(p.nodes), func(node string) bool { return n.fits[node].Absent != "" })
+	src, _ := p.Guest(p.Clone)
+	if planned, ok := p.earlier.blueprints[p.Clone]; ok {
+		src = planned.Guest
+	}
+	if slices.ContainsFunc(src.Own(), func(t guest.Tie) bool { return slices.Contains(own, t) }) {
+		homes = []string{src.Node}
+	}
+	if len(homes) != 1 {
+		return "", p.refuse(fmt.Sprintf("it takes %s from its node; nodes that may have it: %s", own[0],
+			cmp.Or(strings.Join(homes, ", "), "none")), "the node whose folder or device is meant",
+			"set node; or use a mapping for a device, or shared=1 for a folder that is the same on all nodes")
+	}
+	n.fits = nil
+	return p.best(homes, n)
 }
 
 // capacityOf asks some nodes. A plan has asked all.
