@@ -218,18 +218,7 @@ func (p parser) system() {
 		p.OS = ParseOSRelease(text)
 	}
 	if text, ok := p.text("mem"); ok {
-		for line := range strings.Lines(string(text)) {
-			f := strings.Fields(line)
-			if len(f) < 2 {
-				continue
-			}
-			switch f[0] {
-			case "MemTotal:":
-				p.MemoryTotal = int64(atoi(f[1])) << 10
-			case "MemAvailable:":
-				p.MemoryAvailable = int64(atoi(f[1])) << 10
-			}
-		}
+		p.MemoryTotal, p.MemoryAvailable, _ = ParseMemory(string(text))
 	}
 	if text, ok := p.text("addr"); ok {
 		interfaces, err := ParseInterfaces(text)

@@ -30,7 +30,7 @@ var reads = []read{
 	{"id", `sh -c 'echo "uid $(id -u)"; echo "hostname $(hostname)"; echo "kernel $(uname -r)"; echo "arch $(uname -m)"; echo "cpus $(nproc)"; echo "time $(date +%s.%N)"; echo "boot_id $(cat /proc/sys/kernel/random/boot_id)"; echo "machine_id $(cat /etc/machine-id)"; if [ -e ` + RestartNote + ` ]; then sed -n "s/^/sent_/p" ` + RestartNote + `; fi; if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi'`, true, true},
 	{"fqdn", `hostname -f`, false, true},
 	{"os", `cat /etc/os-release`, false, true},
-	{"mem", `grep -E '^(MemTotal|MemAvailable):' /proc/meminfo`, false, true},
+	{"mem", `sh -c '` + MemoryScript + `'`, false, true},
 	{"addr", `ip -j addr`, false, true},
 	{"resolve", `sh -c 'getent ahosts "$(hostname)"'`, false, false},
 	{"pmxcfs", `sh -c 'readlink /etc/pve/local; stat -c %a /etc/pve/local'`, true, false},

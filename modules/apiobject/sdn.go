@@ -1,6 +1,7 @@
 package apiobject
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -49,7 +51,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if err != nil {
 		return nil, err
 	}
-	pending, err := pendingSDN(ctx, s)
+	pending, err := pendingSDN(ctx, s.Get)
 	if err != nil {
 		return nil, err
 	}
@@ -106,11 +108,12 @@ var pendingKinds = map[string]string{"zones": "zone", "vnets": "vnet", "controll
 func isPendingKind(path string) bool {
 	rest, ok := strings.CutPrefix(path, sdn+"/")
 	kind, _, _ := strings.Cut(rest, "/")
-	return ok && (pendingKinds[kind] != "" || kind == "fabrics") && !strings.Contains(rest, "/firewall/")
+	return ok && (pendingKinds[kind] != "" || slices.Contains([]string{"fabrics", "prefix-lists", "route-maps"}, kind)) &&
+		!strings.Contains(rest, "/firewall/")
 }
 
 // pendingSDN finds the paths of the objects that differ from the running configuration.
-func pendingSDN(ctx context.Context, s *reconcile.Session) (map[string]string, error) {
+func pendingSDN(ctx context.Context, get func(context.Context, string, url.Values, any) error) (map[string]string, error) {
 	pending, query := map[string]string{}, url.Values{"pending": {"1"}}
 	note := func(list []object.Values, path func(object.Values) string) {
 		for _, o := range list {
@@ -121,7 +124,7 @@ func pendingSDN(ctx context.Context, s *reconcile.Session) (map[string]string, e
 	}
 	for _, kind := range slices.Sorted(maps.Keys(pendingKinds)) {
 		var list []object.Values
-		if err := s.Get(ctx, sdn+"/"+kind, query, &list); err != nil {
+		if err := get(ctx, sdn+"/"+kind, query, &list); err != nil {
 			return nil, err
 		}
 		note(list, func(o object.Values) string { return sdn + "/" + kind + "/" + o[pendingKinds[kind]] })
@@ -131,16 +134,26 @@ func pendingSDN(ctx context.Context, s *reconcile.Session) (map[string]string, e
 			}
 			var subnets []object.Values
 			below := sdn + "/vnets/" + vnet["vnet"] + "/subnets"
-			if err := s.Get(ctx, below, query, &subnets); err != nil {
+			if err := get(ctx, below, query, &subnets); err != nil {
 				return nil, err
 			}
 			note(subnets, func(o object.Values) string { return below + "/" + o["subnet"] })
 		}
 	}
 	var fabrics struct{ Fabrics, Nodes []object.Values }
-	if err := s.Get(ctx, sdn+"/fabrics/all", query, &fabrics); err != nil && !api.Says(err, "not implemented", "handler defined") {
-		return nil, err // Proxmox VE 8 has no fabrics
+	var lists, entries []object.Values
+	for path, into := range map[string]any{"/fabrics/all": &fabrics, "/prefix-lists": &lists, "/route-maps/entries": &entries} {
+		if err := get(ctx, sdn+path, query, into); err != nil && !api.Says(err, "not implemented", "handler defined") {
+			return nil, err // fabrics came with Proxmox VE 9, the others with 9.2
+		}
 	}
+	field := func(o object.Values, name string) string { // a new object may have it among its pending values only
+		return cmp.Or(o[name], config.ParseProperties(o["pending"], "")[name])
+	}
+	note(lists, func(o object.Values) string { return sdn + "/prefix-lists/" + field(o, "id") })
+	note(entries, func(o object.Values) string {
+		return sdn + "/route-maps/entries/" + field(o, "route-map-id") + "/entry/" + field(o, "order")
+	})
 	note(fabrics.Fabrics, func(o object.Values) string { return sdn + "/fabrics/fabric/" + o["id"] })
 	note(fabrics.Nodes, func(o object.Values) string { return sdn + "/fabrics/node/" + o["fabric_id"] + "/" + o["node_id"] })
 	return pending, nil

@@ -198,3 +198,18 @@ func TestRestoreDrillLeavesAGuestThatTookItsID(t *testing.T) {
 		s.shell("grep scsi0 " + drillVM + "; pvesm list local-lvm | grep vm-900000200-disk-0")
 	})
 }
+
+func TestRestoreDrillSaysWhichLimitsDoNotHold(t *testing.T) {
+	drillSite(t, func(s *site) {
+		require.NoError(t, s.lab.Storage().Serve(t.Context(), s.lab.Machine("pve2"), []storage.Export{{Kind: "pbs", Name: "store"}}))
+		s.shell("pvesm add pbs pbs --server 192.0.2.12 --datastore store --username root@pam --password secret\n" +
+			"sed -i s/size=1G/size=0T/ /etc/pve/lxc/201.conf; vzdump 201 --storage pbs")
+		s.drill("guest = 201\nbwlimit = 1024")
+		require.Contains(t, s.expect(6, "plan", s.dir), "without a size limit needs ZFS or a directory")
+		s.shell("pvesm set local --content rootdir,backup; sleep 30")
+		out := s.expect(0, "plan", s.dir)
+		require.Contains(t, out, "does not state the size of rootfs")
+		require.Contains(t, out, "bwlimit has no effect")
+		require.NotRegexp(t, `disks: +0 B`, out)
+	})
+}

@@ -27,7 +27,7 @@ type drillArgs struct {
 	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The unused ID of the copy (default: 900000000 plus the guest's)."`
 	Node    inventory.Refs `hcl:"node,optional" doc:"The node of the copy (default: the guest's, or else the first that has the backup and room)." example:"cluster.lab.pve3"`
 	Storage string         `hcl:"storage,optional" doc:"The storage of the copy's disks (default: the guest's, or else the first with room)."`
-	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The highest rate of the restore in KiB/s (default: the cluster's limit)."`
+	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The highest rate of the restore in KiB/s (default: the cluster's limit). Neither applies to a Backup Server."`
 	Restore time.Duration  `hcl:"restore_within,optional" default:"6h" min:"1s" doc:"How long the restore may take."`
 	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long the guest agent, and then the command, may take to succeed."`
 	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long after its start the copy must still run."`

@@ -23,7 +23,7 @@ type drillBackup struct {
 	size, memory    int64
 	home            string // the storage of its first disk
 	agent, template bool
-	// dropped are the options that a copy must not have; unsized the disks that size lacks.
+	// dropped are the options that a copy must not have; unsized the disks for which size has that of the archive.
 	dropped, unsized []string
 }
 
@@ -63,7 +63,7 @@ func (b *drillBackup) read(text string) {
 			b.agent = config.Bool(config.ParseProperties(value, "enabled")["enabled"])
 		case drillHarmless(key, value), drillDisk.MatchString(key) && drillCloudInit.MatchString(volume):
 		case b.restores(text, key, volume):
-			if properties["size"] == "" {
+			if guest.ParseSize(properties["size"]) == 0 { // size=0T is a volume without a limit
 				b.unsized = append(b.unsized, key)
 			}
 			b.size += guest.ParseSize(properties["size"])
@@ -73,6 +73,9 @@ func (b *drillBackup) read(text string) {
 		case !slices.Contains(b.dropped, key):
 			b.dropped = append(b.dropped, key)
 		}
+	}
+	if len(b.unsized) > 0 {
+		b.size += b.Size
 	}
 }
 

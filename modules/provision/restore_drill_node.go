@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -56,7 +57,7 @@ const drillClaims = `claims() (
 
 // drillProbe prints a node's free memory, its records, and what claims an ID.
 func drillProbe(id int) transport.Command {
-	return transport.Command{Argv: []string{strconv.Itoa(id)}, Script: drillClaims + `grep ^MemAvailable: /proc/meminfo || exit 1
+	return transport.Command{Argv: []string{strconv.Itoa(id)}, Script: drillClaims + pve.MemoryScript + ` || exit 1
 for f in ` + drillRecords + `/*/copy; do
 	if [ -s "$f" ]; then read -r id storage mark <"$f" && f=${f%/copy} && echo "copy ${f##*/} $id $storage" || exit 1; fi
 done
@@ -72,11 +73,9 @@ type drillNode struct {
 }
 
 func parseDrillNode(node, text string) (n drillNode, err error) {
+	_, n.memory, _ = pve.ParseMemory(text)
 	for line := range strings.Lines(text) {
 		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); word {
-		case "MemAvailable:":
-			_, err = fmt.Sscan(rest, &n.memory)
-			n.memory <<= 10
 		case "copy":
 			c := drillCopy{node: node}
 			_, err = fmt.Sscan(rest, &c.of, &c.id, &c.storage)

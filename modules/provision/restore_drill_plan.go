@@ -61,8 +61,13 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 		return nil, err
 	}
 	if len(d.backup.unsized) > 0 {
-		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: the copy needs more room than shown",
+		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: it is estimated from the archive, "+
+			"and the copy may need much more room than shown",
 			d.gate(), strings.Join(d.backup.unsized, ", ")))
+	}
+	id, _, _ := strings.Cut(d.backup.Volume, ":")
+	if s, _ := d.site.Storage(id); s.Type == "pbs" && d.Limit > 0 {
+		t.Warn(d.backup.nodes[0], d.gate()+": bwlimit has no effect on a restore from a Backup Server: use its traffic control")
 	}
 	if err := d.judge(); err != nil {
 		return nil, err
@@ -249,6 +254,9 @@ func (d *drill) place() error {
 	}
 	if len(lacks) == 0 {
 		lacks = []string{fmt.Sprintf("no enabled storage %sfor its disks on %s", strings.TrimLeft(d.Storage+" ", " "), strings.Join(d.backup.nodes, ", "))}
+		if d.backup.kind == guest.CT && len(d.backup.unsized) > 0 {
+			lacks = append(lacks, "a volume without a size limit needs ZFS or a directory")
+		}
 	}
 	return d.noRoom(strings.Join(slices.Compact(lacks), "; "))
 }
@@ -261,6 +269,9 @@ func (d *drill) noRoom(saw string) error {
 
 func (d *drill) takesDisks(s config.Section, node string) bool {
 	content := map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[d.backup.kind]
+	if d.backup.kind == guest.CT && len(d.backup.unsized) > 0 && s.Type != "zfspool" && s.Values["path"] == "" {
+		return false // a block device has a size (pve-container 6.1.10, LXC.pm, alloc_disk)
+	}
 	return (d.Storage == "" || s.ID == d.Storage) && !s.Is("disable") && !storage.Rejects(s, content) &&
 		len(storage.NodesOf(s, []string{node})) > 0
 }

@@ -52,7 +52,7 @@ done`
 var sharedRead = frame.Read{Name: "boot_shared", Seconds: 10, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(
 	`if [ -e /etc/pve/local/host.fw.new ]; then echo firewall; fi
 r=/etc/pve/sdn/.running-config
-for k in zones vnets subnets controllers fabrics; do
+for k in zones vnets subnets controllers fabrics prefix-lists route-maps; do
 	f=/etc/pve/sdn/$k.cfg
 	if [ -e $r ]; then [ $f -nt $r ]; else [ -s $f ]; fi && echo "sdn $k"
 done

@@ -111,7 +111,8 @@ MemTotal:       16777216 kB
 MemAvailable:    8388608 kB
 osd: 3145728 kB
 osd: 1048576 kB
-arc: 4194304 kB
+c_min 4 4294967296
+size 4 4294967296
 
 @@n rc 0
 @@n cpu

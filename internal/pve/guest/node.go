@@ -17,7 +17,7 @@ import (
 )
 
 // memory tells what the node has, and what its OSDs and the cache of ZFS take of it.
-const memory = `sh -c 'cat /proc/meminfo; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; while read -r name _ size; do [ "$name" = size ] && echo "arc: $((size/1024)) kB"; done </proc/spl/kstat/zfs/arcstats; :' 2>/dev/null`
+const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; :' 2>/dev/null`
 
 var nodeProbe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 	frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
@@ -86,17 +86,10 @@ func (s *Site) keep() {
 func ParseNode(name string, answers frame.Answers) *Node {
 	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
+	n.Memory, n.Available, n.ARC = pve.ParseMemory(string(answers.Get("memory").Text))
 	fields(answers.Get("memory").Text, ":", func(key, value string) {
-		kib, _ := strconv.ParseInt(strings.TrimSuffix(value, " kB"), 10, 64)
-		switch key {
-		case "MemTotal":
-			n.Memory = kib << 10
-		case "MemAvailable":
-			n.Available = kib << 10
-		case "osd":
-			n.OSDs, n.OSDMemory = n.OSDs+1, max(n.OSDMemory, kib<<10)
-		case "arc":
-			n.ARC = kib << 10
+		if key == "osd" {
+			n.OSDs, n.OSDMemory = n.OSDs+1, max(n.OSDMemory, int64(number(strings.TrimSuffix(value, " kB"), 0))<<10)
 		}
 	})
 	fields(answers.Get("cpu").Text, ":", func(key, value string) {

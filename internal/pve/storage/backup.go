@@ -22,6 +22,8 @@ type Backup struct {
 	Guest  int
 	Volume string
 	Time   time.Time
+	// Size is that of the archive, which may be compressed.
+	Size int64
 }
 
 // listTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
@@ -38,12 +40,15 @@ func ReadBackups(ctx context.Context, conn transport.Conn, node, id string) ([]B
 	return ParseBackups(answer)
 }
 
-// ParseBackups reads the API's list of a storage's content.
+// ParseBackups reads the API's list of a storage's content. It leaves out what a Backup Server has not finished, which
+// is listed with the size 1 (libpve-storage-perl 9.1.7, PBSPlugin.pm, list_volumes).
 func ParseBackups(text []byte) ([]Backup, error) {
 	var raw []struct {
-		Volid string          `json:"volid"`
-		CTime float64         `json:"ctime"`
-		VMID  json.RawMessage `json:"vmid"`
+		Volid  string          `json:"volid"`
+		CTime  float64         `json:"ctime"`
+		Size   float64         `json:"size"`
+		Format string          `json:"format"`
+		VMID   json.RawMessage `json:"vmid"`
 	}
 	if err := json.Unmarshal(text, &raw); err != nil {
 		return nil, fmt.Errorf("list of backups: %w", err)
@@ -51,10 +56,10 @@ func ParseBackups(text []byte) ([]Backup, error) {
 	var out []Backup
 	for _, b := range raw {
 		id, err := strconv.Atoi(strings.Trim(string(b.VMID), `"`))
-		if err != nil || b.CTime <= 0 {
+		if err != nil || b.CTime <= 0 || b.Size == 1 && strings.HasPrefix(b.Format, "pbs-") {
 			continue
 		}
-		out = append(out, Backup{Guest: id, Volume: b.Volid, Time: time.Unix(int64(b.CTime), 0)})
+		out = append(out, Backup{Guest: id, Volume: b.Volid, Time: time.Unix(int64(b.CTime), 0), Size: int64(b.Size)})
 	}
 	return out, nil
 }

@@ -238,3 +238,11 @@ func TestEveryTypeTakesWhatItNeeds(t *testing.T) {
 		require.False(t, k.Takes("bogus"))
 	}
 }
+
+func TestARunningBackupIsNotTheNewest(t *testing.T) {
+	all, err := ParseBackups([]byte(`[
+		{"volid":"pbs:backup/vm/100/a","format":"pbs-vm","vmid":100,"ctime":1000,"size":4096},
+		{"volid":"pbs:backup/vm/100/b","format":"pbs-vm","vmid":100,"ctime":2000,"size":1}]`))
+	require.NoError(t, err)
+	require.Equal(t, "pbs:backup/vm/100/a", Newest(all)[100].Volume)
+}

@@ -20,6 +20,11 @@ local function holds(storage, kinds)
   return false
 end
 
+-- A Backup Server lists a backup that still runs with the size 1.
+local function unfinished(volume)
+  return volume.size == 1 and (volume.format or ""):find("^pbs%-")
+end
+
 function volumes.list(kinds)
   local nodes, unread = hosts({cluster = cluster().name}), {}
   local places = parallel(nodes, function(node)
@@ -55,7 +60,7 @@ function volumes.list(kinds)
     else
       for _, volume in ipairs(contents[i]) do
         for _, kind in ipairs(kinds) do
-          if volume.content == kind then
+          if volume.content == kind and not unfinished(volume) then
             volume.storage = chosen[key].id
             if not chosen[key].shared then volume.node = chosen[key].node.name end
             found[#found + 1] = volume
