@@ -78,6 +78,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 		p.results.put(name, result.Hosts)
 	}
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
+	p.checkLate(ctx)
 	if p.problems.HasErrors() {
 		return p.problems
 	}

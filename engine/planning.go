@@ -35,6 +35,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	defer p.crew.dismiss()
 	e.reach(ctx, b)
 	p.steps(ctx, rb.Steps, nil, nil)
+	p.checkLate(ctx)
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -52,6 +53,7 @@ type planner struct {
 	plan    *Plan
 	results results
 	told    causes
+	late    lateChecks
 	crew    *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
 	idle map[string]string
@@ -302,7 +304,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		}
 	}
 	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
-	t.key = approvedKey{n.task.Path, subject, hp.Item}
+	t.key, t.late = approvedKey{n.task.Path, subject, hp.Item}, &p.late
 	defer func() { hp.Gates = t.gates.said() }()
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}

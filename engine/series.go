@@ -212,6 +212,9 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	s.e.reach(going, b)
 	p := &planner{e: s.e, b: b, told: causes{}, plan: &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}}
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
+	if s.e.cfg.Command == "plan" || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
+		p.checkLate(going)
+	}
 	switch {
 	case going.Err() != nil:
 		return TaskResult{}, nil, context.Cause(going)

@@ -32,6 +32,7 @@ type target struct {
 	block   *module.Block // of a task in a rolling block
 
 	gates *gateLog // of a task that is being planned
+	late  *lateChecks
 	// beside and deferred are those of module.Situation.
 	beside   []module.Planned
 	deferred []string

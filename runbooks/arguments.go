@@ -96,8 +96,27 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 		if !diags.HasErrors() {
 			diags = append(diags, a.checkScripts(args)...)
 		}
+	} else {
+		diags = append(diags, a.previewName(v)...)
 	}
 	return append(diags, a.scriptWarnings(args)...)
+}
+
+// previewName judges the task's name while some arguments are unknown. Any of them may come to name the object, so
+// each is taken to be a usable name.
+func (a *arguments) previewName(v cty.Value) diag.List {
+	if v, _ = v.Unmark(); !v.IsKnown() {
+		return nil
+	}
+	attrs := v.AsValueMap()
+	for name, attr := range attrs {
+		if !attr.IsKnown() {
+			attrs[name] = cty.StringVal("unknown")
+		}
+	}
+	args := a.module.NewArgs()
+	_ = a.module.Args().DecodeIn(a.dir, cty.ObjectVal(attrs), args) // preview reports the faults of the real values
+	return a.checkName(args)
 }
 
 func overlaps(diags diag.List, r hcl.Range) bool {

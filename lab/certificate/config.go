@@ -15,27 +15,22 @@ import (
 // addConfig adds /nodes/{node}/config, most of which is about ACME.
 func (n node) addConfig(onNode func(pvetool.Route)) {
 	known := options{
-		"delete": {}, "digest": {}, "acme": {}, "description": {}, "wakeonlan": {}, "location": {},
+		"delete": {}, "digest": {}, "acme": {}, "description": {}, "wakeonlan": {},
 		"startall-onboot-delay": {Kind: pvetool.Int, Check: pvetool.Between(0, 300)},
 		"ballooning-target":     {Kind: pvetool.Int, Check: pvetool.Between(0, 100)},
 	}
 	for i := range 6 {
 		known[fmt.Sprint("acmedomain", i)] = pvetool.Option{}
 	}
-	get := func(_ context.Context, r pvetool.Request) (any, error) {
-		config := n.readConfig(r.Proc.View())
-		if name, one := r.Options.Values["property"]; one {
-			keys := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(key string) bool {
-				return key == "delete" || key == "digest" || key == "location" && !n.Release().Has("pve-manager", "9.1.13")
-			})
-			if problem := pvetool.OneOf(keys...)(name); problem != "" {
-				return nil, pvetool.Invalid("property", problem)
-			}
-			maps.DeleteFunc(config, func(key, _ string) bool { return key != name })
+	known["location"] = pvetool.Option{Check: func(string) string {
+		if n.Release().Has("pve-manager", "9.1.13") {
+			return ""
 		}
-		return config, nil
-	}
-	onNode(pvetool.Route{Verb: "get", Path: "/config", Options: options{"property": {}}, Do: get})
+		return "property is not defined in schema and the schema does not allow additional properties"
+	}}
+	onNode(pvetool.Route{Verb: "get", Path: "/config", Do: func(_ context.Context, r pvetool.Request) (any, error) {
+		return n.readConfig(r.Proc.View()), nil
+	}})
 	onNode(pvetool.Route{Verb: "set", Path: "/config", Options: known, Do: func(_ context.Context, r pvetool.Request) (any, error) {
 		given := maps.Clone(r.Options.Values)
 		maps.DeleteFunc(given, func(name, _ string) bool { _, ok := known[name]; return !ok })

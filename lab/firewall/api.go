@@ -17,7 +17,10 @@ func addOptionPaths(node *cluster.Node) {
 	}})
 	node.API().Handle(pvetool.Route{
 		Verb: "set", Path: path,
-		Options: map[string]pvetool.Option{"enable": {Check: pvetool.AtLeast(0)}, "policy_in": policy, "policy_out": policy},
+		Options: map[string]pvetool.Option{
+			"enable": {Check: pvetool.AtLeast(0)}, "policy_in": policy, "policy_out": policy, "log_ratelimit": {},
+			"policy_forward": {Check: pvetool.OneOf("ACCEPT", "DROP")}, "ebtables": {Kind: pvetool.Bool},
+		},
 		Do: func(_ context.Context, r pvetool.Request) (any, error) {
 			text := string(node.Peek(clusterFile))
 			for name, value := range r.Options.Values {

@@ -36,6 +36,7 @@ const (
 	volumeProperties = `file volume size:size import-from format:raw|qcow|qed|qcow2|vmdk|cloop `
 	driveProperties  = volumeProperties + `aio:native|threads|io_uring backup:b detect_zeroes:b discard:ignore|on media:cdrom|disk
 		cache:none|writethrough|writeback|unsafe|directsync replicate:b rerror werror serial shared:b snapshot:b bps bps_rd bps_wr
+		bps_rd_length bps_wr_length iops_rd_length iops_wr_length
 		bps_max_length bps_rd_max_length bps_wr_max_length iops iops_rd iops_wr iops_max iops_rd_max iops_wr_max iops_max_length
 		iops_rd_max_length iops_wr_max_length mbps mbps_rd mbps_wr mbps_max mbps_rd_max mbps_wr_max `
 	rootProperties = `volume size:size acl:b idmap mountoptions quota:b replicate:b ro:b shared:b `
@@ -131,7 +132,7 @@ func optionOf(kind string) pvetool.Option {
 	case plainFormats[kind] != nil:
 		return pvetool.Option{Check: plainFormats[kind]}
 	case propertyFormats[kind] != "":
-		return pvetool.Option{Check: propertyCheck(kind)}
+		return pvetool.Option{Check: propertyCheck(kind), Keys: slices.Collect(maps.Keys(declare(propertyFormats[kind])))}
 	}
 	low, high, _ := strings.Cut(kind[1:], "-")
 	return pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(integer(low), cmp.Or(integer(high), 1<<31-1))}

@@ -65,7 +65,7 @@ func (s *Stack) resourceOptions(update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
 		"state":       {Check: oneOf(stateStarted, stateStopped, wantEnabled, wantDisabled, wantIgnored)},
 		"max_restart": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)}, "max_relocate": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)},
-		"group": {Check: configID}, "comment": {Check: atMost(4096)}, "type": {Check: oneOf("ct", "vm")},
+		"group": {Check: configID}, "comment": {Check: oneLine}, "type": {Check: oneOf("ct", "vm")},
 	}
 	if featuresOf(s.node.Release()).rules {
 		o["failback"] = pvetool.Option{Kind: pvetool.Bool}

@@ -14,7 +14,7 @@ import (
 // ruleOptions are those of a type's rules.
 func ruleOptions(kind string, update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
-		"resources": {Check: sidList}, "disable": {Kind: pvetool.Bool}, "comment": {Check: atMost(4096)},
+		"resources": {Check: sidList}, "disable": {Kind: pvetool.Bool}, "comment": {Check: oneLine},
 	}
 	if kind != resourceAffinity {
 		o["nodes"], o["strict"] = pvetool.Option{Check: nodeList}, pvetool.Option{Kind: pvetool.Bool}

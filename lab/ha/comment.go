@@ -39,3 +39,11 @@ func readComments(sections []pvetool.Section) []pvetool.Section {
 	}
 	return sections
 }
+
+// oneLine checks a comment.
+func oneLine(comment string) string {
+	if strings.ContainsAny(comment, "\r\n") {
+		return "property contains a line feed"
+	}
+	return atMost(4096)(comment)
+}

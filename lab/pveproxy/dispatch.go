@@ -91,7 +91,7 @@ func (s *Server) run(ctx context.Context, p *machine.Proc, c call) (any, error) 
 	case ctx.Err() != nil || failure != nil && failure.Killed:
 		return nil, pvetool.ErrKilled
 	case failure == nil:
-		return s.node.API().Call(ctx, p, verbs[c.method], c.path, c.params)
+		return s.node.API().Call(ctx, p, pvetool.Verbs[c.method], c.path, c.params)
 	case failure.Exit != 0:
 		return nil, errors.New(failure.Text)
 	}

@@ -23,13 +23,9 @@ type call struct {
 	ticket, csrf string
 }
 
-var verbs = map[string]string{
-	http.MethodGet: "get", http.MethodPost: "create", http.MethodPut: "set", http.MethodDelete: "delete",
-}
-
 // pvesh is the command line that makes the same call.
 func (c call) pvesh() []string {
-	argv := []string{"pvesh", verbs[c.method], c.path}
+	argv := []string{"pvesh", pvetool.Verbs[c.method], c.path}
 	for _, name := range slices.Sorted(maps.Keys(c.params)) {
 		for _, value := range c.params[name] {
 			argv = append(argv, "--"+name, value)
@@ -49,7 +45,7 @@ func readCall(r *http.Request) (call, *response) {
 	switch {
 	case err != nil:
 		return c, plain(http.StatusBadRequest, "bad request")
-	case verbs[r.Method] == "":
+	case pvetool.Verbs[r.Method] == "":
 		return c, plain(http.StatusNotImplemented, fmt.Sprintf("method '%s' not available", r.Method))
 	case len(r.TransferEncoding) > 0:
 		return c, plain(http.StatusNotImplemented, "chunked transfer encoding not supported")
@@ -156,7 +152,7 @@ func (c call) refusal(err error) *response {
 	case *pvetool.StatusError:
 		status = err.Status
 	}
-	if errors.Is(err, pvetool.ErrNoHandler) || strings.HasPrefix(text, "No '"+verbs[c.method]+"' handler defined") {
+	if errors.Is(err, pvetool.ErrNoHandler) || strings.HasPrefix(text, "No '"+pvetool.Verbs[c.method]+"' handler defined") {
 		status, text = http.StatusNotImplemented, fmt.Sprintf("Method '%s %s' not implemented", c.method, c.path)
 	}
 	body["message"] = text

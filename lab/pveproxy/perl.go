@@ -14,7 +14,7 @@ import (
 
 const ticketCost = 220 * time.Millisecond
 
-// perl interprets no Perl. It recognizes the two one-liners that a client of the API needs.
+// perl interprets no Perl. It recognizes the programs that a client of the API needs.
 func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 	args := p.Args()
 	script := ""
@@ -27,8 +27,24 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 	case strings.HasPrefix(script, "BEGIN") && strings.Contains(script, "use PVE::CLI::pvesh"):
 		// The module reads @ARGV while it is loaded: with -M it would know none of a path's parameters.
 		return s.pveshFromInput(ctx, p)
+	case strings.Contains(script, "find_handler"):
+		return s.judge(ctx, p)
 	}
 	return p.Fail(pvetool.ExitNoEntry, "this call is not simulated")
+}
+
+// judge validates the calls on standard input, and makes none.
+func (s *Server) judge(ctx context.Context, p *machine.Proc) int {
+	input, err := io.ReadAll(p.Stdin)
+	if err != nil || s.m.Sleep(ctx, pvetool.PerlStart) != nil {
+		return pvetool.ExitKilled
+	}
+	answer, err := s.node.API().Judge(input)
+	if err != nil {
+		return pvetool.Die(p, pvetool.ExitDie, "unreadable input")
+	}
+	p.Println(string(answer))
+	return 0
 }
 
 // printTicket prints a ticket and a CSRF token for root@pam.

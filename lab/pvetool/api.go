@@ -30,6 +30,8 @@ type Route struct {
 	// Options are the parameters beside those in the path, Required the names of those that must be given.
 	Options  map[string]Option
 	Required []string
+	// Types are the options by the type of the object, where Options has those of all types.
+	Types map[string]map[string]Option
 	// Do answers. A nil body prints nothing. It may print a worker's log on the process's stdout first and return the
 	// task's id as the body (reference §1.6). An error is a refusal; a *ParamError one of parameters. One with a method
 	// ExitCode() int says its exit status; others are 255.

@@ -29,10 +29,23 @@ func (a *API) Call(ctx context.Context, p *machine.Proc, verb, path string, para
 	if !ok {
 		return nil, ErrNoHandler
 	}
-	values := map[string]string{"output-format": "json"}
-	var wrong []string
+	values, problems := route.validate(names, params)
+	if len(problems) > 0 {
+		var lines []string
+		for name, problem := range problems {
+			lines = append(lines, name+": "+problem)
+		}
+		slices.Sort(lines)
+		return nil, &ParamError{Head: "Parameter verification failed.", Lines: lines}
+	}
+	return route.Do(ctx, Request{Proc: p, Path: names, Options: Options{Values: values}})
+}
+
+// validate reads the parameters of an HTTP request. Both results are by name.
+func (r Route) validate(names map[string]string, params map[string][]string) (values, problems map[string]string) {
+	values, problems = map[string]string{"output-format": "json"}, map[string]string{}
 	for name, given := range params {
-		option, known := route.Options[name]
+		option, known := r.Options[name]
 		inPath, repeatsPath := names[name]
 		problem := ""
 		switch {
@@ -45,19 +58,15 @@ func (a *API) Call(ctx context.Context, p *machine.Proc, verb, path string, para
 			problem = option.take(values, name, given)
 		}
 		if problem != "" {
-			wrong = append(wrong, name+": "+problem)
+			problems[name] = problem
 		}
 	}
-	for _, name := range route.Required {
+	for _, name := range r.Required {
 		if len(params[name]) == 0 {
-			wrong = append(wrong, name+": property is missing and it is not optional")
+			problems[name] = "property is missing and it is not optional"
 		}
 	}
-	if len(wrong) > 0 {
-		slices.Sort(wrong)
-		return nil, &ParamError{Head: "Parameter verification failed.", Lines: wrong}
-	}
-	return route.Do(ctx, Request{Proc: p, Path: names, Options: Options{Values: values}})
+	return values, problems
 }
 
 // take stores the values of one parameter, or says what is wrong with them.

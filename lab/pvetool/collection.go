@@ -73,6 +73,7 @@ func (c Collection) Routes(files ClusterFS) []Route {
 	if c.typed() {
 		create.Options["type"] = Option{Check: OneOf(slices.Sorted(maps.Keys(c.Types))...)}
 		create.Required = append(create.Required, "type")
+		create.Types, set.Types = c.Types, c.Types
 	}
 	if c.Delete {
 		set.Options["delete"] = Option{Array: true}

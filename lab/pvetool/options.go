@@ -30,6 +30,8 @@ type Option struct {
 	Check func(string) string // "" or what is wrong
 	// Array says that the option may be repeated: see Options.List.
 	Array bool
+	// Keys are those of a property string.
+	Keys []string
 
 	// The other fields are read by Collection.
 

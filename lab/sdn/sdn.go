@@ -33,6 +33,8 @@ type running map[string]struct {
 	IDs map[string]map[string]string `json:"ids"`
 }
 
+const noLearning = "bridge-disable-mac-learning"
+
 func zone(own options) options {
 	maps.Copy(own, options{"nodes": {}, "mtu": number, "ipam": {}, "dns": {}, "reversedns": {}, "dnszone": {}})
 	return own
@@ -40,10 +42,14 @@ func zone(own options) options {
 
 var collections = map[string]pvetool.Collection{
 	"zones": {Path: "/cluster/sdn/zones", Key: "zone", KeyCheck: shortName, Types: map[string]options{
-		"simple": zone(options{"dhcp": {}}), "vlan": zone(options{"bridge": required}),
-		"vxlan": zone(options{"peers": required, "vxlan-port": number}),
-		"evpn":  zone(options{"controller": required, "vrf-vxlan": {Kind: pvetool.Int, Required: true}, "vxlan-port": number}),
-		"qinq":  zone(options{"bridge": required, "tag": {Kind: pvetool.Int, Required: true}, "vlan-protocol": {}}),
+		"simple": zone(options{"dhcp": {}}), "vlan": zone(options{"bridge": required, noLearning: flag}),
+		"vxlan": zone(options{"peers": required, "vxlan-port": number, "fabric": {}}),
+		"evpn": zone(options{
+			"controller": required, "vrf-vxlan": {Kind: pvetool.Int, Required: true}, "vxlan-port": number, "mac": {},
+			"exitnodes": {}, "exitnodes-primary": {}, "exitnodes-local-routing": flag, "advertise-subnets": flag,
+			"disable-arp-nd-suppression": flag, "rt-import": {}, noLearning: flag,
+		}),
+		"qinq": zone(options{"bridge": required, "tag": {Kind: pvetool.Int, Required: true}, "vlan-protocol": {}, noLearning: flag}),
 	}},
 	"vnets": {Path: "/cluster/sdn/vnets", Key: "vnet", KeyCheck: shortName, Check: checkVNet, Types: map[string]options{
 		"vnet": {"zone": required, "tag": number, "alias": {}, "vlanaware": flag, "isolate-ports": flag},
@@ -53,8 +59,12 @@ var collections = map[string]pvetool.Collection{
 			"subnet": {"vnet": {}, "gateway": {}, "snat": flag, "dnszoneprefix": {}, "dhcp-range": {Array: true}, "dhcp-dns-server": {}},
 		}},
 	"controllers": {Path: "/cluster/sdn/controllers", Key: "controller", Typed: true, Types: map[string]options{
-		"evpn": {"asn": {Kind: pvetool.Int, Required: true}, "peers": {}},
-		"bgp":  {"asn": {Kind: pvetool.Int, Required: true}, "peers": required, "node": required, "ebgp": flag, "loopback": {}},
+		"evpn": {"asn": {Kind: pvetool.Int, Required: true}, "peers": {}, "fabric": {}},
+		"isis": {"isis-domain": required, "isis-net": required, "isis-ifaces": required, "node": required, "loopback": {}},
+		"bgp": {
+			"asn": {Kind: pvetool.Int, Required: true}, "peers": required, "node": required, "ebgp": flag, "loopback": {},
+			"ebgp-multihop": number, "bgp-multipath-as-path-relax": flag,
+		},
 	}},
 }
 
@@ -72,6 +82,9 @@ func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	for kind, c := range collections {
 		c.File, c.Delete, c.Digest, c.ShowDigest = file(kind), true, true, true
 		c.Parameters = map[string]options{"list": {"pending": flag}}
+		if kind == "vnets" {
+			c.Parameters["create"] = options{"type": {Check: pvetool.OneOf("vnet")}}
+		}
 		for _, route := range c.Routes(pvetool.ClusterFS{Locked: node.Locked, Replace: cluster.ReplaceFile}) {
 			if route.Verb == "get" && route.Path == c.Path {
 				route.Do = func(_ context.Context, r pvetool.Request) (any, error) { return list(r, kind, c.Key) }

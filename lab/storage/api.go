@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -52,8 +53,27 @@ func entryObject(c config, s pvetool.Section) pvetool.Object {
 	return o
 }
 
+// declareWrites gives the API the parameters of pvesm add and pvesm set. Only those programs make the changes.
+func (n *Node) declareWrites() {
+	types := map[string]map[string]pvetool.Option{}
+	for name, k := range kinds {
+		types[name] = map[string]pvetool.Option{}
+		for key, o := range k.options {
+			types[name][key] = pvetool.Option{Fixed: o.fixed, Secret: slices.Contains(sensitive, key)}
+		}
+	}
+	create := createOptions()
+	create["storage"], create["type"] = pvetool.Option{}, pvetool.Option{}
+	do := func(context.Context, pvetool.Request) (any, error) {
+		return nil, errors.New("this call is not simulated: use pvesm")
+	}
+	n.n.API().Handle(pvetool.Route{Verb: "create", Path: "/storage", Options: create, Types: types, Do: do})
+	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: updateOptions(), Types: types, Do: do})
+}
+
 // addPaths puts the paths about storages into pvesh.
 func (n *Node) addPaths() {
+	n.declareWrites()
 	n.get("/storage", map[string]pvetool.Option{"type": {}}, func(_ context.Context, r pvetool.Request) (any, error) {
 		c, out := readConfig(r.Proc.View()), []pvetool.Object{}
 		for _, s := range c.entries {

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -69,10 +72,21 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 		option("erasure-coding", code)
 	}
 	argv = append(argv, "--add_storages", "0")
+	params := parameters(slices.Concat([]string{"--name"}, argv[3:]))
+	w.writes = append(w.writes, precheck.Post(actor, gate, api.Join("/nodes", actor, "ceph", "pool"), params))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Create, Summary: "create pool " + name, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
 	}, true
+}
+
+// parameters are the API's form of pveceph's options, which come in pairs of name and value.
+func parameters(options []string) url.Values {
+	params := url.Values{}
+	for pair := range slices.Chunk(options, 2) {
+		params.Set(strings.TrimPrefix(pair[0], "--"), pair[1])
+	}
+	return params
 }
 
 // makePool makes a pool. pveceph exits 0 when it failed, so only the pool itself proves that it is there (reference §1.2).
@@ -208,6 +222,8 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 			risk = module.RiskDisruptive // the pool's data moves
 		}
 	}
+	path := api.Join("/nodes", actor, "ceph", "pool", name)
+	w.writes = append(w.writes, precheck.Put(actor, "pool "+name, path, parameters(argv[4:])))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Update, Risk: risk, Summary: "change pool " + name, Before: before, After: after,
 		Apply: func(ctx context.Context, t module.Target) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -34,6 +35,7 @@ type world struct {
 	// uses reads who needs the disks of a node. It is asked only about disks that are to be taken.
 	uses map[string]func() (*inuse.Host, error)
 
+	writes   []precheck.Write
 	warnings []warning
 	refusals module.Refusals
 	errs     []error
@@ -323,6 +325,9 @@ func (w *world) done(t module.Target, changes []module.Change) ([]module.Change,
 	}
 	if len(w.refusals) > 0 {
 		return nil, w.refusals
+	}
+	for _, write := range w.writes {
+		precheck.Ask(t, write)
 	}
 	if w.coming != "" {
 		for i := range changes {

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -178,6 +179,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	if len(diffs) == 0 {
 		return nil, nil
 	}
+	precheck.Ask(t, precheck.Write{Host: host, Gate: datacenterGate, Calls: []api.Call{optionsCall(diffs)}})
 	before, after, names := map[string]any{}, map[string]any{}, []string(nil)
 	for _, d := range diffs {
 		names = append(names, d.Option)

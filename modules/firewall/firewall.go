@@ -7,13 +7,16 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
@@ -160,9 +163,24 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		}
 		return []module.Change{c}, nil
 	}
+	w.precheck(t, want)
 	c.Setting, c.Slots = false, map[string]int{name: 1}
 	c.Apply = func(ctx context.Context, t module.Target) error { return w.try(ctx, t, want) }
 	return []module.Change{c}, nil
+}
+
+// precheck has the API judge the new options of a cluster or node. In the file, Proxmox VE would skip or round off a
+// value that the API refuses.
+func (w *world) precheck(t module.Target, want fw.File) {
+	have, changed := w.texts.file(w.at).Normal().Options, maps.Clone(want.Options)
+	maps.DeleteFunc(changed, func(option, value string) bool { return option == "enable" || have[option] == value })
+	path := "/cluster/firewall/options"
+	if w.at.scope == fw.Node {
+		path = api.Join("/nodes", w.actor, "firewall", "options")
+	}
+	if len(changed) > 0 {
+		precheck.Ask(t, precheck.Put(w.actor, w.gate, path, precheck.Params(changed, nil)))
+	}
 }
 
 // foresee checks that the node or guest exists after the earlier tasks. open says that they may cause a difference which

@@ -31,6 +31,9 @@ type haGroupArgs struct {
 
 // Validate checks what needs no cluster.
 func (a *haGroupArgs) Validate() error {
+	if err := checkComment(a.Comment); err != nil {
+		return err
+	}
 	if a.Name != "" {
 		if err := checkID(a.Name); err != nil {
 			return schema.At("name", err)

@@ -32,6 +32,9 @@ type haResourceArgs struct {
 
 // Validate checks the ids.
 func (a *haResourceArgs) Validate() error {
+	if err := checkComment(a.Comment); err != nil {
+		return err
+	}
 	if err := checkSIDs(a.Resources); err != nil {
 		return schema.At("resources", err)
 	}

@@ -33,6 +33,9 @@ type haRuleArgs struct {
 
 // Validate checks that the arguments belong to the type.
 func (a *haRuleArgs) Validate() error {
+	if err := checkComment(a.Comment); err != nil {
+		return err
+	}
 	if a.Name != "" {
 		if err := checkID(a.Name); err != nil {
 			return schema.At("name", err)

@@ -40,11 +40,12 @@ func TestAnObjectCostsThreeCallsAndNoPerlProgram(t *testing.T) {
 		s.lab.ResetCosts()
 		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 		require.LessOrEqual(t, s.lab.APIRequests(), 3*n+lists)
-		require.Equal(t, map[string]int{"perl": 1}, s.lab.PerlStarts(), "only the ticket")
+		require.Equal(t, map[string]int{"perl": 2}, s.lab.PerlStarts(), "the ticket, and one check of the whole plan")
 
 		s.lab.ResetCosts()
 		s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 		require.LessOrEqual(t, s.lab.APIRequests(), lists)
+		require.Equal(t, map[string]int{"perl": 1}, s.lab.PerlStarts(), "only the ticket")
 	})
 }
 

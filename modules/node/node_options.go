@@ -129,19 +129,12 @@ func output(ctx context.Context, s *reconcile.Session, c transport.Command) (str
 func checkOptions(ctx context.Context, s *reconcile.Session, _ optionsArgs, step reconcile.Step) (err error) {
 	for _, d := range step.Diffs {
 		switch d.Name {
-		case "description", dnsServers:
 		case dnsSearch:
 			if err = checkServers(list(resulting(step, dnsServers))); err != nil {
 				err = s.Refuse("the present name servers would be lost: "+err.Error(), "servers that Proxmox VE can write", "add dns_servers")
 			}
 		case "timezone":
 			err = checkZone(ctx, s, d.Want)
-		default: // the node knows the keys of its version
-			err = s.Get(ctx, api.Join("/nodes", s.Node, "config"), url.Values{"property": {d.Name}}, new(object.Values))
-			if api.Says(err, "enumeration") {
-				err = s.Refuse(s.Node+" has no option "+d.Name, "a key that its version of Proxmox VE knows",
-					"correct options; pvenode help config set lists the keys")
-			}
 		}
 		if err != nil {
 			return err

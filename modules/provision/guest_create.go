@@ -79,6 +79,10 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if call.Timeout = copyWait; p.Pool != "" {
 		call.Params.Set("pool", p.Pool)
 	}
+	if p.Clone == 0 { // its call has the whole edit
+		o.edit = guestconf.Edit{}
+	}
+	p.precheck(g, o.edit, call)
 	c.Apply = func(ctx context.Context, t module.Target) error { return l.create(ctx, t, via, call, leftover) }
 	node, _ := p.nodeOf(g)
 	return []module.Change{c, p.finishing(g, p.env(node), guestconf.Edit{}, false)}, nil

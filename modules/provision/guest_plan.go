@@ -9,9 +9,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -75,9 +77,6 @@ func (p *planning) refuse(saw, want, fix string) *module.Refusal {
 }
 
 func (p *planning) decide() ([]module.Change, error) {
-	if err := p.checkOptions(); err != nil {
-		return nil, err
-	}
 	g, there := p.Guest(p.ID)
 	switch {
 	case !there && p.Ensure == "absent":
@@ -111,20 +110,17 @@ func (p *planning) decide() ([]module.Change, error) {
 	return p.planUpdate(g, have, marked)
 }
 
-// checkOptions refuses a misspelt option. Other unknown ones may be newer than pxrun, as are those that the guest has.
-func (p *planning) checkOptions() error {
-	for _, key := range p.want.Options {
-		known, similar := guest.KnownOption(p.kind, key)
-		switch {
-		case known, p.Ensure == "absent", guestconf.Parse(p.kind, p.texts[p.ID]).Next[key] != "":
-		case similar != "":
-			return p.refuse(fmt.Sprintf("options has the unknown key %s. Did you mean %q?", key, similar), "an option of Proxmox VE",
-				fmt.Sprintf("correct the name. If the option is new, set it once with: %s set %d --%s VALUE", p.kind.Tool(), p.ID, key))
-		default:
-			p.t.Warn("", fmt.Sprintf("pxrun does not know the option %s of %s. If Proxmox VE does not either, the task fails", key, p.lifecycle))
-		}
+// precheck has a node judge the calls that create a guest, and those of an edit.
+func (p *planning) precheck(g guest.Guest, edit guestconf.Edit, calls ...api.Call) {
+	if edit.Writes() {
+		c := configCall(g, precheck.Params(edit.Set, edit.Delete))
+		c.Secrets = secretsOf(edit)
+		calls = append(calls, c)
 	}
-	return nil
+	if len(edit.Then) > 0 {
+		calls = append(calls, configCall(g, parameters(edit.Then)))
+	}
+	precheck.Ask(p.t, precheck.Write{Host: g.Node, Gate: p.gate, Calls: calls})
 }
 
 // identify refuses a guest that is not the task's.

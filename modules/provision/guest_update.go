@@ -68,6 +68,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	if busy != nil && (g.Lock != "suspended" || len(changes) > 1 || changes[0].ID != guestID(g.ID)+"/start") {
 		return nil, busy
 	}
+	p.precheck(g, edit)
 	if marked || !edit.Empty() || p.template() && !g.Template {
 		p.foresee(have.After(edit, g.ID), g.Node, g.Template || p.template())
 	}

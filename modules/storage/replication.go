@@ -13,7 +13,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -218,6 +220,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		return nil, module.Refusals{refusal}
 	}
 	if forecast != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
+		a.precheck(t, w.Actors[0], a.name(a.number(w.Jobs)), a.wanted(), nil)
 		return []module.Change{{
 			ID: "replication/" + a.name(a.number(w.Jobs)), Host: w.Actors[0], Action: module.Create, Summary: a.gate(), Predicted: forecast,
 		}}, nil
@@ -245,6 +248,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		for option, value := range a.wanted() {
 			after[option] = value
 		}
+		a.precheck(t, w.Actors[0], id, a.wanted(), nil)
 		change.Action, change.After = module.Create, after
 		change.Summary = fmt.Sprintf("replicate guest %d from %s to %s (job %s)", a.Guest, d.source, d.target, id)
 		change.Facts = []any{a.Guest}
@@ -254,6 +258,8 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that stays", Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
 		}}
 	case len(d.diffs) > 0:
+		set, gone := split(d.diffs)
+		a.precheck(t, w.Actors[0], id, set, gone)
 		change.Action = module.Update
 		change.Before, change.After = shownDifferences(d.diffs)
 		change.Summary = fmt.Sprintf("change %s of replication job %s", optionsOf(d.diffs, nil), id)
@@ -262,6 +268,13 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		return nil, w.warnReplication(ctx, t, d)
 	}
 	return []module.Change{change}, nil
+}
+
+// precheck has a node judge the options of a job. A new job takes the same ones as an update.
+func (a *replicationArgs) precheck(t module.Target, host, id string, set map[string]string, gone []string) {
+	write := precheck.Put(host, a.gate(), api.Join("/cluster/replication", id), precheck.Params(set, gone))
+	write.Type = "local"
+	precheck.Ask(t, write)
 }
 
 func (a *replicationArgs) number(jobs []storage.Job) int {

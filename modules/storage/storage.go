@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -79,7 +81,15 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		return nil, refusals
 	}
 	if !there {
+		params := precheck.Params(a.wanted(), nil)
+		params["storage"], params["type"] = []string{a.ID}, []string{a.Type}
+		precheck.Ask(t, precheck.Post(actor, gateOf(a.ID), "/storage", params))
 		return w.planCreation(a, actor), nil
+	}
+	if len(diffs) > 0 {
+		write := precheck.Put(actor, gateOf(a.ID), api.Join("/storage", a.ID), precheck.Params(split(diffs)))
+		write.Type = have.Type
+		precheck.Ask(t, write)
 	}
 	var stale []string
 	if have.Type == a.Type { // else it is refused, whatever the secrets

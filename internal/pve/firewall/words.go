@@ -53,7 +53,11 @@ var options = map[Scope]map[string]option{
 func checkOption(scope Scope, name, value string) error {
 	o, ok := options[scope][name]
 	if !ok {
-		return fmt.Errorf("a %s has no option %q: it has %s", scope, name, strings.Join(slices.Sorted(maps.Keys(options[scope])), ", "))
+		names := slices.Sorted(maps.Keys(options[scope]))
+		if similar := diag.Suggest(name, names); similar != "" {
+			return fmt.Errorf("a %s has no option %q: did you mean %q?", scope, name, similar)
+		}
+		return fmt.Errorf("a %s has no option %q: it has %s", scope, name, strings.Join(names, ", "))
 	}
 	if !regexp.MustCompile(`^(?i:` + o.values + `)$`).MatchString(value) {
 		return fmt.Errorf("option %s: %q does not match %s", name, value, o.values)

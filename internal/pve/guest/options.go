@@ -1,12 +1,10 @@
 package guest
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
 )
 
@@ -148,20 +146,6 @@ func (t optionTable) find(key string) int {
 		}
 	}
 	return -1
-}
-
-// KnownOption reports whether a guest's config can have a key. If not, similar is the key that was probably meant, or "".
-func KnownOption(kind Kind, key string) (known bool, similar string) {
-	table := knownOptions[kind]
-	if table.find(key) >= 0 {
-		return true, ""
-	}
-	number := cmp.Or(key[len(strings.TrimRight(key, "0123456789")):], "0")
-	var keys []string
-	for k := range table.exact {
-		keys = append(keys, strings.ReplaceAll(k, "#", number))
-	}
-	return false, diag.Suggest(key, keys)
 }
 
 // keyPattern is an extended regular expression for keys of the table.

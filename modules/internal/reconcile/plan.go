@@ -61,6 +61,7 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 			return nil, err
 		}
 		if step.Action != "" {
+			p.precheck(s, step)
 			changes = append(changes, p.change(s, a, step))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -37,10 +38,7 @@ func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a 
 		if saw := changedSince(planned, step); saw != "" {
 			return s.Refuse(saw+": it was changed outside this run", "what the plan was made for", "plan and apply again")
 		}
-		calls := []api.Call{p.call(node, step)}
-		if p.Calls != nil {
-			calls = p.Calls(step, calls[0])
-		}
+		calls := p.calls(node, step)
 		var answer json.RawMessage
 		for i := 0; i < len(calls) && err == nil; i++ {
 			err = s.Do(ctx, calls[i], &answer)
@@ -74,6 +72,27 @@ func changedSince(planned, now Step) string {
 		}
 	}
 	return ""
+}
+
+// calls are those that carry a step out.
+func (p *Planner[A]) calls(node string, step Step) []api.Call {
+	usual := p.call(node, step)
+	if p.Calls == nil {
+		return []api.Call{usual}
+	}
+	return p.Calls(step, usual)
+}
+
+// precheck has the node judge the calls of a step.
+func (p *Planner[A]) precheck(s *Session, step Step) {
+	if module.Performing(s.Target) {
+		return
+	}
+	earlier := s.Planned(p.Collection, step.Want.Key)
+	precheck.Ask(s.Target, precheck.Write{
+		Host: s.Node, Gate: s.gate, Calls: p.calls(s.Node, step), Type: step.Have["type"],
+		Partial: step.Have == nil && earlier != nil && earlier.Action != module.Delete,
+	})
 }
 
 // call is the usual call for a step.
