@@ -1,23 +1,25 @@
 package ha
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/schema"
 )
 
 // checkComment refuses a comment that the files of HA cannot hold.
-func checkComment(comment *string) error {
+func checkComment(t module.Target, comment *string) error {
 	const longest = 4096
+	r := &module.Refusal{Gate: "HA settings of " + t.Task(), Want: "a comment that Proxmox VE can store"}
 	switch text := said(comment, ""); {
 	case strings.ContainsAny(text, "\r\n"):
-		return schema.At("comment", errors.New("the comment must be one line, without a line feed at its end"))
+		r.Saw, r.Fix = "the comment must be one line", "remove its line feeds, also one at its end"
 	case utf8.RuneCountInString(ha.CommentArgument(text)) > longest:
-		return schema.At("comment", fmt.Errorf("the comment is longer than %d characters", longest))
+		r.Saw, r.Fix = fmt.Sprintf("the comment is longer than %d characters", longest), "shorten it"
+	default:
+		return nil
 	}
-	return nil
+	return module.Refusals{r}
 }

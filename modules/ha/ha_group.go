@@ -31,9 +31,6 @@ type haGroupArgs struct {
 
 // Validate checks what needs no cluster.
 func (a *haGroupArgs) Validate() error {
-	if err := checkComment(a.Comment); err != nil {
-		return err
-	}
 	if a.Name != "" {
 		if err := checkID(a.Name); err != nil {
 			return schema.At("name", err)
@@ -95,6 +92,9 @@ func (a *haGroupArgs) named(t module.Target) {
 }
 
 func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module.Change, error) {
+	if err := checkComment(t, args.Comment); err != nil {
+		return nil, err
+	}
 	args.named(t)
 	if err := checkID(args.Name); err != nil {
 		return nil, err

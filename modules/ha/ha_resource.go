@@ -32,9 +32,6 @@ type haResourceArgs struct {
 
 // Validate checks the ids.
 func (a *haResourceArgs) Validate() error {
-	if err := checkComment(a.Comment); err != nil {
-		return err
-	}
 	if err := checkSIDs(a.Resources); err != nil {
 		return schema.At("resources", err)
 	}
@@ -58,6 +55,9 @@ func haResource() module.Module {
 	}, module.Funcs[haResourceArgs, haResourceOut]{
 		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haResourceArgs) ([]module.Change, error) {
+			if err := checkComment(t, args.Comment); err != nil {
+				return nil, err
+			}
 			w, err := lookAhead(ctx, t)
 			if err != nil {
 				return nil, err

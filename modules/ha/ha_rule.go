@@ -33,9 +33,6 @@ type haRuleArgs struct {
 
 // Validate checks that the arguments belong to the type.
 func (a *haRuleArgs) Validate() error {
-	if err := checkComment(a.Comment); err != nil {
-		return err
-	}
 	if a.Name != "" {
 		if err := checkID(a.Name); err != nil {
 			return schema.At("name", err)
@@ -75,6 +72,9 @@ func haRule() module.Module {
 	}, module.Funcs[haRuleArgs, haRuleOut]{
 		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haRuleArgs) ([]module.Change, error) {
+			if err := checkComment(t, args.Comment); err != nil {
+				return nil, err
+			}
 			args.named(t)
 			if err := checkID(args.Name); err != nil {
 				return nil, err
