@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pveproxy"
 )
 
@@ -31,6 +32,9 @@ func (h *host) installProxy(node *cluster.Node) {
 			return nil
 		},
 		OnRequest: h.lab.costs.addRequest,
+		ShowCommand: func(ctx context.Context, p *machine.Proc) int {
+			return h.lab.guests.Host(h.spec.Name).ShowCommand(ctx, p)
+		},
 	})
 }
 

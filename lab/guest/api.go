@@ -28,6 +28,8 @@ func (h *Host) addPaths() {
 		h.addCommands(k)
 		h.addReads(k)
 	}
+	handle("get", "/capabilities/qemu/cpu", nil, h.apiCPUTypes)
+	handle("get", "/capabilities/qemu/machines", nil, h.apiMachines)
 	handle("create", "/startall", map[string]pvetool.Option{"force": flag, "vms": text}, h.apiStartAll)
 	handle("create", "/stopall", map[string]pvetool.Option{"timeout": num, "force-stop": flag, "max-workers": num, "vms": text}, h.apiStopAll)
 	handle("create", "/migrateall", map[string]pvetool.Option{"target": text, "max-workers": num, "maxworkers": num, "vms": text, "with-local-disks": flag}, h.migrateAll)

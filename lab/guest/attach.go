@@ -32,6 +32,11 @@ func (c *call) checkDrives(values map[string]string) error {
 		if d.opts["import-from"] != "" && (m == nil || m[2] != "0") {
 			return invalid(d.key, "'import-from' requires special syntax - use <storage ID>:0,import-from=<source>")
 		}
+		from, name, _ := strings.Cut(d.opts["import-from"], ":")
+		from = cmp.Or(c.o.Values["import-working-storage"], from)
+		if s := c.storages()[from]; strings.Contains(name, ".ova/") && s != nil && !s.holds("images") {
+			return invalid(d.key, "import working storage '"+from+"' does not support 'images' content type or is not file based.")
+		}
 		if m == nil {
 			continue
 		}

@@ -147,6 +147,8 @@ func (c *cloning) check() error {
 		return fmt.Errorf("no such cluster node '%s'", c.target)
 	case c.source == nil:
 		return noSnapshot(snapshot)
+	case snapshot == "" && c.runs(c.id) && c.source["tpmstate0"] != "":
+		return errors.New("cannot clone TPM state while VM is running")
 	case c.k == ct && snapshot == "" && c.runs(c.id):
 		return &statusError{"Full clone of a running container is only possible from a snapshot", pvetool.ExitDie}
 	}

@@ -43,6 +43,12 @@ func (a *actor) provides(k *kind, id int, c *Config, incoming bool) error {
 	if k == vm && k.cpusOf(c) > a.m.CPUs() {
 		return fmt.Errorf("MAX %d vcpus allowed per VM on this node", a.m.CPUs())
 	}
+	if strings.Contains(c.Values["hotplug"], "memory") && !c.is("numa") {
+		return errors.New("NUMA needs to be enabled for memory hotplug")
+	}
+	if k == vm && c.Values["amd-sev"] != "" {
+		return errors.New("Your CPU does not support AMD SEV.") //nolint:revive,staticcheck // Proxmox's words
+	}
 	for _, key := range slices.Sorted(maps.Keys(c.Values)) {
 		for value := range strings.SplitSeq(c.Values[key], "\n") {
 			if key == "cicustom" && incoming { // the image comes along

@@ -349,7 +349,15 @@ func (a *actor) fits(i *instance, say func(string)) error {
 		}
 		return failed
 	}
-	if free := a.totalMemory() - a.usedMemory(); i.k == vm && i.k.memoryOf(i.conf) > free {
+	free := a.totalMemory() + swap // Linux grants that much to one mapping; only a migration fills it at once
+	if i.incoming {
+		free = a.totalMemory() - a.usedMemory()
+	}
+	if i.k == vm && i.conf.number("vcpus", 0) > vm.cpusOf(i.conf) {
+		say("kvm: Invalid CPU topology: maxcpus must be equal to or greater than smp")
+		return failed
+	}
+	if i.k == vm && i.k.memoryOf(i.conf) > free {
 		say("kvm: cannot set up guest memory 'pc.ram': Cannot allocate memory")
 		return failed
 	}

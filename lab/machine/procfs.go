@@ -88,8 +88,9 @@ func (m *Machine) meminfo() []byte {
 
 // cpuFlags are what each x86-64 level adds.
 var cpuFlags = []string{
-	"fpu vmx lm cmov cx8 fxsr mmx syscall sse2 aes", "cx16 lahf_lm popcnt sse4_1 sse4_2 ssse3", "avx avx2 bmi1 bmi2 f16c fma abm movbe xsave",
-	"avx512f avx512bw avx512cd avx512dq avx512vl",
+	"fpu vmx lm cmov cx8 fxsr mmx syscall sse2 aes", "cx16 lahf_lm popcnt sse4_1 sse4_2 ssse3 pcid pdpe1gb",
+	"avx avx2 bmi1 bmi2 f16c fma abm movbe xsave adx xsavec",
+	"avx512f avx512bw avx512cd avx512dq avx512vl avx512_vnni avx512vbmi",
 }
 
 func (m *Machine) cpuinfo() []byte {

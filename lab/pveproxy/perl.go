@@ -24,6 +24,8 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 	switch {
 	case slices.Contains(args, "-MPVE::AccessControl") && strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
+	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):
+		return s.opt.ShowCommand(ctx, p)
 	case strings.HasPrefix(script, "BEGIN") && strings.Contains(script, "use PVE::CLI::pvesh"):
 		// The module reads @ARGV while it is loaded: with -M it would know none of a path's parameters.
 		return s.pveshFromInput(ctx, p)

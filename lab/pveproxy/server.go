@@ -40,6 +40,8 @@ type Options struct {
 	Intercept func(ctx context.Context, pvesh []string) *Failure
 	// OnRequest hears of each request of a client.
 	OnRequest func()
+	// ShowCommand is the one-liner of Perl that builds the command of a VM's next start.
+	ShowCommand machine.Program
 }
 
 // Failure is what a fault makes of a call. With Exit 0 the call does nothing and reports success.

@@ -55,6 +55,12 @@ func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, 
 	if s.Values["path"] != "" {
 		return setImageFile(v, fmt.Sprintf("%s/%d/%s", subdir(s, "images"), vmid, path.Base(name)), size)
 	}
+	if thick := s.Type == "lvm" || s.Type == "zfspool" && s.Values["sparse"] != "1" && strings.HasPrefix(name, "vm-"); thick && size > 0 {
+		had, _ := w.Images(ctx, node, id) // the storage is active
+		if u, err := n.status(v, s); err == nil && size-had[volid] > u.total-u.used {
+			return fmt.Errorf("cannot create '%s': out of space", name)
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -13,6 +14,8 @@ import (
 
 //go:embed container.md
 var containerDoc string
+
+var archive = lazy.Compile(`^(?:/|[^/:]+:[^/]+/).*\.tar(?:\.(?:gz|bz2|xz|lzo|zst))?$`)
 
 type containerArgs struct {
 	Life
@@ -25,6 +28,10 @@ func (a containerArgs) Validate() error {
 	_, err := a.Want()
 	if a.Image != "" && a.Clone != 0 {
 		err = errors.Join(err, schema.At("image", errors.New("a container comes from an image or from a clone. Remove one of them")))
+	}
+	if a.Image != "" && !archive.MatchString(a.Image) {
+		err = errors.Join(err, schema.At("image", errors.New("it must be a tar archive on a storage, such as "+
+			"local:vztmpl/debian.tar.zst. Fetch a URL with an image task")))
 	}
 	return errors.Join(err, a.validate(a.Name))
 }

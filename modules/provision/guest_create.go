@@ -60,6 +60,9 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if c.Host, err = p.place(o.needs, o.only); err != nil {
 		return nil, err
 	}
+	if err := p.admit(p.capacityOf([]string{c.Host}).nodes[c.Host], o.needs.proposal); err != nil {
+		return nil, err
+	}
 	g := p.foresee(o.after, c.Host, p.template())
 	if g.Pool = p.Pool; !p.template() {
 		g.Status = cmp.Or(p.State, stateRunning)
@@ -136,6 +139,7 @@ func (p *planning) fromScratch() (origin, error) {
 		o.how = " from " + p.image
 	}
 	o.needs = needsOf(p.kind, params)
+	o.needs.proposal = p.proposeNew(guestconf.Config{}, o.after, edit)
 	o.call = func(node string) (string, api.Call) {
 		return node, api.Call{Method: http.MethodPost, Path: api.Join("/nodes", node, p.kind.API()), Params: params, Secrets: secretsOf(edit)}
 	}
@@ -218,6 +222,7 @@ func (p *planning) fromClone() (origin, error) {
 	o.after = clone.After(o.edit, p.ID)
 	o.needs = needsOf(p.kind, parameters(o.after.Next))
 	o.needs.files = append(o.needs.files, needsOf(p.kind, parameters(o.edit.Set)).files...)
+	o.needs.proposal = p.proposeNew(map[bool]guestconf.Config{false: clone}[full], o.after, o.edit)
 	params := url.Values{"newid": {strconv.Itoa(p.ID)}, "description": {withMark(clone.Next["description"], p.ID)}, "full": {"0"}}
 	if p.kind == guest.CT { // Proxmox VE locks the source
 		params.Set("hostname", p.name)
@@ -251,6 +256,8 @@ func (p *planning) judgeClone(src guest.Guest, full bool) (only string, err erro
 	switch {
 	case src.Kind != p.kind:
 		return "", p.refuse("the source is "+src.String(), "a source of the same kind", "correct clone")
+	case p.clonesTPM(src):
+		return "", p.refuse(src.String()+" runs and has a TPM", "a source whose TPM state can be copied", "shut it down first")
 	case !full && p.Storage != "":
 		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone, for storage", "set full = true, or remove storage")
 	}

@@ -20,6 +20,8 @@ type earlier struct {
 	claims map[int]string
 	// blueprints are the guests that they create or change, as they will be.
 	blueprints map[int]blueprint
+	// reserved are the bytes that their volumes take.
+	reserved map[reservation]int64
 	foreseen
 }
 
@@ -44,7 +46,7 @@ var systemModules = []string{"mount", "local_disk", "multipath", "package", "ker
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {
 	fresh := func() (*earlier, error) {
-		return &earlier{claims: map[int]string{}, blueprints: map[int]blueprint{}}, nil
+		return &earlier{claims: map[int]string{}, blueprints: map[int]blueprint{}, reserved: map[reservation]int64{}}, nil
 	}
 	if module.Performing(t) || t.Cluster() == nil {
 		e, _ = fresh()

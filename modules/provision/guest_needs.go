@@ -12,11 +12,15 @@ import (
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // needs are what a node must have for a guest, or for a change of it.
 type needs struct {
+	// proposal is a new guest's config; nil if it is not known.
+	proposal *guestconf.Proposal
+
 	guest    guest.Guest // with its bridges, mappings and ties
 	storages []string    // that take its disks
 	files    []string    // images, templates and snippets, as volume IDs
@@ -61,7 +65,7 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 }
 
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
-type lack struct{ saw, look, fix, coming string }
+type lack struct{ saw, look, fix, override, coming string }
 
 // lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
 func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
@@ -198,7 +202,7 @@ func (p *planning) require(node string, l lack) error {
 		p.forecast = cmp.Or(p.forecast, l.coming)
 		return nil
 	}
-	return &module.Refusal{Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix}
+	return &module.Refusal{Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix, Override: l.override}
 }
 
 func (p *planning) lacksPool(name string) lack {

@@ -107,7 +107,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 		lines = append(lines, strings.Join(by[saw], ", ")+": "+saw)
 	}
 	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", lacks[0].fix)
-	r.Look = lacks[0].look
+	r.Look, r.Override = lacks[0].look, lacks[0].override
 	return "", r
 }
 
@@ -132,7 +132,11 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 	case choosing && ranks[node.Name] < 0:
 		return lack{saw: "HA rules or maintenance keep the guest off it", look: "ha-manager status", fix: "name a node"}
 	}
-	return p.lacks(node, n)
+	l := p.lacks(node, n)
+	if l.saw != "" && l.coming == "" {
+		return l
+	}
+	return cmp.Or(p.flawOn(node, n.proposal), l)
 }
 
 // haRanks are the nodes' priorities for the guest, by its HA group or rules. Below 0 it must not run there.

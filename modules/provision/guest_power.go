@@ -111,6 +111,10 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detail, state string) error {
 	op := l.toState(state)
 	step, err := op.Decide(d)
+	watch := keepWaiting
+	if step != nil && d.ByHA() && state == stateRunning {
+		watch = watchStart(ctx, t, d.Guest)
+	}
 	switch {
 	case err != nil || step == nil:
 		return err
@@ -134,7 +138,7 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 		case step.HAState == "": // its task is over
 			return module.Fatal(fmt.Errorf("it is %s again; look: pvenode task list --vmid %d", now.Status, d.ID))
 		}
-		return errors.New("the HA manager has not done it yet; look: ha-manager status")
+		return watch(errors.New("the HA manager has not done it yet; look: ha-manager status"))
 	})
 }
 

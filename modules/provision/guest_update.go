@@ -68,6 +68,9 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	if busy != nil && (g.Lock != "suspended" || len(changes) > 1 || changes[0].ID != guestID(g.ID)+"/start") {
 		return nil, busy
 	}
+	if err := p.admitUpdate(node, d, have, edit, changes); err != nil {
+		return nil, err
+	}
 	p.precheck(g, edit)
 	if marked || !edit.Empty() || p.template() && !g.Template {
 		p.foresee(have.After(edit, g.ID), g.Node, g.Template || p.template())
@@ -281,9 +284,10 @@ func (p *planning) restarting(g guest.Guest, env guestconf.Env, resumed bool) mo
 }
 
 func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
+	watch := keepWaiting
 	restarted := func(now observed) error {
 		if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
-			return fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", l.ID)
+			return watch(fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", l.ID))
 		}
 		return nil
 	}
@@ -294,6 +298,10 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 	}
 	now, err := observe(ctx, t, l.ID)
 	if err == nil && now.Running() && (!resumed || restarted(now) != nil) {
+		if err := l.mayRestart(ctx, t, now); err != nil {
+			return err
+		}
+		watch = watchStart(ctx, t, now.Guest)
 		err = members.Call(ctx, t, now.Node, l.shutdownCall(now.Guest, "reboot"), nil)
 	}
 	if err != nil {

@@ -57,6 +57,18 @@ func sameDesign(a, b *Node) bool {
 	return a.Vendor == b.Vendor && (a.Model == b.Model || a.signature != "" && a.signature == b.signature)
 }
 
+// CPULevel lists the flags that a portable CPU type needs; none for another type.
+func CPULevel(cpu string) (flags []string) {
+	for _, level := range []string{"x86-64-v2", "x86-64-v3", "x86-64-v4"} {
+		if flags = append(flags, levels[level]...); cpu == "x86-64-v2-AES" || cpu == level && level != "x86-64-v2" {
+			return append(flags, "aes")
+		} else if cpu == level {
+			return flags
+		}
+	}
+	return nil
+}
+
 // CommonCPU is the best portable CPU type that runs on all nodes, given the flags in /proc/cpuinfo of each.
 func CommonCPU(nodes ...map[string]bool) string {
 	all := func(flags ...string) bool {

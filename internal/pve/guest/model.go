@@ -148,8 +148,8 @@ type Node struct {
 	Name string
 	// Running are the guests whose processes exist on the node, those that wait for a migration included.
 	Running map[int]Kind
-	// Memory is what the node has, Available what could be used now, in bytes.
-	Memory, Available int64
+	// Memory and Swap are what the node has, Available what could be used now, in bytes.
+	Memory, Swap, Available int64
 	// OSDs are the OSDs of Ceph that run there, OSDMemory what the biggest of them takes, ARC what the cache of ZFS does.
 	OSDs           int
 	OSDMemory, ARC int64

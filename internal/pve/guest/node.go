@@ -90,6 +90,8 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	fields(answers.Get("memory").Text, ":", func(key, value string) {
 		if key == "osd" {
 			n.OSDs, n.OSDMemory = n.OSDs+1, max(n.OSDMemory, int64(number(strings.TrimSuffix(value, " kB"), 0))<<10)
+		} else if key == "SwapTotal" {
+			n.Swap = int64(number(strings.TrimSuffix(value, " kB"), 0)) << 10
 		}
 	})
 	fields(answers.Get("cpu").Text, ":", func(key, value string) {

@@ -137,6 +137,7 @@ func (b *builder) check(path, key string, w wish) {
 var (
 	tooLittle    = lazy.Compile(`^(?:\d|1[0-5])$`)
 	notAnImage   = lazy.Compile(`^[^/:]+:(?:iso|vztmpl|snippets|backup)/`)
+	bareName     = lazy.Compile(`^[^/:][^:]*$`)
 	snippetParts = lazy.Compile(`^(?:user|network|meta|vendor)$`)
 	startupParts = lazy.Compile(`^(?:order|up|down)$`)
 )
@@ -164,6 +165,10 @@ func (b *builder) checkVolume(path string, w wish) {
 	case strings.ContainsAny(w.volume+w.image, ",\n"), newVolume.MatchString(existing), isCloudInit(existing),
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
+	case strings.Contains(w.image+existing, "://"):
+		b.fail(path+".image", "Proxmox VE takes no URL here. Fetch it with an image task, and name the volume that this gives")
+	case slices.ContainsFunc([]string{w.image, w.props["file"]}, bareName.MatchString) && !oneOf(w.props["file"], "none cdrom"):
+		b.fail(path+".image", "%q has no storage. Write it as local:iso/NAME or local:import/NAME", w.image+existing)
 	case notAnImage.MatchString(w.image):
 		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, or from another disk. "+
 			"Fetch a cloud image with an image task, under a name that ends in .qcow2; put an ISO in a cdrom block")

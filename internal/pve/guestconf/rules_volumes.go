@@ -1,0 +1,156 @@
+package guestconf
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+const (
+	vmDisks  = "scsi virtio sata ide efidisk tpmstate"
+	ctDisks  = "rootfs mp"
+	allDisks = vmDisks + " " + ctDisks
+	// blockStorages keep no files, and foreignStorages have only the volumes that another system gives them.
+	blockStorages   = "lvm lvmthin zfspool zfs rbd"
+	foreignStorages = "iscsi iscsidirect"
+)
+
+var diskRules = []rule{
+	{atWrite, "sata ide virtio", "remove it, or use a slot such as scsi0", func(s *subject) string {
+		name := properties{"sata": "iothread", "ide": "iothread", "virtio": "ssd"}[family(s.key)]
+		return say(s.p[name] != "", "%s cannot have %s", s.key, name)
+	}},
+	{atWrite, vmDisks, "correct the limits", func(s *subject) string {
+		set := func(name string) bool { return strings.Trim(s.p[name], "0.") != "" }
+		for _, name := range sorted(s.p) {
+			base, _ := strings.CutSuffix(name, "_length")
+			if base == name && strings.HasPrefix(name, "mbps") {
+				base = strings.TrimSuffix(name, "_max")
+			} else if strings.HasPrefix(base, "bps") {
+				base = "m" + base
+			}
+			if total, _, _ := strings.Cut(name, "_"); set(name) && oneOf(name, "mbps_rd mbps_wr iops_rd iops_wr") && set(total) {
+				return fmt.Sprintf("%s cannot have both %s and %s", s.key, total, name)
+			} else if set(name) && !set(base) {
+				return fmt.Sprintf("%s of %s needs %s", name, s.key, base)
+			}
+		}
+		return ""
+	}},
+	{atStart, vmDisks, "remove aio, or set cache to none", func(s *subject) string {
+		cached := oneOf(s.p["cache"], "writeback writethrough unsafe") && !oneOf(s.storage().Type, "rbd zfs iscsidirect")
+		return say(s.p["aio"] == "native" && cached, "aio=native of %s does not work with cache=%s", s.key, s.p["cache"])
+	}},
+	{atWrite, vmDisks, "remove format, or name a storage that keeps files", func(s *subject) string {
+		st, format := s.storage(), cmp.Or(s.p["format"], "raw")
+		chained := format == "qcow2" && st.Is("snapshot-as-volume-chain")
+		// An import takes the storage's own format instead.
+		return say(s.allocates() && s.p["import-from"] == "" && format != "raw" && !chained && oneOf(st.Type, blockStorages),
+			"storage %s (%s) cannot keep %s as %s", st.ID, st.Type, s.key, format)
+	}},
+	{atWrite, vmDisks, "add images to that storage's content, or keep the appliance on a storage that has it", func(s *subject) string {
+		st := s.host.Storage(storageOf(s.p["import-from"]))
+		s.ofSetup = true
+		return say(strings.Contains(s.p["import-from"], ".ova/") && st.ID != "" && storage.Rejects(st, "images"),
+			"the appliance for %s is unpacked on storage %s, which does not take the content images", s.key, st.ID)
+	}},
+	{atWrite, vmDisks, "correct image", func(s *subject) string {
+		image := s.p["import-from"]
+		return say(isCloudInit(image) || path.IsAbs(image) && s.missing(image) || s.absent(image), "there is no disk %s to copy into %s", image, s.key)
+	}},
+	{atWrite, vmDisks, "put an ISO image in a cdrom block, and other images in image", func(s *subject) string {
+		m := otherContent.FindStringSubmatch(s.file())
+		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
+	}},
+	{atWrite, vmDisks, "remove format", func(s *subject) string {
+		_, have, _ := strings.Cut(path.Base(s.file()), ".")
+		return say(oneOf(have, "raw qcow2 vmdk") && cmp.Or(s.p["format"], have) != have, "%s is not in the format %s", s.file(), s.p["format"])
+	}},
+}
+
+var containerRules = []rule{
+	{atCreate, "hookscript", "make it executable with chmod +x", plainHook},
+	{atWrite, "net", "change mtu, or that of the bridge", func(s *subject) string {
+		most := s.node().MTUs[s.p["bridge"]]
+		s.ofSetup = true
+		return say(most > 0 && number(s.p["mtu"]) > most, "%s has a larger MTU than the %d of %s", s.key, most, s.p["bridge"])
+	}},
+	{atWrite | atStart, "net", "use dhcp or a static address", func(s *subject) string {
+		managed := config.Bool(s.p["host-managed"]) && !config.Bool(s.p["link_down"])
+		return say(managed && s.p["ip6"] == "auto", "%s is host-managed, and cannot have address6 = auto", s.key)
+	}},
+	{atStart, "net", "give each interface its own name", func(s *subject) string {
+		twin := func(key string) bool {
+			return key < s.key && config.ParseProperties(s.After.Next[key], "")["name"] == s.p["name"]
+		}
+		return say(slices.ContainsFunc(s.all("net"), twin), "two interfaces have the name %s", s.p["name"])
+	}},
+	{atWrite, "dev", "name a device of the node", func(s *subject) string {
+		return say(s.holds(`! test -e "$1" || test -d "$1"`, s.p["path"]), "the node has no device %s for %s", s.p["path"], s.key)
+	}},
+	{atWrite, ctDisks, "give it a size", func(s *subject) string {
+		st := s.storage()
+		return say(strings.HasSuffix(s.file(), ":0") && oneOf(st.Type, "lvm lvmthin rbd"), "storage %s (%s) has no volumes without a size", st.ID, st.Type)
+	}},
+	{atResize, ctDisks, "resize it in the container that owns it", func(s *subject) string {
+		m := ownedDisk.FindStringSubmatch(s.file())
+		return say(m != nil && m[1] != strconv.Itoa(s.ID), "%s belongs to another guest", s.file())
+	}},
+	{atTemplate, ctDisks, "remove the mount point, or use another type of storage", func(s *subject) string {
+		return say(path.IsAbs(s.file()) || s.storage().Type == "lvm", "%s of a template cannot be a path, or on thick LVM", s.key)
+	}},
+}
+
+var sharedRules = []rule{
+	{atWrite, allDisks, "attach one of its LUNs with volume", func(s *subject) string {
+		return say(s.allocates() && oneOf(s.storage().Type, foreignStorages), "storage %s cannot create a volume for %s", s.storage().ID, s.key)
+	}},
+	{atResize, allDisks, "remove size", func(s *subject) string {
+		vmdk := strings.HasSuffix(s.file(), ".vmdk") || s.p["format"] == "vmdk" && !oneOf(s.storage().Type, blockStorages)
+		return say(vmdk || oneOf(s.storage().Type, foreignStorages), "%s is a VMDK file or a LUN, which cannot be resized", s.key)
+	}},
+	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
+		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "there is no %s for %s", s.file(), s.key)
+	}},
+	{atUpdate, allDisks, "use ZFS or a shared storage, or set the disk's option replicate = false", func(s *subject) string {
+		st := s.storage()
+		exempt := st.Type == "zfspool" || storage.Shared(st) || s.p["media"] == "cdrom" || isCloudInit(s.file()) ||
+			!config.Bool(cmp.Or(s.p["replicate"], "1"))
+		return say(!exempt && s.holds(`grep -q "^local: *$1-" /etc/pve/replication.cfg`, strconv.Itoa(s.ID)),
+			"the guest is replicated, and %s cannot be", s.key)
+	}},
+	{atStart, "net", "remove vlan, or make the VNet VLAN-aware", func(s *subject) string {
+		const plain = `grep -qx "vnet: $1" /etc/pve/sdn/vnets.cfg && grep -qx 0 "/sys/class/net/$1/bridge/vlan_filtering"`
+		return say(s.p["tag"]+s.p["trunks"] != "" && s.holds(plain, s.p["bridge"]), "the VNet %s of %s takes no VLANs", s.p["bridge"], s.key)
+	}},
+	{atUpdate | atStart, "hookscript", "make it executable with chmod +x", plainHook},
+}
+
+func plainHook(s *subject) string {
+	name, file, _ := strings.Cut(s.get(s.key), ":")
+	file = path.Join(s.host.Storage(name).Values["path"], file)
+	return say(s.holds(`test -f "$1" && ! test -x "$1"`, file), "the hook script %s is not executable", file)
+}
+
+var (
+	otherContent = lazy.Compile(`^[^/:]+:(iso|import|vztmpl|snippets|backup)/`)
+	ownedDisk    = lazy.Compile(`[:/](?:vm|base|subvol|basevol)-(\d+)-disk-[^/]+$`)
+)
+
+func (s *subject) file() string            { return s.p[formatOf(s.After.Kind, s.key).bare] }
+func (s *subject) storage() config.Section { return s.host.Storage(storageOf(s.file())) }
+func (s *subject) allocates() bool         { return newVolume.MatchString(s.file()) }
+
+// absent reports whether a volume is a guest's disk that does not exist.
+func (s *subject) absent(volume string) bool {
+	m := ownedDisk.FindStringSubmatch(volume)
+	s.ofSetup = true
+	return m != nil && !path.IsAbs(volume) && s.host.Lacks(volume, number(m[1]))
+}

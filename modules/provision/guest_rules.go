@@ -1,0 +1,203 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// The words of the argument allow that let a flaw pass.
+const (
+	cannotStart = "cannot_start"
+	cannotWrite = "cannot_write"
+)
+
+// proposeNew is the proposal of a new guest. shared is what a linked clone has from its template.
+func (p *planning) proposeNew(shared, after guestconf.Config, edit guestconf.Edit) *guestconf.Proposal {
+	shared.Kind = p.kind
+	return &guestconf.Proposal{
+		ID: p.ID, Before: shared, After: after, Edit: edit, Creating: p.Clone == 0, Templating: p.template(), Starts: p.startsNew(),
+	}
+}
+
+func (l *lifecycle) startsNew() bool { return !l.template() && l.State != stateStopped }
+
+// admitUpdate refuses the changes of an existing guest if Proxmox VE would refuse them, or its start afterwards.
+func (p *planning) admitUpdate(node *guest.Node, d guest.Detail, have guestconf.Config, edit guestconf.Edit, changes []module.Change) error {
+	does := func(what string) bool {
+		return slices.ContainsFunc(changes, func(c module.Change) bool { return c.ID == guestID(d.ID)+"/"+what })
+	}
+	pr := &guestconf.Proposal{
+		ID: p.ID, Before: have, After: have.After(edit, p.ID), Edit: edit, Templating: p.template() && !d.Template,
+		Running: d.Running() && !does("stop"), Starts: does("start") || does("restart") || does("finish") && !d.Running() && p.startsNew(),
+	}
+	more := pr.After.Guest(p.ID, d.Node).Memory
+	if d.Running() {
+		more -= d.Memory
+	}
+	if p.kind == guest.VM && (pr.Starts || pr.Running) && more > node.Available && !module.Performing(p.t) {
+		p.t.Warn(d.Node, fmt.Sprintf("%s needs %d MiB more memory, and %s has %d MiB available", d, more>>20, d.Node, node.Available>>20))
+	}
+	return p.admit(node, pr)
+}
+
+// admit refuses a proposal, or warns of what a later start will meet, and books the space that it takes.
+func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
+	if pr == nil {
+		return nil
+	}
+	host := &nodeHost{planning: p, node: node}
+	refused, noted := host.judge(pr)
+	var refusals module.Refusals
+	for _, f := range refused {
+		if coming := p.mends(f); coming != "" {
+			p.forecast = cmp.Or(p.forecast, coming)
+			continue
+		}
+		refusals = append(refusals, p.refusalOf(node.Name, f))
+	}
+	switch {
+	case host.err != nil:
+		return fmt.Errorf("check the config of %s on %s: %w", p.lifecycle, node.Name, host.err)
+	case len(refusals) > 0:
+		return refusals
+	case module.Performing(p.t):
+		return nil
+	}
+	for _, f := range noted {
+		p.t.Warn(node.Name, fmt.Sprintf("%s cannot start: %s; %s", p.lifecycle, f.Saw, f.Fix))
+	}
+	for name, bytes := range pr.Reserves(host) {
+		p.earlier.reserved[reservation{p.ID, host.place(name)}] = bytes
+	}
+	return nil
+}
+
+func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
+	r := p.refuse("it could not start: "+f.Saw, "a config with which it can start", f.Fix)
+	if r.Host, r.Override = node, fmt.Sprintf("allow = [%q]", wordOf(f)); f.AtWrite {
+		r.Saw, r.Want = f.Saw, "a config that Proxmox VE accepts"
+	}
+	return r
+}
+
+func wordOf(f guestconf.Flaw) string {
+	if f.AtWrite {
+		return cannotWrite
+	}
+	return cannotStart
+}
+
+// flawOn is why a node cannot have a new guest, for its placement.
+func (p *planning) flawOn(node *guest.Node, pr *guestconf.Proposal) lack {
+	if pr == nil {
+		return lack{}
+	}
+	refused, _ := (&nodeHost{planning: p, node: node}).judge(pr)
+	for _, f := range refused {
+		if p.mends(f) == "" {
+			r := p.refusalOf(node.Name, f)
+			return lack{saw: r.Saw, fix: r.Fix, override: r.Override}
+		}
+	}
+	return lack{}
+}
+
+// mends is why a flaw may be gone after the earlier tasks; "" if it stays.
+func (p *planning) mends(f guestconf.Flaw) string {
+	if !f.OfSetup {
+		return ""
+	}
+	for _, c := range p.t.Planned() {
+		frees := c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") || c.Module == "move_disk"
+		if frees || c.Module == p.earlier.system || c.Module == p.earlier.networking {
+			return "an earlier " + c.Module + " task may provide what it needs"
+		}
+	}
+	return p.anything()
+}
+
+// judge sorts the flaws of a proposal. A flaw that the guest already has counts only if the task starts it, or wants it stopped.
+func (h *nodeHost) judge(pr *guestconf.Proposal) (refused, noted []guestconf.Flaw) {
+	var old []guestconf.Flaw
+	flaws := append(pr.Flaws(h), h.overdrawn(pr)...)
+	if pr.Starts && pr.Before.Digest != "" { // placement has checked a new guest
+		flaws = append(flaws, h.unmet(pr.After)...)
+	} else if len(flaws) > 0 && h.State != stateStopped && pr.Before.Digest != "" {
+		old = guestconf.Proposal{ID: pr.ID, Before: pr.Before, After: pr.Before}.Flaws(h)
+	}
+	for _, f := range flaws {
+		switch {
+		case slices.Contains(old, f), slices.Contains(h.Allow, wordOf(f)):
+		case f.AtWrite || pr.Starts || pr.Running:
+			refused = append(refused, f)
+		case !h.template():
+			noted = append(noted, f)
+		}
+	}
+	return refused, noted
+}
+
+// unmet is the first storage, bridge, mapping or file that a start would miss.
+func (h *nodeHost) unmet(c guestconf.Config) []guestconf.Flaw {
+	l := h.lacks(h.node, needsOf(h.kind, parameters(c.AtStart())))
+	if l.saw == "" || l.coming != "" {
+		return nil
+	}
+	return []guestconf.Flaw{{Saw: l.saw, Fix: l.fix}}
+}
+
+// overdrawn finds the storages that cannot take what this task and the earlier ones allocate.
+func (h *nodeHost) overdrawn(pr *guestconf.Proposal) (flaws []guestconf.Flaw) {
+	reserves := pr.Reserves(h)
+	for _, name := range slices.Sorted(maps.Keys(reserves)) {
+		if _, there, planned := h.storage(name); !there || planned {
+			continue
+		}
+		var before int64
+		for r, bytes := range h.earlier.reserved {
+			if r.guest != h.ID && r.place == h.place(name) {
+				before += bytes
+			}
+		}
+		if free, known := h.free(name); known && reserves[name]+before > free {
+			saw := fmt.Sprintf("storage %s has %s free, and its volumes need %s", name, guest.FormatBytes(free), guest.FormatBytes(reserves[name]))
+			if before > 0 {
+				saw += fmt.Sprintf(" beside the %s of earlier tasks", guest.FormatBytes(before))
+			}
+			flaws = append(flaws, guestconf.Flaw{Saw: saw, Fix: "free space, or use another storage", AtWrite: true, OfSetup: true})
+		}
+	}
+	return flaws
+}
+
+// reservation is the space that a guest's task takes in a place.
+type reservation struct {
+	guest int
+	place string
+}
+
+// place names the space of a storage, which is each node's own unless it is shared.
+func (h *nodeHost) place(name string) string {
+	if storage.Shared(h.Storage(name)) {
+		return name
+	}
+	return name + "@" + h.node.Name
+}
+
+// clonesTPM reports whether a source has a TPM and runs when it is cloned, which Proxmox VE refuses.
+func (p *planning) clonesTPM(src guest.Guest) bool {
+	if !slices.ContainsFunc(src.Volumes, func(v guest.Volume) bool { return v.Key == "tpmstate0" && !v.Detached }) {
+		return false
+	}
+	_, d := p.nodeOf(src)
+	id := guestID(src.ID)
+	return d.Running() && !p.earlier.makes(id+"/stop") || p.earlier.makes(id+"/start") || p.earlier.guests[src.ID].Status == stateRunning
+}

@@ -1,0 +1,96 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// mayRestart checks a guest once more just before it is shut down, and asks its node to build the command of a VM's start.
+func (l *lifecycle) mayRestart(ctx context.Context, t module.Target, now observed) error {
+	if slices.Contains(l.Allow, cannotStart) {
+		return nil
+	}
+	w, err := readGuests(ctx, t, l.ID)
+	if err != nil {
+		return err
+	}
+	e, done := earlierOf(t)
+	defer done()
+	p := &planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, gate: "restart " + l.String()}
+	node, _ := p.nodeOf(now.Guest)
+	have := now.config()
+	err = p.admit(node, &guestconf.Proposal{ID: l.ID, Before: have, After: have, Starts: true})
+	if err != nil || l.kind != guest.VM {
+		return err
+	}
+	conn, err := t.Conn(ctx, now.Node)
+	if err != nil {
+		return err
+	}
+	r, err := conn.Run(ctx, transport.Command{Script: guestconf.ShowCommand, Argv: []string{strconv.Itoa(l.ID)}, Timeout: questionWait})
+	if err != nil || r.Exit == 0 {
+		return err
+	}
+	said := strings.TrimSpace(string(r.Stderr))
+	refusal := p.refusalOf(now.Node, guestconf.Flaw{
+		Saw: said[strings.LastIndexByte(said, '\n')+1:],
+		Fix: fmt.Sprintf("it is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", l.ID),
+	})
+	refusal.Look = fmt.Sprint("qm pending ", l.ID)
+	return refusal
+}
+
+// keepWaiting is the reason of a wait as it is.
+func keepWaiting(reason error) error { return reason }
+
+// watchStart returns a function that turns the reason of a wait into its end, once a start of the guest has failed. Call it
+// before asking for the start: after a reboot and under HA, that is a task of its own, which no call returns.
+func watchStart(ctx context.Context, t module.Target, g guest.Guest) func(reason error) error {
+	conn, unread := t.Conn(ctx, g.Node)
+	var before api.Task
+	if unread == nil {
+		before, _, unread = failedStart(ctx, conn, g)
+	}
+	if unread != nil { // an old failure could not be told from a new one; the wait still has its time limit
+		return keepWaiting
+	}
+	return func(reason error) error {
+		task, exit, err := failedStart(ctx, conn, g)
+		if err != nil || task.UPID == "" || task.UPID == before.UPID {
+			return reason
+		}
+		_, err = task.Outcome(ctx, conn, api.TaskStatus{Exit: exit})
+		if failed, ok := errors.AsType[*api.Error](err); ok {
+			failed.Call = "start " + g.String()
+		}
+		return module.Fatal(err)
+	}
+}
+
+// failedStart is the last start of a guest that has failed on its node, if there is one.
+func failedStart(ctx context.Context, conn transport.Conn, g guest.Guest) (task api.Task, exit string, err error) {
+	var tasks []struct {
+		UPID, Status string
+		End          int64 `json:"endtime"`
+	}
+	kind := map[guest.Kind]string{guest.VM: "qmstart", guest.CT: "vzstart"}[g.Kind]
+	params := url.Values{"source": {"all"}, "errors": {"1"}, "typefilter": {kind}, "vmid": {strconv.Itoa(g.ID)}}
+	err = api.Do(ctx, conn, api.Get(api.Join("/nodes", g.Node, "tasks"), params), &tasks)
+	for _, t := range tasks {
+		if t.End > 0 && !strings.HasPrefix(t.Status, "WARNINGS") {
+			return api.Task{UPID: t.UPID, Node: g.Node}, t.Status, nil
+		}
+	}
+	return task, "", err
+}
