@@ -39,10 +39,13 @@ func makeTemplate(ctx context.Context, c *call) int {
 		return c.fail(err)
 	}
 	if c.k == ct { // its call does not tell the task's ID
-		ctx = pvetool.OnTask(ctx, c.p, func(string) {})
+		ctx = pvetool.Unnamed(ctx, c.p)
 		defer func() { c.upid = "" }()
 	}
 	return c.taskWithoutStatus(ctx, c.k.task+"template", func(conf *Config) error {
+		if err := c.node.Phase(ctx, "guest:template", 0); err != nil {
+			return err
+		}
 		all := c.storages()
 		for _, d := range c.k.disksOf(conf.Values) {
 			sid, _, _ := d.volume()

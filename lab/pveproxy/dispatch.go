@@ -36,6 +36,12 @@ func (s *Server) answer(ctx context.Context, c call) *response {
 		default:
 		}
 	}
+	started := func(upid string) {
+		if upid == "" {
+			reply(success(nil))
+		}
+		reply(success(upid))
+	}
 	tag := &sshd.Exec{User: "root", Command: c.method + " " + c.path}
 	if !s.m.WorkAs([]string{"pvedaemon worker"}, tag, func(ctx context.Context, p *machine.Proc) {
 		defer func() {
@@ -43,7 +49,7 @@ func (s *Server) answer(ctx context.Context, c call) *response {
 				reply(plain(http.StatusInternalServerError, fmt.Sprintf("internal error of the lab: %v\n%s", r, debug.Stack())))
 			}
 		}()
-		reply(s.handle(pvetool.OnTask(ctx, p, func(upid string) { reply(success(upid)) }), p, c, reply))
+		reply(s.handle(pvetool.OnTask(ctx, p, started), p, c, reply))
 	}) {
 		return nil
 	}

@@ -86,6 +86,14 @@ func OnTask(ctx context.Context, p *machine.Proc, started func(upid string)) con
 	return context.WithValue(ctx, watcherKey{}, watcher{m: p.Machine, pid: p.PID(), started: started})
 }
 
+// Unnamed returns a context in which the watcher of OnTask hears that a task has begun, but not its ID.
+func Unnamed(ctx context.Context, p *machine.Proc) context.Context {
+	if w, ok := ctx.Value(watcherKey{}).(watcher); ok {
+		return OnTask(ctx, p, func(string) { w.started("") })
+	}
+	return ctx
+}
+
 // taskLog is the log of a task that runs: whoever reads it finds all that was said so far.
 type taskLog struct {
 	t    *Tasks

@@ -63,6 +63,9 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if err := p.admit(p.capacityOf([]string{c.Host}).nodes[c.Host], o.needs.proposal); err != nil {
 		return nil, err
 	}
+	if err := p.checkID(leftover); err != nil {
+		return nil, err
+	}
 	g := p.foresee(o.after, c.Host, p.template())
 	if g.Pool = p.Pool; !p.template() {
 		g.Status = cmp.Or(p.State, stateRunning)

@@ -22,6 +22,7 @@ type earlier struct {
 	blueprints map[int]blueprint
 	// reserved are the bytes that their volumes take.
 	reserved map[reservation]int64
+	lists    survey
 	foreseen
 }
 

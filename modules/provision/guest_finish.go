@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -114,13 +116,7 @@ func (l *lifecycle) callCreation(ctx context.Context, t module.Target, node stri
 		if active, unread := l.beingMade(ctx, t, node); active || unread != nil {
 			return err
 		}
-		if api.Says(err, sourceLocked) {
-			unlock := transport.Command{Argv: []string{"pct", "unlock", strconv.Itoa(l.Clone)}, Mutates: true}
-			if _, err := members.Run(ctx, t, node, "unlock the source of a lost clone", unlock); err != nil {
-				return err
-			}
-		}
-		if err := discard(ctx, t, now.Guest); err != nil {
+		if err := l.discard(ctx, t, now); err != nil {
 			return err
 		}
 	}
@@ -142,13 +138,12 @@ func (l *lifecycle) awaitSource(ctx context.Context, t module.Target) error {
 // settle waits for the end of an earlier creation. It removes what that has left, if it has the mark and no task works on it.
 func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err error) {
 	var now observed
-	err = t.WaitFor(ctx, module.Condition{
-		Name: fmt.Sprintf("the creation of guest %d has ended", l.ID), Timeout: copyWait,
-		Check: func(ctx context.Context) error {
+	err = members.WaitForWork(ctx, t, fmt.Sprintf("the creation of guest %d has ended", l.ID), copyWait,
+		func(ctx context.Context) error {
 			was, err := observe(ctx, t, l.ID)
 			if err == nil {
 				if active, err := l.beingMade(ctx, t, was.Node); active || err != nil {
-					return errors.Join(err, errors.New("its task is still running"))
+					return cmp.Or[error](err, members.Working("its task is still running"))
 				}
 				now, err = observe(ctx, t, l.ID)
 			}
@@ -157,11 +152,10 @@ func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err
 				now = observed{}
 				return nil
 			case err == nil && (now.text != was.text || now.Node != was.Node):
-				return errors.New("it is still changing")
+				return members.Working("it is still changing")
 			}
 			return err
-		},
-	})
+		})
 	_, marked := cutMark(now.config(), l.ID)
 	switch {
 	case err != nil || now.ID == 0:
@@ -173,13 +167,19 @@ func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err
 	case !creationLock(now.Guest):
 		return true, nil
 	}
-	return false, discard(ctx, t, now.Guest)
+	return false, l.discard(ctx, t, now)
 }
 
 // discard removes a half-made guest, in a job that outlives the run: unlocked, it would look complete.
-func discard(ctx context.Context, t module.Target, g guest.Guest) error {
+func (l *lifecycle) discard(ctx context.Context, t module.Target, g observed) error {
+	if err := l.unlockSource(ctx, t); err != nil {
+		return err
+	}
 	id := strconv.Itoa(g.ID)
 	c := transport.Command{Script: `"$1" unlock "$2" && "$1" destroy "$2"`, Argv: []string{g.Kind.Tool(), id}, Mutates: true}
+	if config.Bool(g.config().Current["protection"]) { // a clone inherits it
+		c.Script = `"$1" unlock "$2" && "$1" set "$2" --protection 0 && "$1" destroy "$2"`
+	}
 	r, err := t.Detach(ctx, g.Node, module.Job{Name: "discard-" + id, Command: c, Timeout: copyWait})
 	if err == nil {
 		err = r.Err(c)
@@ -189,6 +189,22 @@ func discard(ctx context.Context, t module.Target, g guest.Guest) error {
 	}
 	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; look: pvesm list STORAGE --vmid %s", g, id))
 	return nil
+}
+
+// unlockSource removes the lock that the dead clone of a container has left on its source.
+func (l *lifecycle) unlockSource(ctx context.Context, t module.Target) error {
+	if l.kind != guest.CT || l.Clone == 0 {
+		return nil
+	}
+	src, err := observe(ctx, t, l.Clone)
+	if err != nil || src.Lock != "disk" {
+		return err
+	}
+	active, err := activeTasks(ctx, t, src.Node)
+	if id := strconv.Itoa(l.Clone); err == nil && len(active[id]) == 0 {
+		_, err = members.Run(ctx, t, src.Node, "unlock the source of a lost clone", transport.Command{Argv: []string{"pct", "unlock", id}})
+	}
+	return err
 }
 
 // finishing is the change that completes a marked guest. resumed says that an earlier run has created it; edit is then what is left.
@@ -278,27 +294,44 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 
 // awaitTasks waits for what an earlier run has started on the guest, such as a resize.
 func (l *lifecycle) awaitTasks(ctx context.Context, t module.Target) error {
-	return t.WaitFor(ctx, module.Condition{
-		Name: fmt.Sprintf("no task works on %s", l), Timeout: copyWait,
-		Check: func(ctx context.Context) error {
-			now, err := observe(ctx, t, l.ID)
-			if errors.Is(err, errGone) {
-				return module.Fatal(err)
-			} else if err != nil {
-				return err
-			}
-			active, err := activeTasks(ctx, t, now.Node)
-			if tasks := active[strconv.Itoa(l.ID)]; len(tasks) > 0 {
-				return fmt.Errorf("%s is still running", tasks[0])
-			}
+	return members.WaitForWork(ctx, t, fmt.Sprintf("no task works on %s", l), copyWait, func(ctx context.Context) error {
+		now, err := observe(ctx, t, l.ID)
+		if errors.Is(err, errGone) {
+			return module.Fatal(err)
+		} else if err != nil {
 			return err
-		},
+		}
+		active, err := activeTasks(ctx, t, now.Node)
+		if tasks := active[strconv.Itoa(l.ID)]; len(tasks) > 0 {
+			return members.Working(tasks[0] + " is still running")
+		}
+		return err
 	})
 }
 
-func makeTemplate(ctx context.Context, t module.Target, now observed) error {
-	if now.Template {
+// makeTemplate converts a guest. The call for a container answers at once, and does not name its task.
+func makeTemplate(ctx context.Context, t module.Target, g observed) error {
+	if g.Template {
 		return nil
 	}
-	return callPatiently(ctx, t, now.Node, guestCall(http.MethodPost, now.Guest, nil, "template"))
+	err := callPatiently(ctx, t, g.Node, guestCall(http.MethodPost, g.Guest, nil, "template"))
+	if err != nil || g.Kind == guest.VM {
+		return err
+	}
+	return members.WaitForWork(ctx, t, g.String()+" is a template", copyWait, func(ctx context.Context) error {
+		task, err := lastTask(ctx, t, g.Guest, "vztemplate")
+		switch {
+		case err != nil:
+			return err
+		case task.failed():
+			return module.Fatal(fmt.Errorf("its task has failed: %s", task.Status))
+		case task.Status == "RUNNING":
+			return members.Working("its task is still running")
+		}
+		now, err := observe(ctx, t, g.ID)
+		if err == nil && !now.Template {
+			return errors.New("its config does not say so")
+		}
+		return err
+	})
 }

@@ -30,6 +30,7 @@ type planning struct {
 	// comparing says that the plan only shows differences. forecast is why it rests on earlier tasks.
 	comparing bool
 	forecast  string
+	survey    *survey // nil until it is needed
 }
 
 func (l *lifecycle) String() string {
@@ -65,6 +66,9 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 	changes, err := p.decide()
 	for i := range changes {
 		changes[i].Predicted = cmp.Or(p.coming, p.forecast)
+		if changes[i].Intent == nil && p.survey != nil {
+			changes[i].Intent = p.survey
+		}
 		if p.comparing { // a difference stays the same when its guest moves
 			changes[i].Host = ""
 		}
@@ -107,7 +111,14 @@ func (p *planning) decide() ([]module.Change, error) {
 	if p.Ensure == "absent" {
 		return p.planRemoval(g, config.Bool(have.Current["protection"]))
 	}
-	return p.planUpdate(g, have, marked)
+	changes, err := p.planUpdate(g, have, marked)
+	switch {
+	case err != nil:
+		return nil, err
+	case marked:
+		return changes, p.checkWhole(g, have)
+	}
+	return changes, p.checkSlots(have)
 }
 
 // precheck has a node judge the calls that create a guest, and those of an edit.

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,7 +13,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // planRemoval destroys a guest, after its shutdown if the task allows that.
@@ -47,9 +52,20 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 	if err != nil {
 		return nil, err
 	}
+	jobs := slices.DeleteFunc(slices.Clone(g.Jobs), func(j guest.Job) bool {
+		return !p.freesReplica(g, j) || p.earlier.removes("replication/"+j.ID)
+	})
+	if len(jobs) > 0 && !p.comparing {
+		changes = append(changes, removingReplicas(g, jobs))
+	}
+	purged, err := p.purged(g)
+	if err != nil {
+		return nil, err
+	}
+	p.warnOfRemains(g)
 	return append(changes, module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive, Summary: "destroy " + g.String(),
-		Final: g.String() + " is destroyed with its disks and snapshots, and leaves HA, replication and backup jobs",
+		Final: g.String() + " is destroyed with its disks and snapshots, and leaves HA, replication and backup jobs" + purged,
 		Facts: []any{g.String()}, Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
 		Apply: p.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if now.String() != g.String() { // it may have waited for its turn
@@ -57,9 +73,118 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 			}
 			c := guestCall(http.MethodDelete, now.Guest, url.Values{"purge": {"1"}})
 			c.Timeout = copyWait
-			return callPatiently(ctx, t, now.Node, c)
+			if err := callPatiently(ctx, t, now.Node, c); err != nil {
+				return err
+			}
+			return proveFreed(ctx, t, now.Guest)
 		}),
 	}), nil
+}
+
+// freesReplica reports whether the removal of a job would delete its replica.
+func (p *planning) freesReplica(g guest.Guest, j guest.Job) bool {
+	return p.Online(j.Target) && j.Target != g.Node && j.Removing != "local"
+}
+
+// removingReplicas has the scheduler remove jobs with their replicas. A purge would only forget the jobs.
+func removingReplicas(g guest.Guest, jobs []guest.Job) module.Change {
+	targets := map[string]string{}
+	for _, j := range jobs {
+		targets[j.ID] = "replica on " + j.Target
+	}
+	apply := func(ctx context.Context, t module.Target) error {
+		for _, j := range jobs {
+			if err := members.Call(ctx, t, g.Node, api.Call{Method: http.MethodDelete, Path: api.Join("/cluster/replication", j.ID)}, nil); err != nil {
+				return err
+			}
+		}
+		return t.WaitFor(ctx, module.Condition{
+			Name: fmt.Sprintf("the replicas of %s are gone", g), Timeout: 2 * powerWait,
+			Check: func(ctx context.Context) error {
+				left, err := fetchList[struct{ ID string }](ctx, t, []string{g.Node}, api.Get("/cluster/replication", nil))
+				if i := slices.IndexFunc(left, func(j struct{ ID string }) bool { return targets[j.ID] != "" }); i >= 0 {
+					return fmt.Errorf("the scheduler on %s has not removed job %s; look: pvesr status", g.Node, left[i].ID)
+				}
+				return err
+			},
+		})
+	}
+	return module.Change{
+		ID: guestID(g.ID) + "/replicas", Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive,
+		Summary: "remove the replicas of " + g.String(), Facts: []any{g.String()}, Before: targets, Apply: apply,
+	}
+}
+
+// purged names the backup jobs and HA rules that go with their last guest.
+func (p *planning) purged(g guest.Guest) (text string, err error) {
+	if p.comparing || module.Performing(p.t) {
+		return "", nil
+	}
+	last := func(list []string, self string) bool {
+		return slices.Contains(list, self) && !slices.ContainsFunc(list, func(other string) bool {
+			return other != self && !p.earlier.removes("guest/"+strings.TrimLeft(other, "vmct:"))
+		})
+	}
+	jobs, err := p.backupJobs()
+	for _, j := range jobs {
+		if last(config.SplitList(strings.Trim(string(j.VMID), `"`)), strconv.Itoa(g.ID)) {
+			text += fmt.Sprintf("; backup job %s is deleted with its last guest", j.ID)
+		}
+	}
+	for _, r := range p.HA.Rules {
+		if g.Managed.State != "" && last(r.Resources, g.SID()) {
+			text += fmt.Sprintf("; HA rule %s is deleted with its last guest", r.ID)
+		}
+	}
+	return text, err
+}
+
+// warnOfRemains names the volumes and replicas of a guest's ID that its destruction does not reach.
+func (p *planning) warnOfRemains(g guest.Guest) {
+	if p.comparing || module.Performing(p.t) {
+		return
+	}
+	found, unread := p.find(p.shelves("images", "rootdir"))
+	var left []string
+	for _, e := range found {
+		reached := e.at.node == "" || e.at.node == g.Node ||
+			slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == e.at.node && p.freesReplica(g, j) })
+		if e.isDisk() && (!reached || !hasVolume(g, e.Volid)) {
+			left = append(left, e.String())
+		}
+	}
+	for _, j := range g.Jobs {
+		if !p.Online(j.Target) {
+			left = append(left, fmt.Sprintf("its replica on %s, which is offline", j.Target))
+		}
+	}
+	if len(left) > 0 {
+		p.t.Warn(g.Node, fmt.Sprintf("the destruction of %s leaves behind %s; pvesm free removes a volume", g, strings.Join(left, ", ")))
+	}
+	for _, at := range unread {
+		p.warnOnce(fmt.Sprintf("volumes of destroyed guests may stay on %s, which cannot be listed: %v", at, at.err))
+	}
+}
+
+func hasVolume(g guest.Guest, volume string) bool {
+	return slices.ContainsFunc(g.Volumes, func(v guest.Volume) bool { return guestconf.SameVolume(v.File, volume) })
+}
+
+// proveFreed looks for the volumes of a destroyed guest. The task of a VM ends well even if it cannot free one.
+func proveFreed(ctx context.Context, t module.Target, g guest.Guest) error {
+	var errs []error
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(storagesOf(g)))) {
+		left, err := fetchList[entry](ctx, t, []string{g.Node}, contentCall(g.Node, name, url.Values{"vmid": {strconv.Itoa(g.ID)}}))
+		if err != nil && !api.Says(err, "does not exist") {
+			errs = append(errs, fmt.Errorf("%s is destroyed, but its volumes on %s may be left: %w", g, name, err))
+		}
+		for _, e := range left {
+			if hasVolume(g, e.Volid) {
+				errs = append(errs, fmt.Errorf("%s is destroyed, but a volume is left; on %s: pvesm free %s", g, g.Node, e.Volid))
+			}
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // volumeOwner finds the guest's ID in a volume's: in its folder, or else in its name.

@@ -46,7 +46,7 @@ func WholeProbe(ids ...int) transport.Command {
 	for _, name := range names {
 		files += fmt.Sprintf(" /etc/pve/nodes/*/qemu-server/%[1]s.conf /etc/pve/nodes/*/lxc/%[1]s.conf", name)
 	}
-	left := []string{"configs", "replication", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
+	left := []string{"configs", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
 	return transport.Command{Timeout: siteTimeout, Script: frame.Script(append(
 		slices.DeleteFunc(slices.Clone(reads), func(r frame.Read) bool { return slices.Contains(left, r.Name) }),
 		frame.Read{Name: "listed", Seconds: readSeconds, Pmxcfs: true, Command: `grep -oE '"` + pattern + `":' /etc/pve/.vmlist`},

@@ -26,13 +26,13 @@ type Backup struct {
 	Size int64
 }
 
-// listTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
-const listTimeout = api.ProxyPatience + 90*time.Second
+// ListTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
+const ListTimeout = api.ProxyPatience + 90*time.Second
 
 // ReadBackups lists the backups on a storage. The node must be the one that conn leads to.
 func ReadBackups(ctx context.Context, conn transport.Conn, node, id string) ([]Backup, error) {
 	call := api.Get(api.Join("/nodes", node, "storage", id, "content"), url.Values{"content": {"backup"}})
-	call.Timeout = listTimeout
+	call.Timeout = ListTimeout
 	var answer json.RawMessage
 	if err := api.Do(ctx, conn, call, &answer); err != nil {
 		return nil, err

@@ -1,0 +1,195 @@
+package provision
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// scratchVolume matches the volumes that Proxmox VE makes for itself.
+var scratchVolume = lazy.Compile(`[:/]vm-\d+-(cloudinit|state-|fleece-)[^/]*$`)
+
+// doubt is a sign of data whose place something blank would take. allow_blank lets it pass by its name.
+type doubt struct{ name, saw, fix string }
+
+// withoutDoubt refuses what allow_blank does not name.
+func (p *planning) withoutDoubt(look string, find func() []doubt) error {
+	if p.comparing {
+		return nil
+	}
+	open := func() []doubt { return slices.DeleteFunc(find(), p.allowed) }
+	doubts := open()
+	if len(doubts) > 0 && module.Performing(p.t) { // earlier tasks may have removed what the plan has seen
+		p.surveyed().lists.Clear()
+		doubts = open()
+	}
+	if len(doubts) == 0 {
+		return nil
+	}
+	var saw, fix, names []string
+	for _, name := range p.AllowBlank {
+		names = append(names, strconv.Quote(name))
+	}
+	for _, d := range doubts {
+		saw, fix, names = addOnce(saw, d.saw), addOnce(fix, d.fix), addOnce(names, strconv.Quote(d.name))
+	}
+	r := p.refuse(strings.Join(saw, "\n"), "nothing blank in the place of data", strings.Join(fix, "\n"))
+	r.Look, r.Override = look, "allow_blank = ["+strings.Join(names, ", ")+"]"
+	return r
+}
+
+func addOnce(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}
+
+func (p *planning) allowed(d doubt) bool {
+	return slices.ContainsFunc(p.AllowBlank, func(name string) bool {
+		prefix, pattern := strings.CutSuffix(name, "*")
+		return name == d.name || pattern && strings.HasPrefix(d.name, prefix)
+	})
+}
+
+// checkID refuses a new guest under an ID that has a backup or volumes. Those of a leftover are its own.
+func (p *planning) checkID(leftover bool) error {
+	for _, name := range slices.Sorted(maps.Keys(p.earlier.storages)) {
+		if s, _, _ := p.storage(name); slices.Contains(storage.Content(s), "backup") && !p.comparing {
+			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it has a backup of a new guest's ID, that guest is refused then", name))
+		}
+	}
+	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []doubt {
+		found, unread := p.find(p.shelves("backup", "images", "rootdir"))
+		var doubts []doubt
+		slices.SortStableFunc(found, func(a, b entry) int { return cmp.Compare(b.CTime, a.CTime) })
+		if i := slices.IndexFunc(found, func(e entry) bool { return e.Content == "backup" }); i >= 0 {
+			restore := "qmrestore %[1]s %[2]d"
+			if strings.Contains(found[i].Volid, "/vzdump-lxc-") || strings.Contains(found[i].Volid, "/ct/") {
+				restore = "pct restore %[2]d %[1]s"
+			}
+			doubts = append(doubts, doubt{
+				found[i].Volid, fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
+				"use another id, or restore it: " + fmt.Sprintf(restore, found[i].Volid, p.ID),
+			})
+		}
+		for _, e := range found {
+			if e.isDisk() && !leftover && !p.want.Names(e.Volid) {
+				doubts = append(doubts, doubt{
+					e.Volid, fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
+					"attach it with volume in a block, or destroy it with pvesm free",
+				})
+			}
+		}
+		return append(doubts, p.unlisted(unread)...)
+	})
+}
+
+// unlisted are the doubts about what cannot be listed. A storage that is known to be away is one only if a backup job
+// writes to it: otherwise every outage of a node would stop all new guests.
+func (p *planning) unlisted(unread []shelf) (doubts []doubt) {
+	for _, at := range unread {
+		saw := fmt.Sprintf("%s may have data of a guest, and cannot be listed: %v", at, at.err)
+		switch _, there, planned := p.storage(at.name); {
+		case at.name != "tasks" && (planned || !there): // it is listed when an earlier task has mended it
+		case errors.Is(at.err, errAway) && !p.takesBackups(at):
+			p.warnOnce(saw)
+		default:
+			doubts = append(doubts, doubt{"unlisted:" + at.String(), saw, "make it available"})
+		}
+	}
+	return doubts
+}
+
+func (p *planning) takesBackups(at shelf) bool {
+	jobs, err := p.backupJobs()
+	return err != nil || slices.ContainsFunc(jobs, func(j backupJob) bool {
+		return cmp.Or(j.Storage, "local") == at.name && (j.Node == "" || at.node == "" || j.Node == at.node)
+	})
+}
+
+func (p *planning) warnOnce(text string) {
+	if !module.Performing(p.t) && !module.Noted(p.t, text) {
+		module.Note(p.t, text)
+		p.t.Warn("", text)
+	}
+}
+
+// checkSlots refuses a new volume in a slot whose disk may have been detached, moved or given to another guest.
+func (p *planning) checkSlots(have guestconf.Config) error {
+	slots := p.want.Vacant(have)
+	if len(slots) == 0 {
+		return nil
+	}
+	return p.withoutDoubt(fmt.Sprintf("%s config %d", p.kind.Tool(), p.ID), func() (doubts []doubt) {
+		types := map[guest.Kind][]string{guest.VM: {"qmmove", "qmdestroy"}, guest.CT: {"move_volume", "vzdestroy"}}[p.kind]
+		found, unread := p.find(append(p.shelves("images", "rootdir"), p.taskShelves(types...)...))
+		stored, born := map[string]int64{}, number(0)
+		for _, e := range found {
+			if e.isDisk() {
+				stored[e.Volid] = int64(e.Size)
+			} else if e.Type == types[1] && !e.failed() { // older tasks are of another guest
+				born = max(born, e.StartTime)
+			}
+		}
+		for _, slot := range slots {
+			displaced := p.want.Displaced(have, slot, stored)
+			for _, e := range found { // the ID of such a task is GUEST-SLOT>GUEST-SLOT
+				from, to, given := strings.Cut(strings.TrimPrefix(e.ID, fmt.Sprint(p.ID, "-")), ">")
+				if given && !e.failed() && e.StartTime > born && (from == slot || strings.HasPrefix(from, "unused")) {
+					displaced[e.ID] = "is a task that gave a disk to guest " + strings.Replace(to, "-", ", as ", 1)
+				}
+			}
+			for _, name := range slices.Sorted(maps.Keys(displaced)) {
+				doubts = append(doubts, doubt{
+					name, fmt.Sprintf("%s would get a new volume, but %s %s", slot, name, displaced[name]),
+					fmt.Sprintf("if that is the disk, attach it as %s again, or declare the slot that it has now", slot),
+				})
+			}
+		}
+		return append(doubts, p.unlisted(unread)...)
+	})
+}
+
+// failed reports whether a task has ended badly, or has died with its node.
+func (e entry) failed() bool {
+	return e.Status != "" && e.Status != "OK" && e.Status != "RUNNING" && !strings.HasPrefix(e.Status, "WARNINGS")
+}
+
+// checkWhole refuses to finish a marked guest that is not locked, and yet half-made: somebody may have unlocked it.
+func (p *planning) checkWhole(g guest.Guest, have guestconf.Config) error {
+	fix := fmt.Sprintf("destroy the half-made guest, and apply again: %[1]s set %[2]d --protection 0 && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
+	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []doubt) {
+		lacks := func(name, format string, args ...any) {
+			doubts = append(doubts, doubt{name, fmt.Sprintf("the creation of %s was cut off, and ", g) + fmt.Sprintf(format, args...), fix})
+		}
+		src, there := p.Guest(p.Clone)
+		if p.Clone != 0 && !there {
+			lacks("source", "guest %d, which it must equal, is gone", p.Clone)
+		}
+		for _, v := range src.Volumes {
+			if !v.Unused && !v.Detached && (!v.CDROM || v.CloudInit) && have.Next[v.Key] == "" && !p.want.Drops(v.Key) {
+				lacks(v.Key, "it lacks %s of %s", v.Key, src)
+			}
+		}
+		// A new container loses its lock before it is set up, and a VM is a template before its disks are.
+		if name := map[guest.Kind]string{guest.VM: "qmtemplate", guest.CT: "vzcreate"}[g.Kind]; g.Template == (g.Kind == guest.VM) {
+			if task, err := lastTask(p.ctx, p.t, g, name); err != nil {
+				lacks(name, "its tasks cannot be read: %v", err)
+			} else if task.failed() && (g.Template || p.Clone == 0) {
+				lacks(name, "its task %s has ended with: %s", name, task.Status)
+			}
+		}
+		return doubts
+	})
+}
