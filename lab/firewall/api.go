@@ -3,6 +3,7 @@ package firewall
 import (
 	"context"
 	"regexp"
+	"strconv"
 
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -13,7 +14,14 @@ func addOptionPaths(node *cluster.Node) {
 	const path = "/cluster/firewall/options"
 	policy := pvetool.Option{Check: pvetool.OneOf("ACCEPT", "REJECT", "DROP")}
 	node.API().Handle(pvetool.Route{Verb: "get", Path: path, Do: func(context.Context, pvetool.Request) (any, error) {
-		return parse(node.Peek(clusterFile), nil).cluster.options, nil
+		options := pvetool.Object{}
+		for name, value := range parse(node.Peek(clusterFile), nil).cluster.options {
+			options[name] = value
+			if number, err := strconv.Atoi(value); err == nil {
+				options[name] = number
+			}
+		}
+		return options, nil
 	}})
 	node.API().Handle(pvetool.Route{
 		Verb: "set", Path: path,

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -386,7 +387,9 @@ func runTimedatectl(_ context.Context, p *Proc) int {
 	chrony := p.Machine.UnitActive("chrony.service")
 	yes := map[bool]string{true: "yes", false: "no"}
 	if slices.Contains(p.Args(), "show") {
-		p.Printf("Timezone=Etc/UTC\nLocalRTC=no\nCanNTP=yes\nNTP=%s\nNTPSynchronized=%s\n", yes[chrony], yes[chrony])
+		zone, _ := p.view.ReadFile("/etc/timezone") // without it the zone is UTC
+		p.Printf("Timezone=%s\nLocalRTC=no\nCanNTP=yes\nNTP=%s\nNTPSynchronized=%s\n",
+			cmp.Or(strings.TrimSpace(string(zone)), "UTC"), yes[chrony], yes[chrony])
 		return 0
 	}
 	p.Printf("               Local time: %s\n                Time zone: Etc/UTC (UTC, +0000)\nSystem clock synchronized: %s\n              NTP service: %s\n", p.Machine.Now().UTC().Format("Mon 2006-01-02 15:04:05 UTC"), yes[chrony], map[bool]string{true: "active", false: "inactive"}[chrony])
