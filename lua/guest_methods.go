@@ -75,7 +75,7 @@ func guestChanges() []Func {
 			Call: func(ctx context.Context, args []Value) ([]Value, error) { return oneResult(guestOf(args).Start(ctx)) },
 		},
 		{
-			Name: "shutdown", Doc: "Shuts the guest down and waits until it has stopped. An HA guest is stopped by the HA manager, which always powers it off after the timeout.",
+			Name: "shutdown", Doc: "Shuts the guest down and waits until it has stopped. An HA guest gets the HA state stopped.",
 			Params: []Param{optionsParam(
 				Param{Name: "timeout", Type: typeDuration, Optional: true, Default: 3 * time.Minute, Doc: "how long the guest may take"},
 				Param{Name: "force", Type: typeBool, Optional: true, Default: false, Doc: "power it off after the timeout instead of failing"},

@@ -62,7 +62,7 @@ func outlookOf(p *engine.Plan) outlook {
 	installed, removed := packagesOf(p).names()
 	o.packages = len(installed) + len(removed)
 	o.final = append(ListsOf(p).Final, o.final...)
-	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops) > 0
+	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.outages) > 0
 	return o
 }
 
@@ -207,7 +207,7 @@ func (o outlook) stopping(most int) []string {
 		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
 	case o.placed:
 		lines = append(lines, "no guest is planned to stop")
-	case len(o.disruptive) == 0:
+	case len(o.disruptive)+len(o.outages) == 0:
 		lines = append(lines, "nothing that pxrun knows of")
 	}
 	lines = append(lines, o.outages...)

@@ -130,7 +130,7 @@ func reboot(ctx context.Context, c *call) int {
 		if err := locked(c.k, conf); err != nil {
 			return err
 		}
-		if err := c.powerDown(ctx, c.k, c.id, timeout, false, say); err != nil {
+		if err := c.powerDown(ctx, c.k, c.id, timeout, c.k == ct, say); err != nil { // a container is killed
 			return err
 		}
 		if c.k == ct {

@@ -25,14 +25,16 @@ import (
 var moveDiskDoc string
 
 type moveDiskArgs struct {
-	Guest        int           `hcl:"guest" min:"100" doc:"The id of the guest."`
-	Disk         string        `hcl:"disk" doc:"The disk, by its key in the guest's config: scsi0, virtio1, rootfs, mp0."`
-	Storage      string        `hcl:"storage" doc:"The storage to move it to."`
-	Format       string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: the storage's)."`
-	DeleteSource bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. Without, it stays in the guest's config as an unused disk."`
-	Restart      bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
-	Bwlimit      int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
-	MoveTimeout  time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
+	Guest           int           `hcl:"guest" min:"100" doc:"The id of the guest."`
+	Disk            string        `hcl:"disk" doc:"The disk, by its key in the guest's config: scsi0, virtio1, rootfs, mp0."`
+	Storage         string        `hcl:"storage" doc:"The storage to move it to."`
+	Format          string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: the storage's)."`
+	DeleteSource    bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. Without, it stays in the guest's config as an unused disk."`
+	Restart         bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After it the task fails, and the container keeps running."`
+	Force           bool          `hcl:"force,optional" doc:"Whether a container that has not shut down after shutdown_timeout is powered off."`
+	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
+	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
 }
 
 var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
@@ -219,17 +221,19 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 		return []module.Change{move}
 	}
 	id := strconv.Itoa(g.ID)
+	op := guest.Shutdown{Timeout: args.ShutdownTimeout, Force: args.Force}
 	down, up := diskID(args)+"/stop", diskID(args)+"/start"
 	return []module.Change{
 		{
-			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive, Summary: fmt.Sprintf("shut %s down while %s is copied", g, args.Disk),
-			Facts:  []any{g.String(), args.Disk},
-			Impact: module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
+			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
+			Summary: fmt.Sprintf("shut %s down while %s is copied%s", g, args.Disk, op.Threat()),
+			Facts:   op.Facts(g.String(), args.Disk),
+			Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
 				Script: `pct status "$1" | grep -q running || pct start "$1"`, Argv: []string{id}, Mutates: true, Timeout: 2 * time.Minute,
 			}},
 			Apply: func(ctx context.Context, t module.Target) error {
-				return w.containerTo(ctx, t, g, false, "pct", "shutdown", id, "--timeout", "180", "--forceStop", "1")
+				return moves.ShutDown(ctx, t, g, op, "stopped")
 			},
 		},
 		move,
@@ -237,7 +241,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 			ID: up, Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("start %s", g), Undoes: []string{down},
 			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error {
-				return w.containerTo(ctx, t, g, true, "pct", "start", id)
+				return w.startContainer(ctx, t, g)
 			},
 		},
 	}
@@ -252,19 +256,19 @@ func speedOf(bwlimit int) guest.Speed {
 	return local
 }
 
-// containerTo starts or stops a container and waits until it has.
-func (w *world) containerTo(ctx context.Context, t module.Target, g guest.Guest, up bool, argv ...string) error {
+// startContainer starts a container and waits until it runs.
+func (w *world) startContainer(ctx context.Context, t module.Target, g guest.Guest) error {
+	argv := []string{"pct", "start", strconv.Itoa(g.ID)}
 	r, err := t.Detach(ctx, g.Node, module.Job{Name: fmt.Sprintf("%s-%d", argv[1], g.ID), Command: transport.Command{Argv: argv, Mutates: true}, Timeout: 5 * time.Minute})
 	if err != nil {
 		return err
 	}
-	word := map[bool]string{true: "runs", false: "is stopped"}[up]
-	err = t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s %s", g, word), Timeout: time.Minute, Check: func(ctx context.Context) error {
+	err = t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: time.Minute, Check: func(ctx context.Context) error {
 		now, err := again(ctx, t, w.actor, g.Node)
 		if err != nil {
 			return err
 		}
-		if running, known := now.Runs(g); !known || running != up {
+		if running, known := now.Runs(g); !known || !running {
 			return errors.New("not yet (look: pct status " + strconv.Itoa(g.ID) + ")")
 		}
 		return nil

@@ -30,7 +30,8 @@ type Life struct {
 	Template        *bool             `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
 	State           string            `hcl:"state,optional" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
 	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
-	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails; the HA manager powers the guest off."`
+	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
+	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
 	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`

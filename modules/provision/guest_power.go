@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 const (
@@ -27,6 +29,9 @@ const (
 	// copyWait bounds work on a guest's disks.
 	copyWait = 6 * time.Hour
 )
+
+// shutdownIgnored is what Proxmox VE says of a guest that does not shut down.
+var shutdownIgnored = lazy.Compile(`quit/powerdown failed|container did not stop|VM is paused`)
 
 // guestCall is a call that writes below a guest's path.
 func guestCall(method string, g guest.Guest, params url.Values, below ...string) api.Call {
@@ -78,7 +83,11 @@ func (l *lifecycle) toState(state string) guest.Operation {
 	if state == stateRunning {
 		return guest.Start{}
 	}
-	return guest.Shutdown{Timeout: l.ShutdownTimeout}
+	return l.shutdown()
+}
+
+func (l *lifecycle) shutdown() guest.Shutdown {
+	return guest.Shutdown{Timeout: l.ShutdownTimeout, Force: l.Force}
 }
 
 // planPower is the change that brings a guest into the declared state, if it is not.
@@ -103,11 +112,12 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	}
 	if p.State == stateStopped {
 		c.ID, c.Risk, c.Impact.Stops = guestID(d.ID)+"/stop", module.RiskDisruptive, []module.Stop{{Guest: d.String()}}
+		c.Facts = l.shutdown().Facts(c.Facts...)
 	}
 	return []module.Change{c}, nil
 }
 
-// switchTo starts a guest or shuts it down, through the HA manager if that has it, and waits until its node confirms it.
+// switchTo starts a guest or shuts it down, with its HA state if it has one, and waits until its node confirms it.
 func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detail, state string) error {
 	op := l.toState(state)
 	step, err := op.Decide(d)
@@ -118,12 +128,14 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 	switch {
 	case err != nil || step == nil:
 		return err
+	case step.Script != "":
+		err = moves.ShutDown(ctx, t, d.Guest, l.shutdown(), step.HAState)
 	case step.HAState != "":
 		_, err = members.Run(ctx, t, d.Node, strings.Join(step.Argv[:2], " "), transport.Command{Argv: step.Argv})
 	case state == stateRunning:
 		err = members.Call(ctx, t, d.Node, guestCall(http.MethodPost, d.Guest, nil, "status", "start"), nil)
 	default:
-		err = members.Call(ctx, t, d.Node, l.shutdownCall(d.Guest, "shutdown"), nil)
+		err = l.callShutdown(ctx, t, d.Guest, "shutdown")
 	}
 	if err != nil {
 		return err
@@ -142,10 +154,18 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 	})
 }
 
-func (l *lifecycle) shutdownCall(g guest.Guest, verb string) api.Call {
+// callShutdown makes the call shutdown or reboot. A VM's reboot cannot be forced. A container's always is: it kills after
+// the timeout, and ends well (pve-container 6.1.10, LXC.pm, vm_reboot).
+func (l *lifecycle) callShutdown(ctx context.Context, t module.Target, g guest.Guest, verb string) error {
 	c := guestCall(http.MethodPost, g, url.Values{"timeout": {strconv.Itoa(int(l.ShutdownTimeout.Seconds()))}}, "status", verb)
-	c.Timeout = l.ShutdownTimeout + powerWait
-	return c
+	if c.Timeout = 2*l.ShutdownTimeout + powerWait; l.Force { // pct waits twice
+		c.Params.Set("forceStop", "1")
+	}
+	err := members.Call(ctx, t, g.Node, c, nil)
+	if err != nil && shutdownIgnored.MatchString(err.Error()) {
+		return moves.NotShutDown(g, l.shutdown(), err)
+	}
+	return err
 }
 
 // await polls the guest until check accepts it.

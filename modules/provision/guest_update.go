@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // planUpdate plans what makes an existing guest as declared. marked says that its creation is not finished.
@@ -159,12 +160,12 @@ func withWholeKeys(fields map[string]string) any {
 
 func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
 	names, before, after := differences(edit)
-	l, digest := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID]).Digest
+	l, have := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID])
 	c := module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Update, Before: before, After: after, Slots: nodeSlots(g.Node),
 		Summary: fmt.Sprintf("change %s of %s", strings.Join(names, ", "), g), Facts: []any{g.String()},
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
-			return l.write(ctx, t, now.Guest, digest, env, edit)
+			return l.write(ctx, t, now.Guest, have.Digest, env, edit)
 		}),
 	}
 	for _, v := range guestOf(g.Kind, g.ID, parameters(edit.Set)).Volumes {
@@ -174,6 +175,9 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 	}
 	if len(edit.Resize) > 0 {
 		c.Impact.Permanent = "larger disks"
+	}
+	if env.Running {
+		guestconf.NoteInterruptions(&c, g, have, edit.Set, edit.Delete)
 	}
 	return c
 }
@@ -271,14 +275,15 @@ func destroyVolume(ctx context.Context, t module.Target, id int, v guestconf.Vol
 	return callPatiently(ctx, t, now.Node, configCall(now.Guest, url.Values{"delete": {key}, "digest": {c.Digest}}))
 }
 
-// restarting restarts a guest in one task of Proxmox VE, so that a run that is killed does not leave it stopped. The guests of
+// restarting restarts a guest in one task or job on its node, so that a run that is killed does not leave it stopped. The guests of
 // one task restart one after the other. resumed says that an earlier run has made the changes, and may be restarting it.
 func (p *planning) restarting(g guest.Guest, env guestconf.Env, resumed bool) module.Change {
 	l := p.lifecycle
 	return module.Change{
 		ID: guestID(g.ID) + "/restart", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
-		Summary: fmt.Sprintf("restart %s, so that its changes take effect", g), Facts: []any{g.String()},
-		Impact: module.Impact{Stops: []module.Stop{{Guest: g.String()}}}, Slots: map[string]int{"restart/" + p.t.Task(): 1},
+		Summary: fmt.Sprintf("restart %s, so that its changes take effect%s", g, l.shutdown().Threat()),
+		Facts:   l.shutdown().Facts(g.String()),
+		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}}, Slots: map[string]int{"restart/" + p.t.Task(): 1},
 		Apply: func(ctx context.Context, t module.Target) error { return l.restart(ctx, t, env, resumed) },
 	}
 }
@@ -302,7 +307,11 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 			return err
 		}
 		watch = watchStart(ctx, t, now.Guest)
-		err = members.Call(ctx, t, now.Node, l.shutdownCall(now.Guest, "reboot"), nil)
+		if now.Kind == guest.VM && !l.Force {
+			err = l.callShutdown(ctx, t, now.Guest, "reboot")
+		} else {
+			err = moves.ShutDown(ctx, t, now.Guest, l.shutdown(), "restart")
+		}
 	}
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 	}
 	return &guestChange{Change: c, apply: func(ctx context.Context, a actor) error {
 		limit := guestJobTimeout + 2*task.grace
-		command := transport.Command{Argv: step.Argv, Mutates: true, Timeout: limit}
+		command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
 		// Detached: a snapshot that dies with the connection leaves the guest locked.
 		r, err := a.Detach(ctx, d.Node, module.Job{Name: fmt.Sprintf("guest-%d", g.id), Command: command, Timeout: limit})
 		if err == nil {

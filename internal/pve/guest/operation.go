@@ -1,6 +1,7 @@
 package guest
 
 import (
+	_ "embed"
 	"fmt"
 	"slices"
 	"strconv"
@@ -22,6 +23,7 @@ type Operation interface {
 // Step is a command for the guest's node.
 type Step struct {
 	Summary       string
+	Script        string // Argv are its arguments, if it is set
 	Argv          []string
 	Before, After map[string]string
 	// HAState is set if the command only queues a request: the state in which the HA manager has carried it out.
@@ -92,7 +94,7 @@ func (Start) Predict(d Detail) Detail {
 	return d.withPower("running", "started")
 }
 
-// Shutdown wants the guest stopped. With Force it is powered off after Timeout; the HA manager always does that.
+// Shutdown wants the guest stopped. Only with Force is it powered off after Timeout.
 type Shutdown struct {
 	Timeout time.Duration
 	Force   bool
@@ -109,14 +111,52 @@ func (s Shutdown) Decide(d Detail) (*Step, error) {
 	seconds := strconv.Itoa(int(s.Timeout.Seconds()))
 	step := &Step{Summary: "shut down " + d.String(), Argv: d.command("shutdown", "--timeout", seconds)}
 	switch {
-	case d.ByHA():
+	case d.ByHA() && s.Force && d.Kind == VM:
 		step.Summary += " through the HA manager, which powers it off after " + humanize.Duration(s.Timeout)
 		step.Argv, step.HAState = []string{"ha-manager", "crm-command", "stop", d.SID(), seconds}, "stopped"
+	case d.ByHA():
+		step.Summary += s.Threat() + ", and have the HA manager keep it stopped"
+		step.HAState = "stopped"
+		step.Script, step.Argv = s.Command(d.Guest, step.HAState)
 	case s.Force:
-		step.Summary += ", or power it off after " + humanize.Duration(s.Timeout)
+		step.Summary += s.Threat()
 		step.Argv = append(step.Argv, "--forceStop", "1")
 	}
 	return step, d.canSwitchPower()
+}
+
+// Threat is what a summary adds if the guest may be powered off.
+func (s Shutdown) Threat() string {
+	if !s.Force {
+		return ""
+	}
+	return ", or power it off after " + humanize.Duration(s.Timeout)
+}
+
+// Facts adds the threat to the facts of a change, so that a saved plan without it does not cover it.
+func (s Shutdown) Facts(facts ...any) []any {
+	if s.Force {
+		return append(facts, s.Timeout)
+	}
+	return facts
+}
+
+//go:embed shutdown.sh
+var shutdownScript string
+
+// StillRuns is the exit status of Shutdown.Command for a guest that has not shut down.
+const StillRuns = 3
+
+// Command shuts a guest down, with or without HA. after is "restart", or the HA state that the guest gets then.
+func (s Shutdown) Command(g Guest, after string) (script string, args []string) {
+	force, before := "0", ""
+	if s.Force {
+		force = "1"
+	}
+	if g.ByHA() {
+		before = g.Managed.State
+	}
+	return shutdownScript, []string{g.Kind.Tool(), g.SID(), strconv.Itoa(int(s.Timeout.Seconds())), force, before, after}
 }
 
 // Predict implements Operation.

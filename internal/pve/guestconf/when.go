@@ -56,9 +56,6 @@ func (c *comparison) when(key string, to properties) When {
 
 // plugs reports whether a running VM takes a change.
 func (c *comparison) plugs(name string, from, to properties, changed []string) bool {
-	touches := func(names string) bool {
-		return slices.ContainsFunc(changed, func(name string) bool { return slices.Contains(strings.Fields(names), name) })
-	}
 	edited := len(from) > 0 && len(to) > 0
 	switch {
 	case name == "balloon":
@@ -67,10 +64,10 @@ func (c *comparison) plugs(name string, from, to properties, changed []string) b
 		return edited && slices.Equal(changed, []string{"fstrim_cloned_disks"})
 	case name == "hotplug":
 		return !strings.Contains(from[""]+to[""], "cpu") && !strings.Contains(from[""]+to[""], "memory")
-	case name == "net" && edited && !touches("model macaddr queues mtu") && from["bridge"] != "" && to["bridge"] != "":
+	case name == "net" && edited && !touches(changed, replugs[guest.VM]) && from["bridge"] != "" && to["bridge"] != "":
 		return true
 	case edited && slices.Contains(families["disk"], name):
-		return to["media"] == "cdrom" || !touches("aio discard iothread queues product cache ssd vendor ro")
+		return to["media"] == "cdrom" || !touches(changed, "aio discard iothread queues product cache ssd vendor ro")
 	case name == "usb" && !slices.Contains(strings.Fields("l26 win8 win10 win11"), c.have.Current["ostype"]):
 		return false
 	}

@@ -1,0 +1,41 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// shutdownSlack covers the HA manager's release of a guest, and a start.
+const shutdownSlack = 10 * time.Minute
+
+// ShutDown shuts a guest down in a job on its node, so that a run that is killed leaves it neither stopped in a restart
+// nor ignored by HA. after is as for guest.Shutdown.Command.
+func ShutDown(ctx context.Context, t module.Target, g guest.Guest, op guest.Shutdown, after string) error {
+	c := transport.Command{Mutates: true}
+	c.Script, c.Argv = op.Command(g, after)
+	job := module.Job{Name: fmt.Sprintf("guest-%d-%s", g.ID, after), Command: c, Timeout: 2*op.Timeout + shutdownSlack}
+	r, err := t.Detach(ctx, g.Node, job)
+	if err != nil || r.Exit == 0 {
+		return err
+	}
+	err = fmt.Errorf("%s: %s", g.Node, strings.TrimSpace(string(r.Stdout)+string(r.Stderr)))
+	if r.Exit == guest.StillRuns {
+		return NotShutDown(g, op, err)
+	}
+	return err
+}
+
+// NotShutDown explains a failed shutdown, for tasks with the arguments shutdown_timeout and force.
+func NotShutDown(g guest.Guest, op guest.Shutdown, cause error) error {
+	if op.Force {
+		return cause
+	}
+	return fmt.Errorf("%s has not shut down and still runs: %w\n"+
+		"  next: raise shutdown_timeout, or set force = true to have it powered off after that time", g, cause)
+}
