@@ -90,6 +90,9 @@ func apiObject() module.Module {
 			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
 				err = proveFlows(ctx, t, a, changes[0])
 			}
+			if err == nil && len(changes) > 0 {
+				err = noteImpact(ctx, s, a, &changes[0])
+			}
 			return changes, err
 		},
 		Read: func(ctx context.Context, t module.Target, a args) (outputs, error) {

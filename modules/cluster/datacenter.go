@@ -23,6 +23,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 //go:embed datacenter.md
@@ -198,7 +199,10 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	if err := gate.Check(ctx, t, v.States, "datacenter", c); err != nil {
 		return nil, err
 	}
-	return []module.Change{c}, nil
+	if i := slices.Index(names, "crs"); i >= 0 {
+		err = moves.NoteRebalancing(ctx, t, diffs[i].Have, diffs[i].Want, &c)
+	}
+	return []module.Change{c}, err
 }
 
 // displayOption is a stored value as the plan shows it.

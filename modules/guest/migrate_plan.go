@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -173,6 +174,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 			Summary: fmt.Sprintf("move %s from %s to %s, %s", g, from, s.Target, s.Way),
 			Facts:   []any{g.String(), s.Target, string(s.Way), s.ByHA},
 			Before:  place{Node: from}, After: s.place(args.speed()), Varies: true,
+			Intent: []rolling.Relocation{{Guest: g, To: s.Target, Way: s.Way}},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return s.mover(w.actor, args).Run(ctx, t)
 			},

@@ -21,18 +21,26 @@ var errServiceFailed = errors.New("fix the cause, set it to disabled, then to st
 // awaitTogether makes the last step that has a goal wait for the goals of all steps. The HA manager needs two or three rounds of ten
 // seconds, whether for one service or for many.
 func (w *world) awaitTogether(steps []step, timeout time.Duration) module.Refusals {
-	var goals []goal
-	var last *step
-	for i := range steps {
-		if steps[i].goal != (goal{}) {
-			goals, last = append(goals, steps[i].goal), &steps[i]
+	waitFor := func(goals []goal) func(context.Context, module.Target, string) error {
+		return func(ctx context.Context, t module.Target, host string) error {
+			return await(ctx, t, host, goals, timeout)
 		}
 	}
-	if last == nil {
-		return nil
+	var goals, together []goal
+	var last *step
+	for i := range steps {
+		switch s := &steps[i]; {
+		case s.goal == goal{}:
+			continue
+		case s.shutsDown: // the others that run beside it may fail
+			s.then = waitFor([]goal{s.goal})
+		default:
+			together, last = append(together, s.goal), s
+		}
+		goals = append(goals, steps[i].goal)
 	}
-	last.then = func(ctx context.Context, t module.Target, host string) error {
-		return await(ctx, t, host, goals, timeout)
+	if last != nil {
+		last.then = waitFor(together)
 	}
 	// A disarmed manager neither adopts nor steps services (pve-ha-manager 5.2.0, Manager.pm, manage). An earlier task may arm it.
 	needsManager := slices.ContainsFunc(goals, func(g goal) bool { return g.state != removed && g.state != "ignored" })

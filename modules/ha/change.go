@@ -2,9 +2,12 @@ package ha
 
 import (
 	"context"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // step is one change as the pure decisions of this family give it: what is shown, and the commands that make it.
@@ -16,6 +19,8 @@ type step struct {
 	before, after any
 	predicted     string
 	facts         []any
+	// shutsDown marks a step that shuts a guest down. Several of them run at once.
+	shutsDown bool
 	// first waits for what the commands need. nil: nothing.
 	first func(ctx context.Context, t module.Target, host string) error
 	// commands are arguments of ha-manager, run in their order.
@@ -26,7 +31,44 @@ type step struct {
 	then func(ctx context.Context, t module.Target, host string) error
 }
 
-// changes makes changes of steps.
+// shutdownsAtOnce limits how many guests of a task shut down together.
+const shutdownsAtOnce = 8
+
+// plan makes changes of steps. The last one shows the moves that all of them cause, and waits for those. own are the guests
+// of a rule or group: a move that is still due for one of them is a change even without steps, as after an interrupted run.
+func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []string, timeout time.Duration) ([]module.Change, error) {
+	idle := len(steps) == 0
+	if idle {
+		if len(own) == 0 || w.Manager == nil || w.Manager.Disarmed != "" {
+			return nil, nil
+		}
+		steps = []step{{id: "settle", action: module.Run, summary: "wait until the HA manager has moved the guests"}}
+	}
+	last := &steps[len(steps)-1]
+	then := last.then // it follows the moves, whose failure would only make it time out
+	last.then = nil
+	changes := w.changes(steps)
+	w.before.Guests = slices.Clone(w.Guests)
+	for _, c := range changes {
+		w.project(c)
+	}
+	w.Guests = w.before.Guests
+	c := &changes[len(changes)-1]
+	edit := moves.Edit{Before: w.before, After: w.State, Nodes: w.nodes, Own: own, Timeout: timeout}
+	if err := edit.Foresee(ctx, t, c); err != nil || idle && c.Impact.Moves == 0 {
+		return nil, err
+	}
+	if apply := c.Apply; then != nil {
+		c.Apply = func(ctx context.Context, t module.Target) error {
+			if err := apply(ctx, t); err != nil {
+				return err
+			}
+			return then(ctx, t, w.actor)
+		}
+	}
+	return changes, nil
+}
+
 func (w *world) changes(steps []step) []module.Change {
 	out := make([]module.Change, len(steps))
 	for i, s := range steps {
@@ -54,6 +96,9 @@ func (w *world) changes(steps []step) []module.Change {
 				}
 				return s.then(ctx, t, host)
 			},
+		}
+		if s.shutsDown {
+			out[i].Group, out[i].Slots = "shutdown", map[string]int{"ha-shutdown": shutdownsAtOnce}
 		}
 	}
 	return out

@@ -103,7 +103,7 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if err != nil {
 		return nil, err
 	}
-	w.ask(ctx, t, args.Resources)
+	w.ask(ctx, t, args.Resources, "keep")
 	steps, warnings, refusals := w.group(args)
 	for _, text := range warnings {
 		t.Warn(w.actor, text)
@@ -114,10 +114,18 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	if w.mode == ha.Migrating && len(steps) > 0 {
-		return []module.Change{w.migrate(args)}, nil
+	have, _ := w.groupRule(args.Name)
+	own := slices.Concat(args.Resources, have.Resources, w.inGroup(args.Name))
+	if args.Ensure == "absent" {
+		own = nil
 	}
-	return w.changes(steps), nil
+	changes, err := w.plan(ctx, t, steps, own, args.HATimeout)
+	if err == nil && w.mode == ha.Migrating && len(steps) > 0 {
+		c, last := w.migrate(args), changes[len(changes)-1]
+		c.Risk, c.Impact = last.Risk, last.Impact
+		return []module.Change{c}, nil
+	}
+	return changes, err
 }
 
 // migrate waits for the rules that Proxmox VE makes of groups, and brings the group's rule into line then.
@@ -235,13 +243,17 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	if args.Failback == nil {
 		return steps, nil
 	}
-	failback := *args.Failback
+	failback, ruleSteps := *args.Failback, len(steps)
 	for _, sid := range want.Resources {
 		r, managed := w.Resource(sid)
 		if managed && r.Failback == failback || !managed && failback {
 			continue
 		}
-		steps = append(steps, step{
+		at := len(steps)
+		if !failback { // before the rule, or the manager moves the guest in between
+			at -= ruleSteps
+		}
+		steps = slices.Insert(steps, at, step{
 			id: "failback:" + sid, action: module.Update, summary: fmt.Sprintf("set failback of %s to %t", sid, failback),
 			before: map[string]any{"failback": !failback}, after: map[string]any{"failback": failback},
 			commands: [][]string{{"set", sid, "--failback", flag(failback)}},
@@ -309,12 +321,13 @@ func (w *world) asGroup(args haGroupArgs) []step {
 		}
 		steps = append(steps, s)
 	}
+	var leaving []step // they go first, or the manager moves them to the group's new nodes
 	for _, sid := range w.inGroup(args.Name) {
 		if !slices.Contains(args.Resources, sid) {
-			steps = append(steps, w.leaveGroup(args.Name, sid))
+			leaving = append(leaving, w.leaveGroup(args.Name, sid))
 		}
 	}
-	return steps
+	return append(leaving, steps...)
 }
 
 // groupCommand names only what differs: the rest stays as it is, or as a new group has it.

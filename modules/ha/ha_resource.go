@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -28,6 +30,9 @@ type haResourceArgs struct {
 	Comment     *string       `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are under HA. Absent, they are taken out of it and keep running."`
 	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into its state."`
+
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest that state stops may take to shut down. After it the task fails, and the guest keeps running."`
+	Force           bool          `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 }
 
 // Validate checks the ids.
@@ -62,12 +67,12 @@ func haResource() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			w.ask(ctx, t, args.Resources)
+			w.ask(ctx, t, args.Resources, args.State)
 			steps, refusals := w.resources(args)
 			if len(refusals) > 0 {
 				return nil, refusals
 			}
-			return w.changes(steps), nil
+			return w.plan(ctx, t, steps, nil, args.HATimeout)
 		},
 		Read: func(ctx context.Context, t module.Target, args haResourceArgs) (haResourceOut, error) {
 			out := haResourceOut{States: map[string]string{}, Nodes: map[string]string{}}
@@ -177,7 +182,7 @@ func noGroup(gate, group string) *module.Refusal {
 // VE would start every guest that is added without a state.
 func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refusal) {
 	gate := "put " + sid + " under HA"
-	guest, exists := w.Guest(sid)
+	g, exists := w.Guest(sid)
 	want := ha.Resource{SID: sid, State: args.State, MaxRestart: 1, MaxRelocate: 1, Failback: true, Group: args.Group}
 	if refusal := w.stays(gate, sid); refusal != nil {
 		return step{}, refusal
@@ -189,18 +194,18 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Fix: "correct the id, or create the guest first"}
 	case !exists:
 		predicted = sid + " does not exist yet: " + w.coming
-	case guest.Template:
+	case g.Template:
 		return step{}, &module.Refusal{Gate: gate, Saw: sid + " is a template", Want: "a guest that can run", Look: "qm list"}
 	}
 	if args.State == "keep" {
 		switch {
-		case guest.Running == "stopped":
+		case g.Running == "stopped":
 			want.State = "stopped"
-		case guest.Running != "":
+		case g.Running != "":
 			want.State = "started"
 		case predicted == "" && w.coming == "":
 			return step{}, &module.Refusal{
-				Gate: gate, Saw: guest.Node + " does not say whether " + sid + " runs, so that is not known", Want: "to know, since HA starts or stops what is not as requested",
+				Gate: gate, Saw: g.Node + " does not say whether " + sid + " runs, so that is not known", Want: "to know, since HA starts or stops what is not as requested",
 				Look: "qm status, or pct status, on its node", Fix: `name the state: state = "started" or "stopped"`,
 			}
 		case predicted == "":
@@ -213,8 +218,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 		want.Group = ""
 	}
 	s.commands = [][]string{append([]string{"add", sid, "--state", want.State}, resourceOptions(ha.Resource{MaxRestart: 1, MaxRelocate: 1, Failback: true}, want, false)...)}
-	w.runs(&s, guest, want.State)
-	s.goal = goal{sid, want.State}
+	w.runs(&s, ha.Resource{}, want, args)
 	return s, nil
 }
 
@@ -236,23 +240,30 @@ func (w *world) setResource(have ha.Resource, args haResourceArgs) (step, bool) 
 	command := []string{"set", sid}
 	if want.State != have.State {
 		command = append(command, "--state", want.State)
-		s.goal = goal{sid, want.State}
-		guest, _ := w.Guest(sid)
-		w.runs(&s, guest, want.State)
+		w.runs(&s, have, want, args)
 	}
 	s.commands = [][]string{append(command, resourceOptions(have, want, true)...)}
 	return s, true
 }
 
-// runs tells in the summary when a guest is going to be started or stopped.
-func (w *world) runs(s *step, guest ha.Guest, state string) {
+// runs sets the goal of a step that requests a state, and says when that starts or stops the guest. A guest is shut down
+// before the manager hears of it: it would power a VM off after a minute, and put a container into the state error.
+func (w *world) runs(s *step, have, want ha.Resource, args haResourceArgs) {
+	g, _ := w.Guest(want.SID)
+	s.goal = goal{want.SID, want.State}
+	unasked := g.Running == "" && w.Manager != nil && w.Manager.Nodes[g.Node] == "online"
 	switch {
-	case state == "started" && guest.Running == "stopped":
+	case want.State == "started" && g.Running == "stopped":
 		s.summary += ", which starts it"
 		s.facts = []any{true}
-	case (state == "stopped" || state == "disabled") && guest.Running == "running":
-		s.summary += ", which stops it"
-		s.risk, s.stops = module.RiskDisruptive, []module.Stop{{Guest: guest.SID}}
+	case want.Stops() && !have.Stops() && (g.Running == "running" || unasked):
+		op, running := guest.Shutdown{Timeout: args.ShutdownTimeout, Force: args.Force}, guest.Named(g)
+		running.Managed.State = have.State
+		s.summary, s.facts, s.shutsDown = s.summary+", which stops it"+op.Threat(), op.Facts(), true
+		s.risk, s.stops = module.RiskDisruptive, []module.Stop{{Guest: running.String()}}
+		s.first = func(ctx context.Context, t module.Target, _ string) error {
+			return moves.ShutDown(ctx, t, running, op, want.State)
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ type haRuleArgs struct {
 	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without enforcing it (default: unchanged; false for a new one)."`
 	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the rule is removed and its guests stay under HA."`
-	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until the HA manager knows all nodes."`
+	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long the HA manager may take to know all nodes, and to begin a move."`
 }
 
 // Validate checks that the arguments belong to the type.
@@ -97,7 +97,10 @@ func haRule() module.Module {
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
 				t.Warn(w.actor, fmt.Sprintf("HA rule %s is disabled and has no effect; disabled = false enables it", args.Name))
 			}
-			return w.changes(steps), nil
+			if args.Ensure == "absent" {
+				args.Resources = nil
+			}
+			return w.plan(ctx, t, steps, args.Resources, args.HATimeout)
 		},
 		Read: func(ctx context.Context, t module.Target, args haRuleArgs) (haRuleOut, error) {
 			args.named(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -24,7 +25,14 @@ func lookAhead(ctx context.Context, t module.Target) (*world, error) {
 		if p.Module == "ha_resource" || p.Module == "ha_group" || p.Module == "ha_rule" {
 			w.project(p.Change)
 		}
+		moves, _ := p.Intent.([]rolling.Relocation)
+		for _, r := range moves {
+			if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == r.Guest.SID() }); i >= 0 {
+				w.Guests[i].Node = r.To
+			}
+		}
 	}
+	w.before = w.Clone()
 	return w, nil
 }
 

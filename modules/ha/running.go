@@ -6,14 +6,17 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
 // ask has the guests' own nodes say whether they run: what the cluster has heard is up to ten seconds old, and HA starts or
-// stops a guest by what is requested when it is added. What no node answers for counts as not known.
-func (w *world) ask(ctx context.Context, t module.Target, sids []string) {
+// stops a guest by what is requested. Of managed guests, only those that state stops are asked for. What no node answers
+// for counts as not known.
+func (w *world) ask(ctx context.Context, t module.Target, sids []string, state string) {
 	byNode := map[string][]string{}
 	for _, sid := range sids {
-		if _, managed := w.Resource(sid); managed || w.earlier.Status[guestID(sid)] != "" {
+		r, managed := w.Resource(sid)
+		if managed && (r.Stops() || !(ha.Resource{State: state}).Stops()) || w.earlier.Status[guestID(sid)] != "" {
 			continue
 		}
 		if g, there := w.Guest(sid); there && !g.Template {

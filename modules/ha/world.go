@@ -33,6 +33,8 @@ type world struct {
 	projected map[string]bool
 	// earlier is what earlier tasks do to guests.
 	earlier family.Guests
+	// before is State without what the decisions of this task project into it.
+	before *ha.State
 }
 
 // probes lists the reads that look makes: the nodes, and the HA files of the first node.

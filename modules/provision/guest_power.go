@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -114,7 +116,26 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 		c.ID, c.Risk, c.Impact.Stops = guestID(d.ID)+"/stop", module.RiskDisruptive, []module.Stop{{Guest: d.String()}}
 		c.Facts = l.shutdown().Facts(c.Facts...)
 	}
-	return []module.Change{c}, nil
+	if d.ByHA() && !p.comparing {
+		err = p.foreseeHA(d, step.HAState, &c)
+	}
+	return []module.Change{c}, err
+}
+
+// foreseeHA adds the moves that the request of an HA state causes, also of the guests that rules relate to this one.
+func (p *planning) foreseeHA(d guest.Detail, state string, c *module.Change) error {
+	before, err := moves.ReadHA(p.ctx, p.t, p.From)
+	if err != nil {
+		return err
+	}
+	after := before.Clone()
+	if i := slices.IndexFunc(after.Resources, func(r ha.Resource) bool { return r.SID == d.SID() }); i >= 0 {
+		after.Resources[i].State = state
+	}
+	if i := slices.IndexFunc(after.Guests, func(g ha.Guest) bool { return g.SID == d.SID() }); i >= 0 {
+		after.Guests[i].Running = d.Status
+	}
+	return moves.Edit{Before: before, After: after, Nodes: p.nodes, Timeout: powerWait}.Foresee(p.ctx, p.t, c)
 }
 
 // switchTo starts a guest or shuts it down, with its HA state if it has one, and waits until its node confirms it.

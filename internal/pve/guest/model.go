@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -84,6 +85,13 @@ type Guest struct {
 
 // SID is the guest's name in the HA manager: "vm:100".
 func (g Guest) SID() string { return fmt.Sprintf("%s:%d", g.Kind, g.ID) }
+
+// Named is a guest of which only what the HA state has is known.
+func Named(g ha.Guest) Guest {
+	kind, number, _ := strings.Cut(g.SID, ":")
+	id, _ := strconv.Atoi(number) // no guest has the ID 0
+	return Guest{ID: id, Kind: Kind(kind), Node: g.Node, Name: g.Name}
+}
 
 // String names the guest for people: vm 100 (web01).
 func (g Guest) String() string {

@@ -113,6 +113,8 @@ type Service struct {
 	// Running says that the node's LRM has found it running, not only that it was told to start it.
 	Running         bool
 	MaintenanceNode string
+	// FailedOn is the last node on which it did not start, until a start succeeds.
+	FailedOn string
 }
 
 // LRM is a node's lrm_status.

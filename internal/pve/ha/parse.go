@@ -119,6 +119,7 @@ func ParseManager(text []byte) (*Manager, error) {
 			UID             string          `json:"uid"`
 			MaintenanceNode string          `json:"maintenance_node"`
 			Running         json.RawMessage `json:"running"`
+			Failed          []string        `json:"failed_nodes"`
 		} `json:"service_status"`
 		Disarm *struct {
 			Mode string `json:"mode"`
@@ -135,7 +136,11 @@ func ParseManager(text []byte) (*Manager, error) {
 	}
 	slices.Sort(m.Maintenance)
 	for sid, s := range raw.Services {
-		m.Services[sid] = Service{Node: s.Node, State: s.State, Target: s.Target, UID: s.UID, MaintenanceNode: s.MaintenanceNode, Running: yes(s.Running)}
+		v := Service{Node: s.Node, State: s.State, Target: s.Target, UID: s.UID, MaintenanceNode: s.MaintenanceNode, Running: yes(s.Running)}
+		if len(s.Failed) > 0 {
+			v.FailedOn = s.Failed[len(s.Failed)-1]
+		}
+		m.Services[sid] = v
 	}
 	if raw.Disarm != nil {
 		m.Disarmed = raw.Disarm.Mode

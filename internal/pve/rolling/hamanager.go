@@ -253,6 +253,9 @@ func (p *placement) neighbours(m *sim, sid string) (beside map[int]int, avoid ma
 				avoid = map[int]bool{}
 			}
 			avoid[m.guests[i].at] = true
+			if from, migrating := m.departed[i]; migrating {
+				avoid[from] = true
+			}
 		}
 	}
 	return beside, avoid

@@ -32,6 +32,8 @@ type sim struct {
 	away, foreign []string
 	// counted are those of the foreign ones that count against the number of nodes that may be out.
 	counted []string
+	// departed maps guests that are migrating to the place they leave, where the HA manager still counts them.
+	departed map[int]int
 }
 
 // place is a node of the cluster.

@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,7 @@ type following struct {
 	moving  bool
 	arrived bool
 	tries   Attempts
+	work    string // "start" if that explains a failure, and not the migration
 }
 
 // state reads what the HA manager does with the guest. arrived is set when it is done.
@@ -136,7 +138,7 @@ func (f *following) explain(ctx context.Context, t module.Target, err error) err
 	}
 	said := f.journal(ctx, t, func(string) bool { return true })
 	if task := f.task(ctx, t); task != "" {
-		said = append(said, "the migration's task: "+task)
+		said = append(said, "the "+cmp.Or(f.work, "migration")+"'s task: "+task)
 	}
 	if len(said) == 0 {
 		return fmt.Errorf("%w\nLook: ha-manager status; journalctl -u pve-ha-crm on %s", err, f.master)
@@ -182,15 +184,19 @@ func (f *following) task(ctx context.Context, t module.Target) string {
 	if err != nil {
 		return ""
 	}
-	const script = `id=$(grep -E ":(qmigrate|vzmigrate):$1:" /var/log/pve/tasks/index | tail -n 1 | cut -d' ' -f1)
+	const script = `id=$(grep -E ":($2):$1:" /var/log/pve/tasks/index | tail -n 1 | cut -d' ' -f1)
 [ -n "$id" ] || exit 0
 start=$(echo "$id" | cut -d: -f5)
 tail -n 60 "/var/log/pve/tasks/${start#"${start%?}"}/$id"`
-	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: []string{strconv.Itoa(f.m.Guest.ID)}})
+	args := []string{strconv.Itoa(f.m.Guest.ID), map[string]string{"": "qmigrate|vzmigrate", "start": "qmstart|vzstart"}[f.work]}
+	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: args})
 	if err != nil || r.Exit != 0 || strings.Contains(string(r.Stdout), "TASK OK") || len(r.Stdout) == 0 {
 		return ""
 	}
 	var lines Tail
 	lines.Add(string(r.Stdout))
+	if f.work != "" {
+		return Because(lines.Text()) // the last line has the cause
+	}
 	return Because(slices.DeleteFunc(lines.Text(), func(line string) bool { return strings.HasPrefix(line, "TASK ") }))
 }

@@ -1,0 +1,110 @@
+package apiobject
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+var (
+	haPath    = lazy.Compile(`/cluster/ha/(resources|rules|groups)/([^/]+)$`)
+	guestPath = lazy.Compile(`^/nodes/[^/]+/(?:qemu|lxc)/(\d+)/config$`)
+)
+
+// haTimeout is how long the HA manager may be idle while a move is due.
+const haTimeout = 5 * time.Minute
+
+// noteImpact adds to a change what it makes Proxmox VE stop, unplug or move.
+func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Change) error {
+	ofGuest := guestPath.FindStringSubmatch(a.Path)
+	if ofGuest == nil && !haPath.MatchString(a.Path) && a.Path != "/cluster/options" {
+		return nil
+	}
+	have, err := s.Find(ctx, kindOf(a).Collection, a.Path)
+	if err != nil {
+		return err
+	}
+	set, _ := c.Intent.(object.Values)
+	switch {
+	case a.Path == "/cluster/options":
+		return moves.NoteRebalancing(ctx, s.Target, have["crs"], set["crs"], c)
+	case ofGuest == nil:
+		return noteHA(ctx, s.Target, a, have, c)
+	}
+	id, _ := strconv.Atoi(ofGuest[1]) // digits
+	d, err := guest.ReadDetail(ctx, s.Node, s.Conn, id)
+	if err == nil && d.Running() {
+		config := guestconf.Config{Kind: d.Kind, File: guest.File{Current: d.Current}}
+		guestconf.NoteInterruptions(c, d.Guest, config, set, a.Remove)
+	}
+	return err
+}
+
+func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c *module.Change) error {
+	before, err := moves.ReadHA(ctx, t, c.Host)
+	if err != nil {
+		return err
+	}
+	for _, p := range t.Planned() {
+		if p.Module == name && p.Action != module.Update {
+			before = edited(before, p.Change, nil, nil)
+		}
+	}
+	after := edited(before, *c, have, a.Remove)
+	for _, r := range after.Resources {
+		was, _ := before.Resource(r.SID)
+		if g, there := before.Guest(r.SID); there && r.Stops() && !was.Stops() {
+			if err := refuseStop(ctx, t, guest.Named(g), c); err != nil {
+				return err
+			}
+		}
+	}
+	edit := moves.Edit{Before: before, After: after, Nodes: before.KnownNodes(t.Cluster().Nodes), Timeout: haTimeout}
+	return edit.Foresee(ctx, t, c)
+}
+
+// refuseStop refuses to have the HA manager stop a guest that runs.
+func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.Change) error {
+	site, err := moves.Again(ctx, t, c.Host, g.Node)
+	if err != nil {
+		return err
+	}
+	if running, known := site.Runs(g); !site.Online(g.Node) || known && !running {
+		return nil
+	}
+	return &module.Refusal{
+		Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would stop %s, and it powers a VM off after a minute", g),
+		Want: "a shutdown that the task waits for", Fix: "use an ha_resource task; force = true there lets it power the guest off",
+	}
+}
+
+// edited is the HA state after a change of an object. have are the object's fields before it.
+func edited(s *ha.State, c module.Change, have object.Values, remove []string) *ha.State {
+	m := haPath.FindStringSubmatch(c.ID)
+	if m == nil {
+		return s
+	}
+	if c.Action == module.Delete {
+		return s.With(m[1], m[2], nil)
+	}
+	values := map[string]string{}
+	maps.Copy(values, have)
+	shown, _ := c.After.(map[string]any)
+	for field, value := range shown {
+		values[field] = fmt.Sprint(value)
+	}
+	maps.DeleteFunc(values, func(field, _ string) bool { return slices.Contains(remove, field) })
+	return s.With(m[1], m[2], values)
+}

@@ -1,0 +1,175 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// Edit is a change of what the HA manager is told.
+type Edit struct {
+	Before, After *ha.State
+	Nodes         []string
+	// Own are guests whose moves belong to the change even if they were due before it.
+	Own []string
+	// Timeout is how long the manager may be idle while a move is due.
+	Timeout time.Duration
+}
+
+// hopeless are the reasons for which a migration fails however often the HA manager tries it.
+var hopeless = []guest.Code{
+	guest.LocalMedium, guest.LocalPath, guest.MappingMissing, guest.StorageMissing, guest.StorageContent,
+	guest.StorageKind, guest.HasSnapshot, guest.HasClones, guest.BridgeMissing,
+}
+
+// Foresee adds the moves that an edit causes to its change: to the impact, and as a wait to Apply. Unless the change has
+// an Intent, they become that. It refuses a move that is sure to fail, since the manager would repeat it without end.
+func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) error {
+	manager := rolling.Manager{Nodes: e.Nodes, RebalanceOnStart: true} // whether anything can move is known without a read
+	if len(manager.Settle(e.After)) == 0 && !e.starts() {
+		return nil
+	}
+	site, err := e.read(ctx, t, c.Host, &manager)
+	if err != nil {
+		return err
+	}
+	due, others := manager.Settle(e.Before), map[string]bool{}
+	for _, r := range due {
+		others[r.Guest.SID()] = true
+	}
+	moves := slices.DeleteFunc(manager.Settle(e.After), func(r rolling.Relocation) bool {
+		same := func(o rolling.Relocation) bool { return o.Guest.ID == r.Guest.ID && o.To == r.To }
+		return !slices.Contains(e.Own, r.Guest.SID()) && slices.ContainsFunc(due, same)
+	})
+	if len(moves) == 0 {
+		return nil
+	}
+	wait := &settling{host: c.Host, manager: manager, others: others, timeout: e.Timeout}
+	for _, r := range moves {
+		delete(others, r.Guest.SID())
+		wait.moves = append(wait.moves, r.Guest.SID())
+		if err := note(t, site, r, c); err != nil {
+			return err
+		}
+	}
+	if c.Intent == nil {
+		c.Intent = moves
+	}
+	if e.After.Manager != nil && e.After.Manager.Disarmed != "" {
+		c.Impact.Warnings = append(c.Impact.Warnings, "HA is disarmed: it moves the guests once it is armed again")
+		return nil
+	}
+	apply := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if err := apply(ctx, t); err != nil {
+			return err
+		}
+		return wait.await(ctx, t)
+	}
+	return nil
+}
+
+// starts reports whether the edit starts a guest, which a scheduler may then place anew.
+func (e Edit) starts() bool {
+	return slices.ContainsFunc(e.After.Guests, func(g ha.Guest) bool {
+		if g.Running != "stopped" {
+			return false
+		}
+		r, _ := e.After.Resource(g.SID)
+		return r.State == "started"
+	})
+}
+
+// read completes the manager's settings. The site is empty if there is no cluster yet, or if nothing moves.
+func (e Edit) read(ctx context.Context, t module.Target, host string, manager *rolling.Manager) (*guest.Site, error) {
+	if manager.RebalanceOnStart = false; e.Before.From == "" {
+		return &guest.Site{}, nil
+	}
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	options, err := pve.ReadDatacenter(ctx, host, conn)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range t.Planned() {
+		diffs, _ := p.Intent.([]pve.DatacenterDiff)
+		for _, d := range diffs {
+			options[d.Option] = d.Want
+		}
+	}
+	crs := config.ParseProperties(options["crs"], "ha")
+	manager.Scheduler, manager.RebalanceOnStart = crs["ha"], config.Bool(crs["ha-rebalance-on-start"])
+	if !manager.RebalanceOnStart && len(manager.Settle(e.After)) == 0 {
+		return &guest.Site{}, nil
+	}
+	site, err := Again(ctx, t, host, e.Nodes...)
+	if err == nil && site.Nodes[host] != nil {
+		manager.Version = site.Nodes[host].HAManager
+	}
+	return site, err
+}
+
+// note adds one move to a change.
+func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Change) error {
+	g, there := site.Guest(r.Guest.ID)
+	if !there {
+		g = r.Guest
+	}
+	how := map[guest.Way]string{guest.Live: "live", guest.Restart: "with a restart", guest.Offline: "before it starts"}[r.Way]
+	text := fmt.Sprintf("the HA manager moves %s from %s to %s, %s", g, r.Guest.Node, r.To, how)
+	c.Impact.Moves, c.Impact.Outages = c.Impact.Moves+1, append(c.Impact.Outages, text)
+	if r.Way == guest.Restart {
+		c.Risk, c.Impact.Stops = module.RiskDisruptive, append(c.Impact.Stops, module.Stop{Guest: g.String()})
+	}
+	if !there {
+		return nil
+	}
+	g.Managed = guest.Managed{} // the manager's own state is no obstacle to it
+	sure := len(t.Planned()) == 0 && !module.SituationOf(t).Comparing
+	for _, why := range guest.CanMove(site, g, r.To, guest.Options{LocalDisks: true, Restart: true, Mine: true}).Reasons {
+		if sure && slices.Contains(hopeless, why.Code) {
+			return &module.Refusal{
+				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would move %s to %s, and fail again and again: %s", g, r.To, why.Saw),
+				Want: why.Want, Look: why.Look, Fix: "remove that obstacle, or choose nodes that let the guest stay on " + g.Node,
+			}
+		}
+		c.Impact.Warnings = append(c.Impact.Warnings, fmt.Sprintf("the move of %s to %s may fail: %s", g, r.To, why.Saw))
+	}
+	return nil
+}
+
+// NoteRebalancing adds to a change of the datacenter's option crs that the HA manager may move guests for it. Nothing
+// tells which or when: that follows the load (pve-ha-manager 5.2.0, Manager.pm, load_balance).
+func NoteRebalancing(ctx context.Context, t module.Target, before, after string, c *module.Change) error {
+	was, crs := config.ParseProperties(before, "ha"), config.ParseProperties(after, "ha")
+	delete(was, "ha-rebalance-on-start")
+	delete(crs, "ha-rebalance-on-start")
+	if maps.Equal(was, crs) || !config.Bool(crs["ha-auto-rebalance"]) || crs["ha"] != "static" && crs["ha"] != "dynamic" {
+		return nil
+	}
+	state, err := ReadHA(ctx, t, c.Host)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, r := range state.Resources {
+		if g, there := state.Guest(r.SID); there && r.State == "started" && !r.NoRebalance {
+			names = append(names, guest.Named(g).String())
+		}
+	}
+	text := "from now on the HA manager moves guests to even out the load, containers with a restart"
+	c.Impact.Outages = append(c.Impact.Outages, strings.TrimSuffix(text+": "+strings.Join(names, ", "), ": "))
+	return nil
+}
