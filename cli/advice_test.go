@@ -39,11 +39,17 @@ var (
 // afterPxrun are the words that follow "pxrun" where it is no command.
 var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches")
 
+// ofMigrations is advice that is replaced where the HA manager would make the move.
+const ofMigrations = "ignore_options target_storage with_local_disks overcommit"
+
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
-	"vm":        "unprivileged",
-	"container": "cloud_init boot_order",
+	"vm":          "unprivileged " + ofMigrations,
+	"container":   "cloud_init boot_order os_type " + ofMigrations,
+	"api_object":  "restart " + ofMigrations,
+	"ha_resource": "restart " + ofMigrations,
+	"ha_rule":     "restart " + ofMigrations,
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks",
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
@@ -61,7 +67,7 @@ var neverShown = map[string]string{
 	"upgrade":               "ceph_accept allow_quorum_loss",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
-	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state",
+	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart " + ofMigrations,
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Its objects are never removed, and have no fixed field.
@@ -210,7 +216,7 @@ var commonAttributes = strings.Fields("hosts max_unavailable window become votes
 
 // foreignWords belong to other programs.
 var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr
-	require_osd_release max_mds allow_standby_replay`)
+	require_osd_release max_mds allow_standby_replay kvm numa replicate`)
 
 func (c adviceCheck) isModuleOrRunbook(word string) bool {
 	_, ok := c.fields[word]

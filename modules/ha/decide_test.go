@@ -186,7 +186,7 @@ func TestGroups(t *testing.T) {
 		"drift on 8": {
 			world: func(w *world) { eight(w); whole(w) },
 			args:  with(func(a *haGroupArgs) { a.Restricted, a.Resources = yes(true), []string{} }),
-			want:  []string{"groupset db --restricted 1", "set vm:100 --delete group"},
+			want:  []string{"set vm:100 --delete group", "groupset db --restricted 1"},
 		},
 		"what is not written stays on 8": {
 			world: func(w *world) {

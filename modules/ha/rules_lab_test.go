@@ -90,16 +90,19 @@ func TestLabTasksBuildOnEarlierOnes(t *testing.T) {
 
 func TestLabResourcesShareOneWait(t *testing.T) {
 	onLab(t, "9.1.8", func(t *testing.T, target *labkit.Target, resource, _, _ module.Module) {
-		changes, err := target.Plan(resource, pair+`state = "stopped"`)
+		running := func() int { return len(target.Lab.Guests().Where(100)) + len(target.Lab.Guests().Where(101)) }
+		target.Converge(resource, pair+`state = "stopped"`)
+		require.Zero(t, running())
+		changes, err := target.Plan(resource, pair+`state = "started"`)
 		require.NoError(t, err)
 		require.NoError(t, target.Apply(changes[:1]))
-		require.NotEmpty(t, target.Lab.Guests().Where(100), "the first change does not wait")
+		require.Zero(t, running(), "the first change does not wait")
 		require.NoError(t, target.Apply(changes[1:]))
-		require.Empty(t, append(target.Lab.Guests().Where(100), target.Lab.Guests().Where(101)...), "the last one waits for all")
+		require.Equal(t, 2, running(), "the last one waits for all")
 
 		target.Must("pve1", "ha-manager crm-command disarm-ha freeze")
 		target.Eventually("pve1", "grep -q disarm /etc/pve/ha/manager_status")
-		_, err = target.Plan(resource, pair+`state = "started"`)
+		_, err = target.Plan(resource, pair+`state = "stopped"`)
 		require.ErrorContains(t, err, "HA is disarmed (freeze)")
 	})
 }

@@ -64,7 +64,8 @@ func TestOperations(t *testing.T) {
 		{op: guest.Start{}, status: "running", requested: "stopped", command: "ha-manager set vm:100 --state started"},
 		{op: shutdown},
 		{op: shutdown, status: "running", command: "qm shutdown 100 --timeout 60"},
-		{op: shutdown, requested: "started", command: "ha-manager crm-command stop vm:100 60"},
+		{op: shutdown, requested: "started", command: "qm vm:100 60 0 started stopped"}, // the arguments of shutdown.sh
+		{op: guest.Shutdown{Timeout: time.Minute, Force: true}, requested: "started", command: "ha-manager crm-command stop vm:100 60"},
 		{op: shutdown, requested: "started", service: "migrate", refusal: `"migrate"`},
 		{op: guest.Shutdown{}, status: "running", refusal: "at least 1s"},
 		{op: guest.TakeSnapshot{Name: "old"}},
