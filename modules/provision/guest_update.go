@@ -49,6 +49,10 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 			return nil, err
 		}
 	}
+	if g.Managed.State == "ignored" && (p.State != "" || p.Restart) && !p.comparing {
+		p.t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it. If an interrupted shutdown left it so: "+
+			"ha-manager set %s --state started (or stopped)", g, g.SID()))
+	}
 	busy := p.busy(node, d)
 	changes, err := p.planPool(g)
 	if err != nil {

@@ -122,6 +122,8 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		r, err := a.Detach(ctx, d.Node, module.Job{Name: fmt.Sprintf("guest-%d", g.id), Command: command, Timeout: limit})
 		if err == nil {
 			err = r.Err(command)
+		} else if step.Script != "" {
+			err = d.MayBeIgnored(err)
 		}
 		switch {
 		case err != nil:

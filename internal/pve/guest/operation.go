@@ -159,6 +159,15 @@ func (s Shutdown) Command(g Guest, after string) (script string, args []string) 
 	return shutdownScript, []string{g.Kind.Tool(), g.SID(), strconv.Itoa(int(s.Timeout.Seconds())), force, before, after}
 }
 
+// MayBeIgnored adds to the error of a Shutdown.Command whose end was not seen what it may have left behind.
+func (g Guest) MayBeIgnored(err error) error {
+	if err == nil || !g.ByHA() {
+		return err
+	}
+	return fmt.Errorf("%w\n  next: HA ignores %s until the job ends. If it stays ignored: ha-manager set %s --state %s",
+		err, g, g.SID(), g.Managed.State)
+}
+
 // Predict implements Operation.
 func (Shutdown) Predict(d Detail) Detail { return d.withPower("stopped", "stopped") }
 

@@ -6,10 +6,16 @@ id=${sid#*:}
 
 is() { "$tool" status "$id" | grep -q "status: $1"; }
 
-# Until the manager has dropped the service, the node's agent would start the guest again.
+# Until the manager has dropped the service, the node's agent would start the guest again. A disarmed manager drops
+# nothing, and its agents start nothing.
 dropped() {
 	waited=0
-	until services=$(cat /etc/pve/ha/manager_status) && ! echo "$services" | grep -q "\"$sid\""; do
+	while :; do
+		case $(cat /etc/pve/ha/manager_status) in
+		*'"disarm"'*) return 0 ;;
+		'' | *"\"$sid\""*) ;;
+		*) return 0 ;;
+		esac
 		waited=$((waited + 1))
 		[ "$waited" -le 180 ] || { echo "the HA manager does not release $sid; look: ha-manager status" >&2; return 1; }
 		sleep 1
@@ -22,9 +28,21 @@ work() {
 	[ "$after" != restart ] || "$tool" start "$id" || return 1
 }
 
+# The cluster's file system may be without quorum or locked for a moment.
+hand_back() {
+	[ -n "$before" ] || return 0
+	for _ in 1 2 3 4 5 6; do
+		ha-manager set "$sid" --state "$1" && return
+		sleep 10
+	done
+	echo "HA still ignores $sid and will not recover it; run: ha-manager set $sid --state $1" >&2
+	return 1
+}
+
+trap 'hand_back "$before"; exit 1' HUP INT TERM
 [ -z "$before" ] || ha-manager set "$sid" --state ignored || exit 1
 work
 status=$?
 [ "$status" = 0 ] && [ "$after" != restart ] || after=$before
-[ -z "$before" ] || ha-manager set "$sid" --state "$after" || exit 1
+hand_back "$after" || exit 1
 exit "$status"
