@@ -197,6 +197,7 @@ func TestNoGuestRestartsAfterOneHasNotComeBack(t *testing.T) {
 			name     = each.key
 			memory   = "900G"
 			restart  = true
+			allow    = ["cannot_start"]
 		}`)
 		code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
 		require.NotZero(t, code, out)
