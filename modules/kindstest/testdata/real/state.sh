@@ -33,7 +33,8 @@ volumes() {
 fingerprint() {
 	pmxcfs_files /etc/pve | (cd /etc/pve && xargs -d '\n' md5sum)
 	find /etc /usr/local /root /srv /opt -xdev -path /etc/pve -prune -o -type f ! -name '*-' ! -name .pwd.lock \
-		! -path '/root/.[!s]*' ! -name 'known_hosts*' ! -path '/etc/lvm/*' ! -name ld.so.cache -size -1024k -print0 |
+		! -path '/root/.[!s]*' ! -name 'known_hosts*' ! -path '/etc/lvm/*' ! -name ld.so.cache \
+		! -name ifupdown2_vrf_map.conf -size -1024k -print0 |
 		xargs -0r md5sum | sort -k2
 	ip -o addr show scope global | awk '{ print $2, $4 }' | sort
 	ls /sys/class/net
