@@ -8,8 +8,8 @@ leads() { [ "$(readlink /etc/pve/local)" = "nodes/$1" ]; }
 
 # The files of pmxcfs, without those that Proxmox VE rewrites by itself.
 pmxcfs_files() {
-	(cd "$1" && find . -type f ! -path './.*' ! -path './priv/lock/*' ! -name 'authkey.*' ! -name lrm_status \
-		! -name manager_status ! -name crm_commands ! -name corosync.conf | sort)
+	(cd "$1" && find . -type f ! -path './.*' ! -path './priv/lock/*' ! -name 'authkey.*' ! -name 'lrm_status*' \
+		! -name 'manager_status*' ! -name 'crm_commands*' ! -name corosync.conf | sort)
 }
 
 # volumes [FILE] prints the volumes of the storages that the cluster had. It frees those that FILE does not list.
