@@ -61,6 +61,7 @@ type volume struct {
 	storage, name string
 	vmid          int
 	size          int64
+	snapshot      string // of its last replication
 }
 
 // row is a line of pvestatd.

@@ -311,17 +311,17 @@ func (n *Node) sync(v *vfs.View, j job) error {
 				return fmt.Errorf("command 'zfs list -o name -H %s' failed: exit code 1", s.Values["pool"])
 			}
 		}
-		target.store(&volume{storage: d.storage, name: d.name, vmid: g.id, size: d.size})
+		target.store(&volume{storage: d.storage, name: d.name, vmid: g.id, size: d.size}, s.Values["pool"]+"/"+d.name, j.id)
 	}
 	return nil
 }
 
-func (n *Node) store(v *volume) {
+// store keeps a replica, with the snapshot by which a job has sent it.
+func (n *Node) store(v *volume, dataset, job string) {
+	v.snapshot = fmt.Sprintf("%s@__replicate_%s_%d__", dataset, job, n.n.Machine().Now().Unix())
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	if !slices.ContainsFunc(n.held, func(o *volume) bool { return o.storage == v.storage && o.name == v.name }) {
-		n.held = append(n.held, v)
-	}
+	n.held = append(slices.DeleteFunc(n.held, func(o *volume) bool { return o.storage == v.storage && o.name == v.name }), v)
 }
 
 // drop removes the copies of a guest's volumes.

@@ -228,6 +228,15 @@ func (n *Node) zfs(_ context.Context, p *machine.Proc) int {
 	if len(args) == 0 || args[0] != "list" {
 		return p.Fail(2, "unrecognized command")
 	}
+	if slices.Contains(args, "snapshot") {
+		n.w.mu.Lock()
+		held := slices.Clone(n.held)
+		n.w.mu.Unlock()
+		for _, v := range slices.DeleteFunc(held, func(v *volume) bool { return v.snapshot == "" }) {
+			p.Println(v.snapshot)
+		}
+		return 0
+	}
 	wanted := ""
 	if last := args[len(args)-1]; len(args) > 1 && last[0] != '-' && slices.Contains(n.names(), last) {
 		wanted = last

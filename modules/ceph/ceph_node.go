@@ -78,18 +78,9 @@ func (t without) Conn(ctx context.Context, host string) (transport.Conn, error) 
 	return t.Target.Conn(ctx, host)
 }
 
-func osdsOn(c *ceph.Cluster, node string) (own []ceph.OSD) {
-	for _, o := range c.Map.OSDs {
-		if o.Host == node || o.NodeName == node {
-			own = append(own, o)
-		}
-	}
-	return own
-}
-
 func (w *world) verifyNode(node string, within time.Duration, earlier []module.Planned) []module.Change {
 	missing := func(c *ceph.Cluster) string {
-		for _, o := range osdsOn(c, node) {
+		for _, o := range c.OSDsOn(node) {
 			if !o.Up {
 				return fmt.Sprintf("osd.%d is down", o.ID)
 			}
@@ -100,7 +91,7 @@ func (w *world) verifyNode(node string, within time.Duration, earlier []module.P
 		return c.Status.Clean()
 	}
 	if !slices.ContainsFunc(earlier, func(p module.Planned) bool { return strings.HasPrefix(p.Module, "ceph_") }) {
-		if why := w.Lost(nil); why != "" && len(osdsOn(w.Cluster, node)) == 0 {
+		if why := w.Lost(nil); why != "" && len(w.OSDsOn(node)) == 0 {
 			w.refuse(node, "replace "+node+" in Ceph", "it has no OSD, and "+why, "a place for every replica", "ceph osd tree",
 				"declare its disks in the site, for a ceph_init or ceph_osd task")
 		}

@@ -35,7 +35,31 @@ func TestDataAtRiskKeepsTheOSDsOfANode(t *testing.T) {
 		osds := []ceph.OSD{{ID: 0, Host: "a", In: true}, {ID: 1, Host: "b", In: true, Up: true}, {ID: 2, Host: "c", In: true, Up: c.otherUp}}
 		cluster := &ceph.Cluster{Status: &ceph.Status{}, Map: &ceph.OSDMap{OSDs: osds, Pools: []ceph.Pool{{Size: c.size, MinSize: c.minSize}}}}
 		cluster.Status.PGs.Total, cluster.Status.PGs.States = 8, []ceph.PGState{{Name: c.state, Count: 8}}
-		why := atRisk(cluster, osds[:1])
+		why := cluster.AtRisk(osds[:1])
+		require.Contains(t, why, c.want)
+		require.Equal(t, c.want == "", why == "", why)
+	}
+}
+
+func TestARuleThatKeepsReplicasOnOneNodePutsThemAtRisk(t *testing.T) {
+	for _, c := range []struct {
+		rule ceph.Rule
+		size int
+		out  bool
+		want string
+	}{
+		{ceph.Rule{Root: "default", Domain: "host"}, 3, false, ""},
+		{ceph.Rule{Root: "default", Domain: "osd"}, 3, false, "left with 0 of its 3"},
+		{ceph.Rule{Root: "a", Domain: "osd"}, 2, false, "left with 0 of its 2"},
+		{ceph.Rule{Root: "default", Domain: "osd"}, 3, true, ""},
+		{ceph.Rule{Root: "default", Domain: "host"}, 1, true, ""},
+	} {
+		cluster := &ceph.Cluster{Status: &ceph.Status{}, Rules: []ceph.Rule{c.rule}, Map: &ceph.OSDMap{Pools: []ceph.Pool{{Size: c.size}}}}
+		for id, host := range []string{"a", "a", "a", "b", "b", "c"} {
+			above := map[string]string{"host": host, "root": "default"}
+			cluster.Map.OSDs = append(cluster.Map.OSDs, ceph.OSD{ID: id, Host: host, Above: above, Up: true, In: host != "a" || !c.out})
+		}
+		why := cluster.AtRisk(cluster.OSDsOn("a"))
 		require.Contains(t, why, c.want)
 		require.Equal(t, c.want == "", why == "", why)
 	}

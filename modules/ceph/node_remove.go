@@ -21,7 +21,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 	if err != nil {
 		return nil, err
 	}
-	own := osdsOn(w.Cluster, node)
+	own := w.OSDsOn(node)
 	if w.gateNode(node, own, mons, t.Planned()); len(w.refusals) > 0 {
 		return nil, nil
 	}
@@ -33,7 +33,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 	}
 	if len(own) > 0 {
 		when := "once the other hosts hold every replica"
-		if w.Lost(idsOf(own)) != "" {
+		if w.Lost(ceph.IDs(own)) != "" {
 			when = "while the other hosts serve all data with one replica less"
 		}
 		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site brings OSDs back", strings.Join(idWords(own), ", osd."), node, when),
@@ -53,13 +53,6 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons) })
 	}
 	return changes, nil
-}
-
-func idsOf(osds []ceph.OSD) (ids []int) {
-	for _, o := range osds {
-		ids = append(ids, o.ID)
-	}
-	return ids
 }
 
 func idWords(osds []ceph.OSD) (words []string) {
@@ -99,43 +92,20 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 		w.refuse(node, gate, fmt.Sprintf("the other nodes run %d metadata servers", running["mds"]), "one for each file system",
 			"ceph fs status", "create one on another node, with ceph_mds")
 	}
-	if why := atRisk(w.Cluster, own); why != "" && len(own) > 0 {
+	why := w.AtRisk(own)
+	if why == "" && stops && len(own) > 0 && w.Status.PGs.Degraded > 0 { // what is degraded may be whole on this node alone
+		why = unsettled(w.Cluster, own)
+	}
+	if why != "" {
 		w.refuse(node, gate, why, "enough replicas of all data on the other hosts", "ceph health detail; ceph osd tree",
-			"bring the other OSDs back, or add some; do not erase the disks of "+node+" before that")
+			"bring the other OSDs back, add some, or mark its own out and wait; do not erase the disks of "+node+" before that")
 	}
-}
-
-// atRisk says why some data may exist only on some OSDs, or be left with a single replica; "" if none does.
-func atRisk(c *ceph.Cluster, own []ceph.OSD) string {
-	ids := idsOf(own)
-	for _, p := range c.Map.Pools {
-		rule := ceph.Rule{Domain: "host"}
-		if i := slices.IndexFunc(c.Rules, func(r ceph.Rule) bool { return r.ID == p.Rule }); i >= 0 {
-			rule = c.Rules[i]
-		}
-		places := c.Map.Places(rule, func(o ceph.OSD) bool { return o.Up && !slices.Contains(ids, o.ID) })
-		if left, need := min(places, p.Size), max(2, p.MinSize); left < need {
-			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, and needs %d", p.Name, left, p.Size, need)
-		}
-	}
-	if why := c.Status.Serving(); why != "" {
-		return why
-	}
-	for _, s := range c.Status.PGs.States {
-		if strings.Contains(s.Name, "stale") || strings.Contains(s.Name, "unfound") || strings.Contains(s.Name, "inconsistent") {
-			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
-		}
-	}
-	if unfound, ok := c.Status.Health.Checks["OBJECT_UNFOUND"]; ok {
-		return unfound.Summary.Message
-	}
-	return ""
 }
 
 // unsettled says why the replicas on the other hosts may not be complete yet; "" if they are.
 func unsettled(c *ceph.Cluster, own []ceph.OSD) string {
 	for _, o := range c.Map.OSDs {
-		if mine := slices.Contains(idsOf(own), o.ID); !mine && o.In && !o.Up {
+		if mine := slices.Contains(ceph.IDs(own), o.ID); !mine && o.In && !o.Up {
 			return fmt.Sprintf("osd.%d of %s is down", o.ID, o.Host)
 		}
 	}
@@ -152,8 +122,8 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 	var own []ceph.OSD
 	var rebalances bool
 	err := await(ctx, t, "the OSDs of "+node+" are down", actor, 3*daemonTimeout, func(c *ceph.Cluster) string {
-		own = osdsOn(c, node)
-		rebalances = c.Lost(idsOf(own)) == ""
+		own = c.OSDsOn(node)
+		rebalances = c.Lost(ceph.IDs(own)) == ""
 		if i := slices.IndexFunc(own, func(o ceph.OSD) bool { return o.Up }); i >= 0 {
 			return fmt.Sprintf("osd.%d is up", own[i].ID)
 		}
@@ -168,7 +138,7 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 		}
 	}
 	err = await(ctx, t, "no data needs the OSDs of "+node, actor, within, func(c *ceph.Cluster) string {
-		if why := atRisk(c, own); why != "" {
+		if why := c.AtRisk(own); why != "" {
 			return why
 		}
 		if !rebalances {

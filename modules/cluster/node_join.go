@@ -93,6 +93,9 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 	for _, step := range steps {
 		if s, ok := stateOf(j.states, step.host); ok && step.phase == pve.PhaseFresh {
 			refusals = append(refusals, checkOwnName(t, s, "join "+s.Host)...)
+			if err := checkReturning(ctx, t, s.Host, hostsOf(pve.MembersOf(j.states, j.cluster))); err != nil && len(refusals) == 0 {
+				return nil, err
+			}
 		}
 	}
 	for _, w := range j.warnings {

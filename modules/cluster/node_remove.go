@@ -24,6 +24,7 @@ type nodeRemoveArgs struct {
 	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the others may take to agree that the node is gone."`
 	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed." example:"[\"192.0.2.14\"]"`
+	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"OSDs of the node that are given up although Ceph may need their data." example:"[3]"`
 	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. It is only read."`
 }
 
@@ -77,7 +78,8 @@ func readRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) (node
 		if err != nil {
 			return out, err
 		}
-		for _, l := range left {
+		inCeph, _ := v.inCeph(ctx, t) // its refusal is for the plan
+		for _, l := range append(left, inCeph...) {
 			out.Leftovers = append(out.Leftovers, l.Saw)
 		}
 	}
@@ -130,7 +132,18 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 	if err != nil {
 		return nil, err
 	}
-	v.left = left
+	inCeph, refusal := v.inCeph(ctx, t)
+	if refusal != nil {
+		return nil, module.Refusals{refusal}
+	}
+	if v.listed {
+		site, err := v.guestsOn(ctx, t, actor.Host)
+		if err != nil {
+			return nil, err
+		}
+		copies{removal: v, t: t, site: site}.warnOfDead(ctx)
+	}
+	v.left = slices.Concat(left, inCeph)
 	changes := v.changes(actor.Host)
 	staying := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(name string) bool { return name == args.Node })
 	if r := leftOut(t, "remove "+args.Node, staying); r != nil && len(changes) > 0 {

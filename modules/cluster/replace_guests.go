@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -63,35 +62,36 @@ func (r *replacing) barring(site *guest.Site, g guest.Guest, to string) string {
 	return ""
 }
 
-// onlyCopy finds a disk of a guest that is neither shared nor replicated.
-func onlyCopy(site *guest.Site, g guest.Guest) (guest.Volume, bool) {
-	for _, v := range g.Volumes {
-		local := slices.ContainsFunc(site.Storages, func(s config.Section) bool { return s.ID == v.Storage && storage.NodeLocal(s) })
-		if local && !v.CDROM && !v.CloudInit && !v.Declared && (!v.Replicate || len(g.Jobs) == 0) {
-			return v, true
+// stranded refuses the guests whose disks would stay on a living node although storage.cfg calls them shared.
+func (r *replacing) stranded(ctx context.Context, data copies) (refusals module.Refusals) {
+	for _, g := range data.site.Guests {
+		runs, _ := data.site.Runs(g)
+		for _, v := range disksOf(g) {
+			switch s, _ := config.FindSection(data.site.Storages, v.Storage); {
+			case runs && data.serves(s):
+				refusals = append(refusals, r.refuse(fmt.Sprintf("%s runs from %s, which this node serves", g, v.File),
+					"no running guest that needs it", "cat /etc/pve/storage.cfg",
+					"move the disk, or the server's address if it floats; or shut the guest down")...)
+			case g.Node != r.node || slices.Contains(r.given.Abandon, g.ID):
+			case claimedShared(s) && data.lists(ctx, r.node, v) && !data.elsewhere(ctx, s, v):
+				refusals = append(refusals, r.stuck(g, fmt.Sprintf("%s is marked as shared, but no other node has %s", s.ID, v.File),
+					"mount it on the other nodes, or: pvesm set "+s.ID+" --shared 0")...)
+			}
 		}
 	}
-	return guest.Volume{}, false
-}
-
-// warnOfLeftDisks names guests that HA may have taken from the dead node without their disks.
-func (r *replacing) warnOfLeftDisks(t module.Target, site *guest.Site) {
-	for _, g := range site.Guests {
-		if v, only := onlyCopy(site, g); only && g.Node != r.node && g.ByHA() && g.Managed.Service.State == "error" {
-			t.Warn(r.node, fmt.Sprintf("HA cannot start %s on %s. If it came from this node, the only copy of %s is still here, "+
-				"and the installation may erase it", g, g.Node, v.File))
-		}
-	}
+	return refusals
 }
 
 // unrecoverable refuses an HA guest of a dead node that no other node may take, or that HA would take without its disks.
-func (r *replacing) unrecoverable(site *guest.Site, g guest.Guest) module.Refusals {
-	if v, only := onlyCopy(site, g); only {
-		return r.stuck(g, fmt.Sprintf("no other node has its %s, %s", v.Key, v.File), r.rescue(g))
+func (r *replacing) unrecoverable(ctx context.Context, data copies, g guest.Guest) module.Refusals {
+	targets, missing := data.holders(ctx, r.targets(g), g)
+	if missing != "" {
+		return r.stuck(g, "no other node has its "+missing, r.rescue(ctx, data, g))
 	}
 	var by string
-	for _, to := range r.targets(g) {
-		if by = r.barring(site, g, to); by == "" {
+	for _, to := range targets {
+		if by = r.barring(data.site, g, to); by == "" {
+			data.warnOfReplica(ctx, to, g)
 			return nil
 		}
 	}
@@ -165,7 +165,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 
 func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string, within time.Duration, which func(guest.Guest) bool) error {
 	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: within, Every: 5 * time.Second, Check: func(ctx context.Context) error {
-		site, err := r.guestsOf(ctx, t)
+		site, err := r.guestsOn(ctx, t, r.from)
 		if err != nil {
 			return err
 		}
@@ -191,19 +191,12 @@ func (r *replacing) awaitHA(guests []string) module.Change {
 }
 
 // moveConfig gives a guest of a dead node to one that has all its disks.
-func (r *replacing) moveConfig(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
-	targets, index := r.targets(g), site.Index()
-	for _, v := range g.Volumes {
-		if v.CDROM || v.CloudInit || v.Declared {
-			continue
-		}
-		i := slices.IndexFunc(site.Storages, func(s config.Section) bool { return s.ID == v.Storage })
-		targets = slices.DeleteFunc(targets, func(to string) bool {
-			return i < 0 || storage.NodeLocal(site.Storages[i]) || !index.Usable(v.Storage, to)
-		})
-		if len(targets) == 0 {
-			return module.Change{}, r.stuck(g, fmt.Sprintf("no other node has its %s, %s", v.Key, v.File), r.rescue(g))
-		}
+func (r *replacing) moveConfig(ctx context.Context, data copies, g guest.Guest) (module.Change, module.Refusals) {
+	unreplicated := g
+	unreplicated.Jobs = nil // whether a replica will do is for a person to say
+	targets, missing := data.holders(ctx, r.targets(g), unreplicated)
+	if missing != "" {
+		return module.Change{}, r.stuck(g, "no other node has its "+missing, r.rescue(ctx, data, g))
 	}
 	c := r.configChange(g, `mv "$1" "$2"`, r.configOf(g, targets[0]))
 	c.Action, c.Before, c.After = module.Update, r.node, targets[0]
@@ -212,10 +205,16 @@ func (r *replacing) moveConfig(site *guest.Site, g guest.Guest) (module.Change, 
 }
 
 // rescue says how to keep a guest of a dead node that has local disks.
-func (r *replacing) rescue(g guest.Guest) string {
-	if i := slices.IndexFunc(g.Jobs, func(j guest.Job) bool { return j.Target != r.node && r.online(j.Target) }); i >= 0 {
-		return fmt.Sprintf("to go on with its replica on %s, which lacks the writes since the last replication: mv %s %s",
-			g.Jobs[i].Target, r.configOf(g, r.node), r.configOf(g, g.Jobs[i].Target))
+func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) string {
+	targets, missing := data.holders(ctx, r.targets(g), g)
+	if missing != "" {
+		missing = " and all of " + missing
+	}
+	for _, to := range targets {
+		if replica := data.replicaOn(ctx, to, g); replica != "" {
+			return fmt.Sprintf("to go on with %s, which lacks the later writes%s: mv %s %s",
+				replica, missing, r.configOf(g, r.node), r.configOf(g, to))
+		}
 	}
 	return "bring the node back; or give the guest up, and restore it from a backup afterwards"
 }

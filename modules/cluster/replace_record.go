@@ -23,6 +23,8 @@ type replaceRecord struct {
 	// Entries are the node's entries in HA groups ("ID") and rules ("TYPE/ID"), Jobs the replication jobs that were disabled.
 	Entries map[string]string `json:"ha_entries,omitempty"`
 	Jobs    []string          `json:"replication_jobs,omitempty"`
+	// AllowOlder names what the new machine may have in an older version.
+	AllowOlder []string `json:"allow_older,omitempty"`
 	// FinishedBy is a run.
 	FinishedBy string `json:"finished_by,omitempty"`
 }

@@ -113,6 +113,11 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 		return nil, r.refuse("it is not a member that is online, and the site's runbook does not join it", "a member", "pvecm nodes",
 			"name it in the nodes of a node_join task")
 	}
+	if r.online(r.node) && !r.leaving && len(t.Planned()) == 0 { // it may have been joined by hand, and Ceph came after the join
+		if err := checkVersions(ctx, t, r.node, hostsOf(r.members), r.record.AllowOlder); err != nil {
+			return nil, err
+		}
+	}
 	for _, path := range []string{"/etc/pve/ha/groups.cfg", "/etc/pve/ha/rules.cfg", replicationConfig} {
 		sections, err := r.sections(ctx, t, path)
 		if err != nil {

@@ -20,18 +20,26 @@ const offWithin = 15 * time.Minute
 
 // planStop leaves the node off and without guests. What runs on a living node is for drain.
 func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Change, error) {
-	site, err := r.guestsOf(ctx, t)
+	site, err := r.guestsOn(ctx, t, r.from)
 	if err != nil {
 		return nil, err
 	}
 	running := r.online(r.node)
+	data := copies{removal: r.removal, t: t, site: site}
+	var refusals module.Refusals
 	if running {
 		moves.AskNodes(ctx, t, site, r.conf.Names())
-	} else {
-		r.warnOfLeftDisks(t, site)
+		for _, link := range r.self.Interfaces { // it may serve a storage at any of its addresses
+			for _, a := range link.Addrs {
+				data.own = append(data.own, a.Addr().String())
+			}
+		}
+		data.warnOfLiving(ctx)
+		refusals = r.stranded(ctx, data)
+	} else if !r.record.PoweredOff {
+		data.warnOfDead(ctx)
 	}
 	var before, after []module.Change // the power goes between them
-	var refusals module.Refusals
 	var byHA []string
 	for _, g := range site.Guests {
 		switch runs, _ := site.Runs(g); {
@@ -44,9 +52,9 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 			c, refused := r.migrateStopped(site, g)
 			before, refusals = append(before, c), append(refusals, refused...)
 		case g.ByHA():
-			byHA, refusals = append(byHA, g.String()), append(refusals, r.unrecoverable(site, g)...)
+			byHA, refusals = append(byHA, g.String()), append(refusals, r.unrecoverable(ctx, data, g)...)
 		default:
-			c, refused := r.moveConfig(site, g)
+			c, refused := r.moveConfig(ctx, data, g)
 			after, refusals = append(after, c), append(refusals, refused...)
 		}
 	}
@@ -65,17 +73,20 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 	return append(before, after...), nil
 }
 
-func (r *replacing) guestsOf(ctx context.Context, t module.Target) (*guest.Site, error) {
-	conn, err := t.Conn(ctx, r.from)
+func (v *removal) guestsOn(ctx context.Context, t module.Target, from string) (*guest.Site, error) {
+	conn, err := t.Conn(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	site, err := guest.Read(ctx, r.from, conn)
+	site, err := guest.Read(ctx, from, conn)
 	if err != nil {
 		return nil, err
 	}
-	if why := site.Missing("configs", "storages", "members", "ha resources"); why != "" {
-		return nil, r.refuse(why, "the configs of its guests", "timeout 5 ls /etc/pve/nodes/"+r.node, "find out why "+r.from+" does not answer")
+	if why := site.Missing("configs", "storages", "members", "ha resources", "replication"); why != "" {
+		return nil, module.Refusals{{
+			Host: v.args.Node, Gate: "remove " + v.args.Node, Saw: why, Want: "the configs of its guests",
+			Look: "timeout 5 ls /etc/pve/nodes/" + v.args.Node, Fix: "find out why " + from + " does not answer",
+		}}
 	}
 	moves.AskPlugins(ctx, t, site)
 	return site, nil

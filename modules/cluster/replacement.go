@@ -30,6 +30,7 @@ type replacementArgs struct {
 	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. Without it a person is asked."`
 	Again       string            `hcl:"again,optional" doc:"The fingerprint of the machine that an earlier replacement brought, to replace that one."`
 	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed."`
+	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages, or kernel, that may be older on the new machine than on the other nodes." example:"[\"kernel\"]"`
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s is no limit."`
 }
 
@@ -242,6 +243,10 @@ func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module
 		changes, err = r.planRemoval(ctx, t)
 	case step == "await":
 		changes, err = r.planAwait(ctx, t)
+		if allowed := r.given.AllowOlder; !slices.Equal(allowed, r.record.AllowOlder) { // node_join reads it there
+			changes = append(changes, r.noting("allow-older", fmt.Sprintf("record what may be older on %s: %q", r.node, allowed),
+				func(rec *replaceRecord) { rec.AllowOlder = allowed }))
+		}
 	case step == "restore" && r.record.FinishedBy == "":
 		changes, err = r.planRestore(ctx, t)
 	case step == "finish" && r.record.FinishedBy == "":

@@ -216,7 +216,7 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 			}
 		}
 		return "", "", 0
-	case cmd.Script == trustScript, cmd.Script == cleanScript, text == "sync -f /etc/corosync":
+	case cmd.Script == trustScript, cmd.Script == cleanScript, cmd.Script == readIfThere, text == "sync -f /etc/corosync":
 		return "", "", 0
 	case cmd.Script == noteScript:
 		w.eachMember(n, func(m *fakeNode) { m.note = string(cmd.Stdin) })

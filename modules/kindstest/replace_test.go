@@ -335,7 +335,7 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		args := []string{"apply", "replace_node", "--arg", "node=pve2", "--auto-approve", "-i", s.dir}
 		require.Contains(t, s.expect(6, args...), "abandon='[300]'")
 		s.shell(`printf '\nlocal: 300-0\n\ttarget pve3\n\tschedule yearly\n' >>/etc/pve/replication.cfg`)
-		require.Contains(t, s.expect(6, args...), "300.conf /etc/pve/nodes/pve3/qemu-server/300.conf")
+		require.NotContains(t, s.expect(6, args...), "its replica", "a job that has never run")
 		args = append(args, "--arg", "abandon=[300]", "--arg", "install_within=5m")
 
 		s.expect(5, args...)

@@ -55,6 +55,12 @@ runbook "replace_node" {
     description = "Addresses of a dead node that another machine answers for"
     group       = "Overrides"
   }
+  argument "allow_older" {
+    type        = list(string)
+    default     = []
+    description = "Packages, or kernel, that may be older on the new machine than on the other nodes"
+    group       = "Overrides"
+  }
   arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
 
   # Time limits.
@@ -139,6 +145,7 @@ runbook "replace_node" {
     node        = arg.node
     again       = arg.again
     fingerprint = arg.fingerprint
+    allow_older = arg.allow_older
     within      = arg.install_within
   }
 

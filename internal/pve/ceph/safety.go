@@ -114,3 +114,55 @@ func PoolAdvice(name string, size, minSize, places int, rule Rule) []string {
 	}
 	return out
 }
+
+// OSDsOn lists the OSDs of a node.
+func (c *Cluster) OSDsOn(node string) []OSD {
+	return slices.DeleteFunc(slices.Clone(c.Map.OSDs), func(o OSD) bool { return o.Host != node && o.NodeName != node })
+}
+
+// IDs are the numbers of some OSDs.
+func IDs(osds []OSD) (ids []int) {
+	for _, o := range osds {
+		ids = append(ids, o.ID)
+	}
+	return ids
+}
+
+// AtRisk says why some data may exist only on the OSDs of one node, or be left with a single replica; "" if none does.
+func (c *Cluster) AtRisk(own []OSD) string {
+	if len(own) == 0 || c.Status.Clean() == "" && !slices.ContainsFunc(own, func(o OSD) bool { return o.In }) {
+		return ""
+	}
+	ids := IDs(own)
+	for _, p := range c.Map.Pools {
+		rule := Rule{Domain: "host"}
+		if i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.ID == p.Rule }); i >= 0 {
+			rule = c.Rules[i]
+		}
+		places := func(mine bool) int {
+			return c.Map.Places(rule, func(o OSD) bool {
+				below := rule.Root == "" || slices.Contains(slices.Collect(maps.Values(o.Above)), rule.Root)
+				return o.Up && below && slices.Contains(ids, o.ID) == mine
+			})
+		}
+		left := min(places(false), p.Size)
+		if rule.Domain == "osd" { // each OSD of the node may hold a replica of the same object
+			left = min(left, max(p.Size-places(true), 0))
+		}
+		if need := max(2, p.MinSize); left < need {
+			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, and needs %d", p.Name, left, p.Size, need)
+		}
+	}
+	if why := c.Status.Serving(); why != "" {
+		return why
+	}
+	for _, s := range c.Status.PGs.States {
+		if strings.Contains(s.Name, "stale") || strings.Contains(s.Name, "unfound") || strings.Contains(s.Name, "inconsistent") {
+			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
+		}
+	}
+	if unfound, ok := c.Status.Health.Checks["OBJECT_UNFOUND"]; ok {
+		return unfound.Summary.Message
+	}
+	return ""
+}

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// inCeph lists what Ceph still has of the node. It refuses a member whose OSDs Ceph cannot do without.
+func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Leftover, refusal *module.Refusal) {
+	node := v.args.Node
+	add := func(saw, keep string) { left = append(left, pve.Leftover{Kind: pve.LeftCeph, Saw: saw, Keep: keep}) }
+	type answer struct {
+		*ceph.Cluster
+		daemons map[string]map[string][]any // by kind and host
+	}
+	c, err := members.Ask(ctx, hostsOf(v.members), func(ctx context.Context, host string) (*answer, error) {
+		conn, err := t.Conn(ctx, host)
+		if err != nil {
+			return nil, err
+		}
+		c, err := ceph.ReadCluster(ctx, host, conn)
+		if err != nil || c.Unread["conf"] == "" && (!c.Conf.Inited() || len(c.Conf.MonHosts) == 0) {
+			return &answer{Cluster: c}, err
+		}
+		if !c.Answers {
+			return nil, errors.New(c.Silence)
+		}
+		argv := append(strings.Fields(ceph.Concurrent), "node", "ls", "-f", "json")
+		out, err := act(ctx, t, host, transport.Command{Argv: argv, Timeout: removeTimeout})
+		if err != nil {
+			return nil, err
+		}
+		a := &answer{Cluster: c}
+		return a, json.Unmarshal([]byte(out), &a.daemons)
+	})
+	if err != nil {
+		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
+	}
+	if err != nil || !c.Answers {
+		return left, nil
+	}
+	own := c.OSDsOn(node)
+	for _, o := range own {
+		add(fmt.Sprintf("osd.%d is in Ceph's maps", o.ID), fmt.Sprintf("when ceph osd safe-to-destroy %d agrees: ceph osd purge %[1]d", o.ID))
+	}
+	if _, there := c.Map.Bucket(node); there {
+		add("the CRUSH map has the host "+node, "after its OSDs: ceph osd crush remove "+node)
+	}
+	for _, d := range [][2]string{{"mon", "ceph mon remove "}, {"mgr", "ceph auth rm mgr."}, {"mds", "ceph auth rm mds."}} {
+		for _, id := range c.daemons[d[0]][node] {
+			add(fmt.Sprintf("Ceph knows %s.%v", d[0], id), fmt.Sprint(d[1], id))
+		}
+	}
+	why := c.AtRisk(own)
+	if why == "" {
+		return left, nil
+	}
+	add("perhaps the only copy of Ceph's data: "+why, "keep its disks")
+	if v.listed && slices.ContainsFunc(own, func(o ceph.OSD) bool { return !slices.Contains(v.args.AbandonOSDs, o.ID) }) {
+		refusal = &module.Refusal{
+			Host: node, Gate: "remove " + node, Saw: why, Want: "enough replicas of all data on the other hosts",
+			Look: "ceph health detail; ceph osd tree", Fix: "bring the node or its disks back until Ceph has copied their data",
+			Override: "abandon_osds = " + strings.ReplaceAll(fmt.Sprint(ceph.IDs(own)), " ", ", "),
+		}
+	}
+	return left, refusal
+}

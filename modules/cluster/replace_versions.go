@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// runningKernel stands among the packages for the kernel that runs.
+const runningKernel = "kernel"
+
+// mustMatch is what guests, HA, corosync and Ceph need of a node. QEMU and qemu-server have the machine versions.
+var mustMatch = []string{
+	"pve-manager", "pve-qemu-kvm", "qemu-server", "pve-container", "lxc-pve", "pve-ha-manager", "pve-cluster", "corosync",
+	"libknet1", "libknet1t64", "libpve-storage-perl", "zfsutils-linux", "ceph-base", runningKernel,
+}
+
+// behind lists in what a node is older than a neighbour, and in what it is newer than all. What only one side has does
+// not count. The kernel need only be that of the oldest neighbour: another may be trying a later series.
+func behind(own map[string]string, neighbours []map[string]string) (older, newer map[string]string) {
+	older, newer = map[string]string{}, map[string]string{}
+	for name, have := range own {
+		var theirs []string
+		for _, n := range neighbours {
+			if n[name] != "" {
+				theirs = append(theirs, n[name])
+			}
+		}
+		if len(theirs) == 0 {
+			continue
+		}
+		slices.SortFunc(theirs, pve.CompareVersions)
+		newest := theirs[len(theirs)-1]
+		want := map[bool]string{true: theirs[0], false: newest}[name == runningKernel]
+		if pve.CompareVersions(have, want) < 0 {
+			older[name] = want
+		} else if pve.CompareVersions(have, newest) > 0 {
+			newer[name] = newest
+		}
+	}
+	return older, newer
+}
+
+// checkVersions refuses the new machine of a node while it is older than the members, but for what is allowed.
+func checkVersions(ctx context.Context, t module.Target, node string, members, allowed []string) error {
+	probe := transport.Command{Timeout: removeTimeout, Script: frame.Script(
+		pve.PackagesRead(mustMatch...), frame.Read{Name: runningKernel, Seconds: 10, Command: "uname -r"})}
+	all, err := iter.MapErr(append([]string{node}, members...), func(host *string) (map[string]string, error) {
+		conn, err := t.Conn(ctx, *host)
+		if err != nil {
+			return nil, err
+		}
+		answers, err := frame.Ask(ctx, conn, probe)
+		if err != nil {
+			return nil, err
+		}
+		versions := pve.ParsePackages(answers.Get("packages").Text)
+		versions[runningKernel] = strings.TrimSpace(string(answers.Text(runningKernel)))
+		if versions["pve-manager"] == "" || versions[runningKernel] == "" {
+			return nil, fmt.Errorf("%s: its versions cannot be read (look: pveversion -v)", *host)
+		}
+		return versions, nil
+	})
+	if err != nil {
+		return err
+	}
+	older, newer := behind(all[0], all[1:])
+	var saw, names []string
+	for _, name := range mustMatch {
+		if older[name] != "" && !slices.Contains(allowed, name) {
+			saw, names = append(saw, fmt.Sprintf("%s %s instead of %s", name, all[0][name], older[name])), append(names, name)
+		}
+	}
+	if qemu := newer["pve-qemu-kvm"]; qemu != "" {
+		t.Warn(node, "its QEMU is newer than the "+qemu+" of the other nodes: upgrade them, or its VMs may not migrate there")
+	}
+	if len(saw) == 0 {
+		return nil
+	}
+	return module.Refusals{{
+		Host: node, Gate: "return " + node + " to service", Saw: "it has " + strings.Join(saw, ", "),
+		Want: "the versions of the other nodes, or guests may not return", Look: "pveversion -v",
+		Fix:      "upgrade and reboot it, by hand or with upgrade and reboot tasks before node_join; then resume",
+		Override: fmt.Sprintf(`run replace_node with --arg allow_older='["%s"]'`, strings.Join(slices.Concat(allowed, names), `","`)),
+	}}
+}
+
+// checkReturning keeps the new machine of an unfinished replacement from joining too old: HA may use a member at once.
+func checkReturning(ctx context.Context, t module.Target, node string, members []string) error {
+	upgraded := func(p module.Planned) bool {
+		return p.Host == node && slices.Contains([]string{"upgrade", "reboot", "command", "script", "lua"}, p.Module)
+	}
+	if len(members) == 0 || slices.ContainsFunc(t.Planned(), upgraded) { // the join is planned again after that task
+		return nil
+	}
+	record, err := readReplaceRecord(ctx, t, members[0], node)
+	if err != nil || record.Format == 0 || record.FinishedBy != "" {
+		return err
+	}
+	return checkVersions(ctx, t, node, members, record.AllowOlder)
+}
