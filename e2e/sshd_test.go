@@ -133,6 +133,10 @@ func TestSSHDIsTriedWithoutSystemd(t *testing.T) {
 	s.file(sshdDropIn, "VersionAddendum changed")
 	s.apply()
 	require.Contains(t, s.h.sh("ssh-keyscan -t ed25519 localhost 2>&1"), "changed")
+	// A listener that gets no processor time finds the signal and the next connection at once, and takes the connection.
+	s.h.sh(`(until grep -qs . /tmp/tmp.*/saved/listener; do sleep .01; done
+		pid=$(cat /run/sshd.pid); taskset -p 1 $pid
+		timeout 0.9 taskset 1 chrt -f 1 sh -c 'while :; do :; done') >/dev/null 2>&1 &`)
 	s.file(sshdDropIn, "PubkeyAcceptedAlgorithms rsa-sha2-512")
 	s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the change was reverted", "login as ops refused")
 	require.True(t, s.loginWorks())

@@ -118,7 +118,12 @@ func (f *facts) withSSHD(way wayBack, r role) (_ wayBack, how string) {
 const (
 	saveListener = `pid=$(cat "$(sshd -T | sed -n 's/^pidfile //p')") || :
 if grep -qx sshd "/proc/$pid/comm"; then echo "$pid" >saved/listener; fi`
-	reloadListener = `[ ! -e saved/listener ] || kill -HUP "$(cat saved/listener)" || "$(command -v sshd)"`
+	// Until it has taken the signal, it may accept a connection with its old settings. SIGHUP is the lowest bit of the mask.
+	reloadListener = `if [ -e saved/listener ]; then
+	read -r pid <saved/listener
+	kill -HUP "$pid" || "$(command -v sshd)"
+	while grep -qs '^ShdPnd:.*[13579bdf]$' "/proc/$pid/status"; do sleep 0.05; done
+fi`
 )
 
 // A restart keeps the open connections. Unlike a reload it tells whether sshd came up, and it reads /etc/default/ssh.
