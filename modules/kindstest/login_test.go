@@ -68,6 +68,10 @@ func TestWhatIsSureToEndALoginIsRefused(t *testing.T) {
 				"groupadd keepers; usermod -G keepers root; echo AllowGroups keepers >/etc/ssh/sshd_config.d/groups.conf",
 				task("account", "a", `name = "root"`, `groups = []`), "allowgroups keepers", both,
 			},
+			{
+				"echo 'exit 1' >/usr/sbin/ip; chmod +x /usr/sbin/ip",
+				task("line", "l", `path = "/etc/network/interfaces"`, `line = "# a note"`), "interfaces of pve1 cannot be read", both,
+			},
 			{"echo Prot 22 >/etc/ssh/sshd_config.d/typo.conf", restart, "Bad configuration option: Prot", both},
 		} {
 			s.shell(c.setUp)

@@ -28,6 +28,7 @@ type facts struct {
 	// custom says that sshd gets a socket or options from systemd, so that its files do not tell all.
 	socket, custom bool
 	links          interfaces.Links
+	linksUnread    error // it matters only to changes of the network
 
 	node    string // its name in the cluster
 	peers   []pve.Member
@@ -77,7 +78,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 		root: slices.Contains(words("uid"), "0"), systemd: a.Get("systemd").RC == 0,
 		socket: slices.Contains(words("socket"), "active"), custom: a.Get("options").RC == 0,
 	}
-	f.links, _ = interfaces.ParseLinks(a.Text("links")) // a host without iproute2 has no interfaces file either
+	f.links, f.linksUnread = interfaces.ParseLinks(a.Text("links"))
 	own := expected{of: OfPxrun, key: g.key, Login: sshd.Login{User: g.user, ByPassword: g.byPassword, Answers: g.answered}}
 	own.Groups, own.hasPassword = words("groups"), !g.t.Host().SSH.Password.Empty()
 	if ends := words("connection"); len(ends) == 4 {

@@ -201,6 +201,9 @@ func added(before, after []loss) []loss {
 // byInterfaces returns the logins whose address would be off the network after a reload of the files, as edits leave them.
 // gateways are those of the files.
 func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losses []loss, gateways []string, err error) {
+	if f.linksUnread != nil {
+		return f.lose(fmt.Sprintf("the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)), nil, nil
+	}
 	texts, err := g.texts(ctx, edits, interfaces.Path, interfaces.Path+".d/*")
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", interfaces.Path, err)
@@ -232,8 +235,8 @@ func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losse
 // byEditedInterfaces returns the logins that the last of some edits takes off the network.
 func (g *Guard) byEditedInterfaces(ctx context.Context, f *facts, edits []Edit) ([]loss, error) {
 	before, had, err := g.byInterfaces(ctx, f, edits[:len(edits)-1])
-	if err != nil {
-		return nil, err
+	if err != nil || f.linksUnread != nil {
+		return before, err
 	}
 	after, has, err := g.byInterfaces(ctx, f, edits)
 	for _, gateway := range had {
