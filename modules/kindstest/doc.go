@@ -4,7 +4,8 @@
 //
 // A script uses the lab's names, and the suite puts in those of a real cluster: the nodes pve1 to pve3 with the addresses
 // 192.0.2.11 to 192.0.2.13, and the names in needs_test.go. The lab has two nodes unless the script needs three; a real
-// cluster may have more. The stopped VMs 100 and 101 are on pve1. The sections are carried out in their order:
+// cluster may have more. The stopped VMs 100 and 101 are on pve1. Beside the site lies system.raw, a boot disk: a
+// real VM obeys a shutdown only if it has booted from that. The sections are carried out in their order:
 //
 //	needs        a line for each need of needs_test.go, or "lab: REASON"; a cluster that lacks one skips the script
 //	site.hcl     top-level blocks, such as secrets

@@ -99,6 +99,9 @@ func tell(ctx context.Context, site *site, archive *txtar.Archive) {
 			s.t.Log("in section", at)
 		}
 	}()
+	if bytes.Contains(txtar.Format(archive), []byte("system.raw")) {
+		s.write("system.raw", systemDisk())
+	}
 	for _, section := range archive.Files {
 		at = section.Name
 		require.NoError(s.t, ctx.Err())

@@ -110,3 +110,16 @@ func newSiteFor(t *testing.T, wanted []string) *site {
 		}
 	})
 }
+
+// systemDisk is the disk of a VM that obeys a shutdown. Its boot sector does nothing else, on QEMU's default machine.
+func systemDisk() string {
+	const code = "\x66\xb8\x40\x0b\x00\x80\xba\xf8\x0c\x66\xef" + // select the ACPI base register of the PCI device 0:1.3
+		"\xb2\xfc\xed\x24\xc0\x89\xc2" + // read the base port into dx
+		"\x42\x42\xb8\x00\x01\xef\x4a\x4a" + // enable the power button's event
+		"\xfb\xf4\xed\xf6\xc4\x01\x74\xf8" + // sleep until its status bit is set
+		"\x83\xc2\x04\xb8\x00\x20\xef\xeb\xfe" // power off
+	disk := make([]byte, 1<<20)
+	copy(disk, code)
+	copy(disk[510:], "\x55\xaa")
+	return string(disk)
+}
