@@ -190,7 +190,11 @@ func (s *story) reported(step string) {
 	for _, m := range regexp.MustCompile(`(?m)^\s*# api(-lacks)?: (\S+) (.+)$`).FindAllStringSubmatch(step, -1) {
 		lacks, path, pattern := m[1] != "", m[2], m[3]
 		if answers[path] == "" {
-			answers[path] = s.shell("pvesh get " + shellescape.Quote(path) + " --output-format json")
+			node := "pve1"
+			if strings.HasPrefix(path, s.named("/nodes/pve2/")) {
+				node = "pve2"
+			}
+			answers[path] = s.shellOn(node, "pvesh get "+shellescape.Quote(path)+" --output-format json")
 		}
 		if lacks {
 			require.NotRegexp(s.t, pattern, answers[path], path)
