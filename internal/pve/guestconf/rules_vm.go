@@ -33,7 +33,7 @@ var processorRules = []rule{
 		return say(s.Running && strings.Contains(now["hotplug"], "cpu") && s.number("vcpus") > cores,
 			"%s vcpus cannot be plugged into the %d cores that it runs with", s.get("vcpus"), cores)
 	}},
-	{atStart, "", "enable virtualization in the node's firmware, or set the option kvm = false", func(s *subject) string {
+	{atStart, "", "enable virtualization in the node's firmware, or switch kvm off in options", func(s *subject) string {
 		flags := s.node().Flags
 		return say(s.on("kvm") && flags["lm"] && !flags["vmx"] && !flags["svm"] && s.host.Holds("! "+ShowCommand, "0"),
 			"the node has no KVM")
@@ -77,7 +77,7 @@ var memoryRules = []rule{
 	{atUpdate, "memory balloon", "lower balloon, or raise memory", func(s *subject) string {
 		return say(s.number("balloon") > s.number("memory"), "balloon is %s MiB, more than its memory of %s MiB", s.get("balloon"), s.get("memory"))
 	}},
-	{atStart, "hotplug hugepages", "set the option numa = true", func(s *subject) string {
+	{atStart, "hotplug hugepages", "switch numa on in options", func(s *subject) string {
 		return say(!s.on("numa") && (s.key == "hugepages" || s.plugsMemory()), "%s = %s needs NUMA", s.key, s.get(s.key))
 	}},
 	{atStart, "hotplug", "remove memory from hotplug", func(s *subject) string {
@@ -158,7 +158,7 @@ var deviceRules = []rule{
 		}
 		return say(s.holds(`cd /sys/class/iommu && test -z "$(ls)"`), "%s needs an IOMMU, and the node has none", s.key)
 	}},
-	{atStart, "usb", "use usb0 to usb4, or another os_type", func(s *subject) string {
+	{atStart, "usb", "use usb0 to usb4, or declare a newer operating system", func(s *subject) string {
 		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s has no %s", s.get("ostype"), s.key)
 	}},
 	{atStart, "virtiofs", "remove expose-acl", func(s *subject) string {

@@ -119,7 +119,7 @@ var sharedRules = []rule{
 	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
 		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "there is no %s for %s", s.file(), s.key)
 	}},
-	{atUpdate, allDisks, "use ZFS or a shared storage, or set the disk's option replicate = false", func(s *subject) string {
+	{atUpdate, allDisks, "use ZFS or a shared storage, or switch replicate off in the disk's options", func(s *subject) string {
 		st := s.storage()
 		exempt := st.Type == "zfspool" || storage.Shared(st) || s.p["media"] == "cdrom" || isCloudInit(s.file()) ||
 			!config.Bool(cmp.Or(s.p["replicate"], "1"))
