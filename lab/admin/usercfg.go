@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,7 +59,11 @@ func (c userConfig) String() string {
 		if kind != "user" && kind != "token" {
 			b.WriteString("\n")
 		}
-		for _, e := range c[kind] {
+		lines := c[kind]
+		if kind == "acl" {
+			lines = merged(merged(lines, "roleid", "ugid"), "ugid", "roleid")
+		}
+		for _, e := range lines {
 			b.WriteString(kind + ":")
 			for _, name := range layouts[kind] {
 				b.WriteString(e[name] + ":")
@@ -67,6 +72,24 @@ func (c userConfig) String() string {
 		}
 	}
 	return b.String()
+}
+
+// merged makes one line, with a sorted list in a field, of the acl entries that agree in the other field.
+func merged(entries []entry, field, other string) (lines []entry) {
+	byKey := map[[3]string]entry{}
+	for _, e := range entries {
+		key := [3]string{e["propagate"], e["path"], e[other]}
+		if line, there := byKey[key]; there {
+			line[field] += "," + e[field]
+			continue
+		}
+		byKey[key] = maps.Clone(e)
+		lines = append(lines, byKey[key])
+	}
+	for _, line := range lines {
+		line[field] = strings.Join(slices.Sorted(slices.Values(splitList(line[field]))), ",")
+	}
+	return lines
 }
 
 // find returns a user, group, pool or role, or nil.
