@@ -157,7 +157,8 @@ func TestARunOnNewGuestsIsResumed(t *testing.T) {
 			s := newGuestSite(t, 1, "")
 			defer s.close()
 			s.lab.ResetCosts()
-			s.cutAfter = cut
+			s.expect(0, "plan", "site", "-i", s.dir)
+			s.cutAfter = 2*s.lab.APIRequests() + cut // apply plans again first
 			code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
 			require.NotZero(t, code, out)
 			s.cutAfter = 0

@@ -158,14 +158,14 @@ func TestAPlanSaysWhatItLeavesAloneAndWhatMayNotStart(t *testing.T) {
 			cores = 3
 		}
 		task "vm" "new" {
-			for_each = { first = [201, 64], huge = [202, 900000] }
+			for_each = { first = [201, 64], huge = [202, 16000] }
 			id       = each.value[0]
 			name     = each.key
 			memory   = each.value[1]
 		}`)
 		out := s.expect(0, "plan", "site", "--limit", "pve2", "-i", s.dir)
 		require.Contains(t, out, "vm 100 (old) stays as it is: pve1 is left out by --limit")
-		require.Contains(t, out, "vm 202 (huge) needs 900000 MiB of memory")
+		require.Contains(t, out, "vm 202 (huge) needs 16000 MiB of memory")
 		require.NotContains(t, out, "(first) needs")
 	})
 }
