@@ -46,7 +46,7 @@ const ofMigrations = "ignore_options target_storage with_local_disks overcommit"
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
 	"vm":          "unprivileged " + ofMigrations,
-	"container":   "cloud_init boot_order os_type " + ofMigrations,
+	"container":   "cloud_init boot_order " + ofMigrations,
 	"api_object":  "restart " + ofMigrations,
 	"ha_resource": "restart " + ofMigrations,
 	"ha_rule":     "restart " + ofMigrations,
@@ -216,7 +216,7 @@ var commonAttributes = strings.Fields("hosts max_unavailable window become votes
 
 // foreignWords belong to other programs.
 var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr
-	require_osd_release max_mds allow_standby_replay kvm numa replicate`)
+	require_osd_release max_mds allow_standby_replay`)
 
 func (c adviceCheck) isModuleOrRunbook(word string) bool {
 	_, ok := c.fields[word]
