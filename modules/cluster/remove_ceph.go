@@ -47,7 +47,7 @@ func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Lefto
 		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
 	}
 	if err != nil || !c.Answers {
-		return left, nil
+		return left, nil //nolint:nilerr // it is among the leftovers
 	}
 	own := c.OSDsOn(node)
 	for _, o := range own {

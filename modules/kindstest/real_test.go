@@ -104,9 +104,7 @@ func openCluster(t *testing.T, login string) *realCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("/tmp", "accept") // the path of a socket must be short
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	dir := t.TempDir()
 	// The node that was named vouches for the host keys of all.
 	var known string
 	for _, n := range c.nodes {

@@ -202,7 +202,8 @@ func added(before, after []loss) []loss {
 // gateways are those of the files.
 func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losses []loss, gateways []string, err error) {
 	if f.linksUnread != nil {
-		return f.lose(fmt.Sprintf("the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)), nil, nil
+		why := fmt.Sprintf("the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)
+		return f.lose(why), nil, nil //nolint:nilerr // as a loss, it is refused with an override
 	}
 	texts, err := g.texts(ctx, edits, interfaces.Path, interfaces.Path+".d/*")
 	if err != nil {
