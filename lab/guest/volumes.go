@@ -10,6 +10,8 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/machine"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -228,6 +230,20 @@ func imageSize(data []byte) int64 {
 		return n
 	}
 	return int64(len(data))
+}
+
+// imageInfo is qemu-img info, with only the size of the disk.
+func imageInfo(_ context.Context, p *machine.Proc) int {
+	if len(p.Args()) < 3 || p.Args()[0] != "info" || p.Args()[1] != "--output=json" {
+		return p.Fail(1, "this call is not simulated")
+	}
+	file := p.Argv[len(p.Argv)-1]
+	data, err := p.View().ReadFile(file)
+	if err != nil {
+		return p.Fail(1, "Could not open '%s': %s", file, machine.Reason(err))
+	}
+	p.Printf("{\"virtual-size\": %d}\n", imageSize(data))
+	return 0
 }
 
 // asBase is the name that a volume has in a template.

@@ -35,7 +35,7 @@ type Life struct {
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
 	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`
-	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"Backups and volumes in spite of which a blank guest or disk is made, as the refusal names them. A final * stands for any rest." example:"[\"nas:backup/*\"]"`
+	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"What a refusal of a blank guest or disk names, to let it pass. A final * matches any rest." example:"[\"nas:backup/*\"]"`
 }
 
 // lifecycle is a task of the module vm or container.

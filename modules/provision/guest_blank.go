@@ -135,15 +135,17 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 		types := map[guest.Kind][]string{guest.VM: {"qmmove", "qmdestroy"}, guest.CT: {"move_volume", "vzdestroy"}}[p.kind]
 		found, unread := p.find(append(p.shelves("images", "rootdir"), p.taskShelves(types...)...))
 		stored, born := map[string]int64{}, number(0)
+		_, marked := cutMark(have, p.ID) // its volume without a slot is a copy that still runs, or was cut off
 		for _, e := range found {
-			if e.isDisk() {
+			if e.isDisk() && !marked {
 				stored[e.Volid] = int64(e.Size)
 			} else if e.Type == types[1] && !e.failed() { // older tasks are of another guest
 				born = max(born, e.StartTime)
 			}
 		}
+		src, _ := p.Guest(p.Clone)
 		for _, slot := range slots {
-			displaced := p.want.Displaced(have, slot, stored)
+			displaced := p.want.Displaced(have, slot, stored, src.Volumes...)
 			for _, e := range found { // the ID of such a task is GUEST-SLOT>GUEST-SLOT
 				from, to, given := strings.Cut(strings.TrimPrefix(e.ID, fmt.Sprint(p.ID, "-")), ">")
 				if given && !e.failed() && e.StartTime > born && (from == slot || strings.HasPrefix(from, "unused")) {

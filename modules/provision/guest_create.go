@@ -214,7 +214,7 @@ func (p *planning) fromClone() (origin, error) {
 	}
 	full := p.Full || !src.Template
 	o := origin{how: fmt.Sprintf(" as a %s clone of %s", map[bool]string{true: "full", false: "linked"}[full], src)}
-	if o.only, err = p.judgeClone(src.Guest, full); err != nil {
+	if o.only, err = p.judgeClone(src, full); err != nil {
 		return o, err
 	}
 	clone := src.config.Clone(p.ID, p.name, p.Storage)
@@ -254,16 +254,21 @@ var unlinkable = map[guest.Kind][]string{
 	guest.CT: {"lvm", "dir", "nfs", "cifs"},
 }
 
+// withBases are the types of storages that link a clone only to a volume that was converted for a template.
+var withBases = []string{"dir", "nfs", "cifs", "lvmthin", "zfspool", "rbd"}
+
 // judgeClone refuses a clone that Proxmox VE cannot make. only is the source's node if the clone must be made there.
-func (p *planning) judgeClone(src guest.Guest, full bool) (only string, err error) {
+func (p *planning) judgeClone(src blueprint, full bool) (only string, err error) {
 	switch {
 	case src.Kind != p.kind:
 		return "", p.refuse("the source is "+src.String(), "a source of the same kind", "correct clone")
-	case p.clonesTPM(src):
-		return "", p.refuse(src.String()+" runs and has a TPM", "a source whose TPM state can be copied", "shut it down first")
 	case !full && p.Storage != "":
 		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone, for storage", "set full = true, or remove storage")
 	}
+	if err := p.judgeLiveClone(src); err != nil {
+		return "", err
+	}
+	_, changing := p.earlier.blueprints[src.ID]
 	var local string
 	for _, v := range src.Volumes {
 		s, _, _ := p.storage(v.Storage)
@@ -273,6 +278,9 @@ func (p *planning) judgeClone(src guest.Guest, full bool) (only string, err erro
 			return "", p.refuse(fmt.Sprintf("%s of %s is %s of its node", v.Key, src, v.File), "a source with volumes only", "remove it from the source")
 		case !full && !v.CDROM && slices.Contains(unlinkable[p.kind], s.Type):
 			return "", p.refuse(fmt.Sprintf("storage %s (%s) has no linked clones of %s", s.ID, s.Type, src), "a storage that has", "set full = true")
+		case !full && !changing && !v.CDROM && v.Key != "tpmstate0" && slices.Contains(withBases, s.Type) && !strings.HasPrefix(v.Name(), "base"):
+			return "", p.refuse(fmt.Sprintf("%s of %s is not a base volume: %s", v.Key, src, v.File), "a template that can be linked to",
+				fmt.Sprintf("set full = true, or convert the disk of a VM: qm template %d --disk %s", src.ID, v.Key))
 		case !storage.Shared(s) && (p.kind == guest.VM || p.Storage == ""):
 			local = cmp.Or(local, v.Storage, v.File)
 		}

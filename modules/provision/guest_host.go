@@ -2,8 +2,11 @@ package provision
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -75,19 +79,74 @@ func (h *nodeHost) Offers(list string) (names []string) {
 }
 
 func (h *nodeHost) Lacks(volume string, owner int) bool {
+	_, lacks := h.disk(volume, owner)
+	return lacks
+}
+
+// disk looks for a guest's disk. The size is 0 if it is not known.
+func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
 	v, params := guest.Volume{File: volume}, url.Values{"vmid": {strconv.Itoa(owner)}}
 	v.Storage, _, _ = strings.Cut(volume, ":")
 	if _, coming := h.earlier.blueprints[owner]; coming && owner != h.ID {
-		return false
+		return 0, false
 	}
 	if s, there, planned := h.storage(v.Storage); !there || planned || s.Is("disable") || len(storage.NodesOf(s, []string{h.node.Name})) == 0 {
-		return !there
+		return 0, !there
 	}
-	if !module.Performing(h.t) { // one listing serves all guests
+	if !module.Performing(h.t) || owner == 0 { // one listing serves all guests
 		params = nil
 	}
-	listed, ok := getOfNode[[]struct{ Volid string }](h, module.UntilWrite, params, "storage", v.Storage, "content")
-	return ok && !slices.ContainsFunc(listed, func(l struct{ Volid string }) bool { return guest.Volume{File: l.Volid}.Name() == v.Name() })
+	listed, ok := getOfNode[[]entry](h, module.UntilWrite, params, "storage", v.Storage, "content")
+	if i := slices.IndexFunc(listed, func(e entry) bool { return guestconf.SameVolume(e.Volid, volume) }); i >= 0 {
+		return int64(listed[i].Size), false
+	}
+	return 0, ok
+}
+
+func (h *nodeHost) DiskSize(source string) int64 {
+	argv := []string{"qemu-img", "info", "--output=json", source}
+	if name, file, isImport := strings.Cut(source, ":import/"); isImport { // a listing has only the length of its file
+		if h.earlier.makes("image/"+source) || h.earlier.makes("image/"+source+"@"+h.node.Name) {
+			return 0
+		}
+		argv = append(argv[:3], "-f", strings.TrimPrefix(path.Ext(file), "."), path.Join(h.Storage(name).Values["path"], "import", file))
+	} else if !path.IsAbs(source) {
+		size, _ := h.disk(source, 0)
+		return size
+	}
+	size, _ := askNode(h, "size of "+source, module.UntilWrite, func(conn transport.Conn) (int64, error) {
+		var info struct {
+			Size int64 `json:"virtual-size"`
+		}
+		r, err := conn.Run(h.ctx, transport.Command{Argv: argv, Timeout: questionWait})
+		if err != nil || r.Exit != 0 { // a disk in an appliance has no file yet
+			return 0, err
+		}
+		err = json.Unmarshal(r.Stdout, &info)
+		return info.Size, err
+	})
+	return size
+}
+
+func (h *nodeHost) Running() map[int]guestconf.Config {
+	all := map[int]blueprint{}
+	for _, g := range h.Guests {
+		if g.Node == h.node.Name && len(g.Devices)+len(g.Mapped) > 0 {
+			all[g.ID] = blueprint{g, guestconf.Parse(g.Kind, h.texts[g.ID])}
+		}
+	}
+	maps.Copy(all, h.earlier.blueprints)
+	running := map[int]guestconf.Config{}
+	for id, b := range all {
+		if id != h.ID && b.Kind == guest.VM && b.Node == h.node.Name && h.willRun(b.Guest) {
+			running[id] = b.config
+		}
+	}
+	return running
+}
+
+func (h *nodeHost) Mapped(name string) int {
+	return len(slices.DeleteFunc(slices.Clone(h.Mappings["pci/"+name]), func(node string) bool { return node != h.node.Name }))
 }
 
 // free is the space that a storage has left.

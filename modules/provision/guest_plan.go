@@ -112,11 +112,11 @@ func (p *planning) decide() ([]module.Change, error) {
 		return p.planRemoval(g, config.Bool(have.Current["protection"]))
 	}
 	changes, err := p.planUpdate(g, have, marked)
-	switch {
-	case err != nil:
+	if err == nil && marked {
+		err = p.checkWhole(g, have)
+	}
+	if err != nil {
 		return nil, err
-	case marked:
-		return changes, p.checkWhole(g, have)
 	}
 	return changes, p.checkSlots(have)
 }

@@ -116,7 +116,7 @@ func (p *planning) mends(f guestconf.Flaw) string {
 		return ""
 	}
 	for _, c := range p.t.Planned() {
-		frees := c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") || c.Module == "move_disk"
+		frees := c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") || c.Module == "move_disk" || c.Module == "migrate"
 		if frees || c.Module == p.earlier.system || c.Module == p.earlier.networking {
 			return "an earlier " + c.Module + " task may provide what it needs"
 		}
@@ -192,12 +192,29 @@ func (h *nodeHost) place(name string) string {
 	return name + "@" + h.node.Name
 }
 
-// clonesTPM reports whether a source has a TPM and runs when it is cloned, which Proxmox VE refuses.
-func (p *planning) clonesTPM(src guest.Guest) bool {
-	if !slices.ContainsFunc(src.Volumes, func(v guest.Volume) bool { return v.Key == "tpmstate0" && !v.Detached }) {
-		return false
+// willRun reports whether a guest runs after the earlier tasks.
+func (p *planning) willRun(g guest.Guest) bool {
+	_, d := p.nodeOf(g)
+	id := guestID(g.ID)
+	stays := d.Running() && !p.earlier.makes(id+"/stop") && !p.earlier.removes(id)
+	return stays || p.earlier.makes(id+"/start") || p.earlier.guests[g.ID].Status == stateRunning
+}
+
+// judgeLiveClone refuses what Proxmox VE does not copy from a running VM.
+func (p *planning) judgeLiveClone(src blueprint) error {
+	if !p.willRun(src.Guest) {
+		return nil
 	}
-	_, d := p.nodeOf(src)
-	id := guestID(src.ID)
-	return d.Running() && !p.earlier.makes(id+"/stop") || p.earlier.makes(id+"/start") || p.earlier.guests[src.ID].Status == stateRunning
+	if src.config.Current["tpmstate0"] != "" {
+		return p.refuse(src.String()+" runs and has a TPM", "a source whose TPM state can be copied", "shut it down first")
+	}
+	node, _ := p.nodeOf(src.Guest)
+	host := &nodeHost{planning: p, node: node}
+	if key := src.config.Unmirrorable(host, host.Storage(p.Storage)); key != "" && !slices.Contains(p.Allow, cannotWrite) {
+		return p.refusalOf(src.Node, guestconf.Flaw{
+			Saw: fmt.Sprintf("%s runs, and its %s uses io_uring, which storage %s cannot take", src, key, p.Storage),
+			Fix: "shut it down first, or restart it with aio=threads for that disk", AtWrite: true,
+		})
+	}
+	return nil
 }

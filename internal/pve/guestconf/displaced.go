@@ -33,8 +33,8 @@ func SameVolume(a, b string) bool {
 }
 
 // Displaced finds the volumes that may have been in a vacant slot, and says where each is. stored are the sizes of the
-// volumes that storages have under the guest's ID.
-func (w Want) Displaced(have Config, slot string, stored map[string]int64) map[string]string {
+// volumes that storages have under the guest's ID. A disk in a slot of the clone's source was inherited, and not moved there.
+func (w Want) Displaced(have Config, slot string, stored map[string]int64, source ...guest.Volume) map[string]string {
 	found := map[string]string{}
 	for volume := range stored {
 		found[volume] = "is in no slot of the guest"
@@ -46,9 +46,10 @@ func (w Want) Displaced(have Config, slot string, stored map[string]int64) map[s
 			}
 			volume := have.volume(key, values[key])
 			maps.DeleteFunc(found, func(other, _ string) bool { return SameVolume(volume, other) })
+			inherited := slices.ContainsFunc(source, func(v guest.Volume) bool { return v.Key == key && !v.Detached && !v.CDROM })
 			if family(key) == "unused" {
 				found[volume] = "is detached, as " + key
-			} else if w.moved(have, slot, key) {
+			} else if !inherited && w.moved(have, slot, key) {
 				found[volume] = fmt.Sprintf("is attached as %s, which the task does not declare", key)
 			}
 		}

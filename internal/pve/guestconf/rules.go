@@ -23,6 +23,12 @@ type Host interface {
 	Offers(list string) []string
 	// Lacks reports whether a storage has no such disk of a guest.
 	Lacks(volume string, owner int) bool
+	// DiskSize is the size in bytes of the disk in an image or a volume; 0 if it is not known.
+	DiskSize(source string) int64
+	// Running are the configs of the other VMs that run on the node after the earlier tasks, by ID.
+	Running() map[int]Config
+	// Mapped is the number of devices that a PCI mapping has on the node.
+	Mapped(name string) int
 }
 
 // Proposal is a config as a task leaves it.

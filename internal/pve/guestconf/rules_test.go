@@ -20,7 +20,7 @@ func (smallHost) Node() *guest.Node {
 	for _, flag := range guest.CPULevel("x86-64-v2-AES") {
 		flags[flag] = true
 	}
-	return &guest.Node{CPUs: 2, Memory: 8 << 30, Swap: 1 << 30, Flags: flags, MTUs: map[string]int{"vmbr0": 1500}}
+	return &guest.Node{CPUs: 2, Memory: 8 << 30, Swap: 1 << 30, Flags: flags, QEMU: "10.1.2-1", MTUs: map[string]int{"vmbr0": 1500}}
 }
 
 func (smallHost) Storage(name string) config.Section {
@@ -40,6 +40,19 @@ func (smallHost) Offers(list string) []string {
 }
 
 func (smallHost) Lacks(volume string, _ int) bool { return strings.Contains(volume, "disk-9") }
+
+func (smallHost) DiskSize(source string) int64 {
+	return map[string]int64{"local:import/large.qcow2": 3 << 30, "local:import/fits.qcow2": 1 << 30}[source]
+}
+
+func (smallHost) Running() map[int]guestconf.Config {
+	const devices = "hostpci0: 0000:01:00\nhostpci1: mapping=gpu\nhostpci2: mapping=ports\nhostpci3: mapping=parts,mdev=half\n"
+	return map[int]guestconf.Config{300: guestconf.Parse(guest.VM, devices)}
+}
+
+func (smallHost) Mapped(name string) int {
+	return map[string]int{"gpu": 1, "ports": 2, "parts": 1}[name]
+}
 
 func proposalOf(call, options string) guestconf.Proposal {
 	tool, verb, _ := strings.Cut(call, " ")
@@ -96,4 +109,43 @@ func TestOnlyThickStoragesReserveSpace(t *testing.T) {
 	}
 	p := guestconf.Proposal{ID: 200, Before: have, After: have.After(edit, 200), Edit: edit}
 	require.Equal(t, map[string]int64{"thick": 3 << 30, "tank": 8 << 30}, p.Reserves(smallHost{}))
+}
+
+func TestADeviceServesOneRunningVM(t *testing.T) {
+	t.Parallel()
+	for options, holders := range map[string]string{
+		"hostpci0=01:00.1":                              "hostpci0 of VM 300",
+		"hostpci0=0000:02:00.0;0000:01:00":              "hostpci0 of VM 300",
+		"hostpci0=0001:01:00.0":                         "",
+		"hostpci0=02:00.0 hostpci1=02:00.1":             "",
+		"hostpci0=02:00 hostpci1=0000:02:00.1":          "hostpci0",
+		"hostpci0=mapping=gpu":                          "hostpci1 of VM 300",
+		"hostpci0=mapping=gpu hookscript=a:snippets/b":  "",
+		"hostpci0=mapping=ports":                        "",
+		"hostpci0=mapping=ports hostpci1=mapping=ports": "hostpci0, hostpci2 of VM 300",
+		"hostpci0=mapping=parts,mdev=half":              "",
+	} {
+		var found string
+		for _, f := range proposalOf("qm create", options).Flaws(smallHost{}) {
+			_, as, _ := strings.Cut(f.Saw, "is in use as ")
+			found += as
+		}
+		require.Equal(t, holders, found, options)
+	}
+}
+
+func TestWhichRunningDisksAreNotCopiedToThickLVM(t *testing.T) {
+	t.Parallel()
+	for text, key := range map[string]string{
+		"scsi0: thin:vm-1-disk-0":                                "",
+		"scsi0: thin:vm-1-disk-0,aio=io_uring":                   "scsi0",
+		"scsi0: thick:vm-1-disk-0,aio=io_uring":                  "",
+		"machine: pc-q35-9.2+pve1|sata0: thin:vm-1-disk-0":       "sata0",
+		"machine: pc-q35-9.2|sata0: thin:vm-1-disk-0,aio=native": "",
+		"machine: pc-q35-9.2|ide2: local:iso/a.iso,media=cdrom":  "",
+	} {
+		c := guestconf.Parse(guest.VM, strings.ReplaceAll(text, "|", "\n"))
+		require.Equal(t, key, c.Unmirrorable(smallHost{}, smallHost{}.Storage("thick")), text)
+		require.Empty(t, c.Unmirrorable(smallHost{}, smallHost{}.Storage("tank")), text)
+	}
 }

@@ -158,6 +158,7 @@ var deviceRules = []rule{
 		}
 		return say(s.holds(`cd /sys/class/iommu && test -z "$(ls)"`), "%s needs an IOMMU, and the node has none", s.key)
 	}},
+	{atStart, "hostpci", "use another device, or stop the VM that has it", takenDevice},
 	{atStart, "usb", "use usb0 to usb4, or declare a newer operating system", func(s *subject) string {
 		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s has no %s", s.get("ostype"), s.key)
 	}},
@@ -168,6 +169,41 @@ var deviceRules = []rule{
 		mtu := number(s.p["mtu"]) // 1 is that of the bridge
 		return say(s.p["model"] == "virtio" && s.p["bridge"] != "" && mtu > 1 && mtu < 576, "%s has an MTU below 576", s.key)
 	}},
+}
+
+// takenDevice finds those that hold a PCI device at a start. VMs may share one while they are stopped, or in mediated parts,
+// and a hook script may stop the other VM.
+func takenDevice(s *subject) string {
+	if !s.Starts || s.p["mdev"] != "" {
+		return ""
+	}
+	var holders []string
+	find := func(values map[string]string, whose string) {
+		for _, key := range sorted(values) {
+			if family(key) == "hostpci" && (whose != "" || key < s.key) && samePCI(s.p, formatOf(guest.VM, key).parse(values[key])) {
+				holders = append(holders, key+whose)
+			}
+		}
+	}
+	if find(s.After.Next, ""); s.get("hookscript") == "" {
+		for id, other := range s.host.Running() {
+			find(other.Current, fmt.Sprint(" of VM ", id))
+		}
+	}
+	slices.Sort(holders)
+	s.ofSetup = true
+	return say(len(holders) >= max(s.host.Mapped(s.p["mapping"]), 1), "the device of %s is in use as %s", s.key, strings.Join(holders, ", "))
+}
+
+// samePCI reports whether two options claim the same device. An address without a function stands for all of its functions.
+func samePCI(a, b properties) bool {
+	short := func(address string) string { return strings.TrimPrefix(strings.ToLower(address), "0000:") + "." }
+	overlaps := slices.ContainsFunc(split(a["host"]), func(x string) bool {
+		return slices.ContainsFunc(split(b["host"]), func(y string) bool {
+			return strings.HasPrefix(short(x), short(y)) || strings.HasPrefix(short(y), short(x))
+		})
+	})
+	return b["mdev"] == "" && (overlaps || a["mapping"] != "" && a["mapping"] == b["mapping"])
 }
 
 var pinnedMachine = lazy.Compile(`^pc-(?:i440fx|q35)-\d+\.\d+`)

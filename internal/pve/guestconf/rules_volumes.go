@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -65,6 +67,12 @@ var diskRules = []rule{
 		image := s.p["import-from"]
 		return say(isCloudInit(image) || path.IsAbs(image) && s.missing(image) || s.absent(image), "there is no disk %s to copy into %s", image, s.key)
 	}},
+	{atWrite, vmDisks, "use the node of that guest", func(s *subject) string {
+		const elsewhere = `! test -e "/etc/pve/qemu-server/$1.conf" && ls /etc/pve/nodes/*/qemu-server/"$1".conf`
+		m := ownedDisk.FindStringSubmatch(s.p["import-from"])
+		return say(m != nil && !path.IsAbs(s.p["import-from"]) && s.holds(elsewhere, m[1]),
+			"the image for %s is a disk of a VM on another node", s.key)
+	}},
 	{atWrite, vmDisks, "put an ISO image in a cdrom block, and other images in image", func(s *subject) string {
 		m := otherContent.FindStringSubmatch(s.file())
 		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
@@ -76,6 +84,9 @@ var diskRules = []rule{
 }
 
 var containerRules = []rule{
+	{atWrite, ctDisks, "write the path without them", func(s *subject) string {
+		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s has . or .. in it", s.key)
+	}},
 	{atCreate, "hookscript", "make it executable with chmod +x", plainHook},
 	{atWrite, "net", "change mtu, or that of the bridge", func(s *subject) string {
 		most := s.node().MTUs[s.p["bridge"]]
@@ -116,6 +127,15 @@ var sharedRules = []rule{
 		vmdk := strings.HasSuffix(s.file(), ".vmdk") || s.p["format"] == "vmdk" && !oneOf(s.storage().Type, blockStorages)
 		return say(vmdk || oneOf(s.storage().Type, foreignStorages), "%s is a VMDK file or a LUN, which cannot be resized", s.key)
 	}},
+	{atResize, allDisks, "raise size, or remove it", func(s *subject) string {
+		source := cmp.Or(s.p["import-from"], s.file())
+		if source == s.Before.volume(s.key, s.Before.latest(s.key)) || strings.HasSuffix(source, "-"+s.key) { // Compare knows these
+			return ""
+		}
+		s.ofSetup = true
+		has, wanted := s.host.DiskSize(source), s.After.size(s.key)
+		return say(has-guest.ParseSize(wanted) >= rounding, "%s has %s, and %s cannot shrink to %s", source, sizeOf(has), s.key, wanted)
+	}},
 	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
 		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "there is no %s for %s", s.file(), s.key)
 	}},
@@ -141,6 +161,7 @@ func plainHook(s *subject) string {
 
 var (
 	otherContent = lazy.Compile(`^[^/:]+:(iso|import|vztmpl|snippets|backup)/`)
+	dotted       = lazy.Compile(`/\.\.?(/|$)|^\.\./`)
 	ownedDisk    = lazy.Compile(`[:/](?:vm|base|subvol|basevol)-(\d+)-disk-[^/]+$`)
 )
 
@@ -153,4 +174,28 @@ func (s *subject) absent(volume string) bool {
 	m := ownedDisk.FindStringSubmatch(volume)
 	s.ofSetup = true
 	return m != nil && !path.IsAbs(volume) && s.host.Lacks(volume, number(m[1]))
+}
+
+// Unmirrorable is a disk of a running VM that Proxmox VE does not copy to a storage, because the disk uses io_uring and the
+// storage cannot; "" if there is none.
+func (c Config) Unmirrorable(host Host, to config.Section) string {
+	// From machine version 10.0 on, a disk that names no aio gets the one that suits the copy.
+	pinned := pinnedMachine.FindString(c.volume("machine", c.Current["machine"]))
+	major := pve.Major(cmp.Or(pinned[strings.LastIndexByte(pinned, '-')+1:], host.Node().QEMU))
+	for _, key := range sorted(c.Current) {
+		if !oneOf(family(key), "scsi virtio sata ide") {
+			continue
+		}
+		p := formatOf(guest.VM, key).parse(c.Current[key])
+		from := host.Storage(storageOf(p["file"]))
+		cached := oneOf(p["cache"], "writeback writethrough unsafe") || p["cache"] == "" && from.Type == "btrfs" && !from.Is("nocow")
+		takes := func(s config.Section) bool {
+			return !oneOf(s.Type, "lvm cifs") && (s.Type != "rbd" || !s.Is("krbd") || !cached)
+		}
+		uses := p["aio"] == "io_uring" || p["aio"] == "" && major > 0 && major < 10 && takes(from)
+		if p["media"] != "cdrom" && from.ID != to.ID && uses && !takes(to) {
+			return key
+		}
+	}
+	return ""
 }
