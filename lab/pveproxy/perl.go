@@ -22,7 +22,7 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 		script = args[i+1]
 	}
 	switch {
-	case slices.Contains(args, "-MPVE::AccessControl") && strings.Contains(script, "assemble_ticket"):
+	case strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
 	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):
 		return s.opt.ShowCommand(ctx, p)

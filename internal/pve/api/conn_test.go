@@ -85,6 +85,14 @@ func (n *node) seen() (log []string) {
 	return log
 }
 
+// hangUp closes pveproxy's connections, and waits until the client can know.
+func (n *node) hangUp() {
+	n.server.CloseClientConnections()
+	for _, t := range n.served.proxy.idle {
+		<-t.stirs
+	}
+}
+
 func (n *node) Close() error { return nil }
 
 func (n *node) Tunnel(context.Context, int) (net.Conn, error) {
@@ -194,10 +202,12 @@ func TestAnotherCertificateIsReadAgainOnce(t *testing.T) {
 	n := newNode(t, https)
 	n.do(t, read)
 	n.seen()
+	n.hangUp()
 	n.served.proxy.session.certificates = [][]byte{[]byte("replaced")}
 	require.Equal(t, "https", n.do(t, write))
 	require.Equal(t, []string{"ticket", "POST /pools"}, n.seen())
 
+	n.hangUp()
 	n.certificate = []byte("not the listener's")
 	n.served.proxy.session.certificates = [][]byte{n.certificate}
 	require.Equal(t, "pvesh", n.do(t, write))
@@ -255,10 +265,35 @@ func TestReadsShareATunnelAndSurviveItsEnd(t *testing.T) {
 	first := n.do(t, read)
 	n.served.proxy.idle[0].used = time.Now().Add(time.Hour)
 	require.Equal(t, first, n.do(t, read))
-	require.NotEqual(t, first, n.do(t, write))
 	n.server.CloseClientConnections()
 	require.NotEqual(t, "pvesh", n.do(t, read))
 	require.Empty(t, n.slow)
+}
+
+func TestAWriteTakesOnlyATunnelThatIsOpenAndWasJustUsed(t *testing.T) {
+	n := newNode(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodDelete {
+			panic(http.ErrAbortHandler)
+		}
+		fmt.Fprintf(w, `{"data":%q}`, r.RemoteAddr)
+	})
+	usedAt := func(in time.Duration) { n.served.proxy.idle[0].used = time.Now().Add(in) }
+	first := n.do(t, read)
+	usedAt(time.Hour)
+	require.Equal(t, first, n.do(t, write))
+
+	usedAt(-writeIdleLimit)
+	second := n.do(t, write)
+	require.NotEqual(t, first, second)
+
+	usedAt(time.Hour)
+	n.hangUp()
+	require.NotContains(t, []string{second, "pvesh"}, n.do(t, write))
+
+	usedAt(time.Hour)
+	n.seen()
+	require.ErrorAs(t, Do(t.Context(), n.served, Call{Method: http.MethodDelete, Path: "/x"}, nil), new(*transport.LostError))
+	require.Equal(t, []string{"DELETE /x"}, n.seen(), "it is not sent again")
 }
 
 func TestABatchReadsAtOnceAndWritesInOrder(t *testing.T) {
@@ -320,6 +355,7 @@ func TestSecretsAreInNoArgumentOutputOrMessage(t *testing.T) {
 			require.Equal(t, !call.SecretAnswer && call.Secrets == nil, slices.Contains(lines, r.Out()))
 			require.NotContains(t, fmt.Sprintf("%s %#v %+v %v", n.seen(), cmd, cmd.Request, cmd.Identity()), "hunter2")
 		}
+		n.hangUp()
 		n.forward = errors.New("prohibited")
 	}
 	require.Equal(t, "--noproxy create /pools --password hunter2 --output-format json", strings.ReplaceAll(n.stdin, "\x00", " "))

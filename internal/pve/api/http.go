@@ -80,6 +80,9 @@ func roundTrip(ctx context.Context, t *tunnel, s *session, r *transport.Request)
 	if _, err := t.tls.Write(whole.Bytes()); err != nil {
 		return nil, err
 	}
+	if t.stirs != nil {
+		<-t.stirs
+	}
 	answer, err := http.ReadResponse(t.in, request) //nolint:bodyclose // Close would read on; the caller closes the tunnel
 	if err != nil {
 		return nil, err

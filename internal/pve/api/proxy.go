@@ -21,6 +21,8 @@ const (
 	retryAfter = time.Minute
 	// idleLimit is how long an unused tunnel is trusted: pveproxy closes it after 5 s.
 	idleLimit = 4 * time.Second
+	// writeIdleLimit is that for a write. If pveproxy closed the tunnel just then, nobody could tell whether it has arrived.
+	writeIdleLimit = time.Second
 	// handshakeLimit is what a pveproxy gets that accepts connections and may hang.
 	handshakeLimit = 10 * time.Second
 	// statusNoDaemon is pveproxy's answer when it cannot connect to pvedaemon or to another node. The codes above it
@@ -52,6 +54,28 @@ type tunnel struct {
 	tls  *tls.Conn
 	in   *bufio.Reader
 	used time.Time
+	// stirs is closed when pveproxy sends something or hangs up, from the last answer on; nil before the first.
+	stirs chan struct{}
+}
+
+// watch notices what pveproxy does next. Its goroutine ends with that, or when the tunnel is closed.
+func (t *tunnel) watch() {
+	stirs := make(chan struct{})
+	t.used, t.stirs = time.Now(), stirs
+	go func() {
+		defer close(stirs)
+		_, _ = t.in.Peek(1) // the next read gets the error again
+	}()
+}
+
+// usable reports whether an idle tunnel is still open, and was used within a time.
+func (t *tunnel) usable(within time.Duration) bool {
+	select {
+	case <-t.stirs:
+		return false
+	default:
+		return time.Since(t.used) < within
+	}
 }
 
 func newProxy(conn transport.Conn) *proxy {
@@ -64,14 +88,17 @@ func (p *proxy) send(ctx context.Context, r *transport.Request, limit time.Durat
 	call, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var outdated *session
-	// A write gets a new tunnel: if pveproxy closed an old one just then, nobody could tell whether it has arrived.
-	for reuse := read; ; reuse = false {
+	idle := writeIdleLimit
+	if read {
+		idle = idleLimit
+	}
+	for ; ; idle = 0 {
 		s, err := p.login(call, outdated)
 		if err != nil {
 			return transport.Result{}, &unsentError{err}
 		}
 		renewable := outdated == nil && s.made.Before(began)
-		t, reused, err := p.tunnel(call, s, reuse)
+		t, reused, err := p.tunnel(call, s, idle)
 		if errors.Is(err, errCertificate) && renewable {
 			outdated = s
 			continue
@@ -86,7 +113,7 @@ func (p *proxy) send(ctx context.Context, r *transport.Request, limit time.Durat
 			a, err = p.write(ctx, t, s, r, limit)
 		}
 		switch {
-		case err != nil && reused && call.Err() == nil:
+		case err != nil && read && reused && call.Err() == nil:
 		case err != nil:
 			return transport.Result{}, fmt.Errorf("pveproxy: %w", err)
 		case a.status == http.StatusUnauthorized && renewable:
@@ -125,12 +152,10 @@ func (p *proxy) exchange(ctx context.Context, t *tunnel, s *session, r *transpor
 	return a, err
 }
 
-// tunnel returns an idle tunnel if reuse allows it, or else a new one whose certificate is checked.
-func (p *proxy) tunnel(ctx context.Context, s *session, reuse bool) (t *tunnel, reused bool, err error) {
-	if reuse {
-		if t := p.take(); t != nil {
-			return t, true, nil
-		}
+// tunnel returns a tunnel that was used within idle, or else a new one whose certificate is checked.
+func (p *proxy) tunnel(ctx context.Context, s *session, idle time.Duration) (t *tunnel, reused bool, err error) {
+	if t := p.take(idle); t != nil {
+		return t, true, nil
 	}
 	raw, err := p.dial(ctx)
 	if err != nil {
@@ -162,13 +187,13 @@ func (p *proxy) dial(ctx context.Context) (net.Conn, error) {
 	return tunneler.Tunnel(ctx, proxyPort)
 }
 
-func (p *proxy) take() *tunnel {
+func (p *proxy) take(idle time.Duration) *tunnel {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(p.idle) > 0 {
 		t := p.idle[len(p.idle)-1]
 		p.idle = p.idle[:len(p.idle)-1]
-		if time.Since(t.used) < idleLimit {
+		if t.usable(idle) {
 			return t
 		}
 		_ = t.raw.Close()
@@ -179,7 +204,7 @@ func (p *proxy) take() *tunnel {
 func (p *proxy) keep(t *tunnel) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.used = time.Now()
+	t.watch()
 	if p.idle = append(p.idle, t); p.closed || len(p.idle) > parallelReads {
 		_ = p.idle[0].raw.Close()
 		p.idle = slices.Delete(p.idle, 0, 1)

@@ -25,12 +25,23 @@ type session struct {
 	made         time.Time
 }
 
+// ticketScript prints a ticket and its CSRF token. PVE::AccessControl takes ten times as long to load as PVE::Ticket,
+// so it is only asked when the key is missing or a day old, and must be replaced.
+const ticketScript = `my ($key, $www) = map { local $/; open(my $f, "<", "/etc/pve/$_"); scalar <$f> }
+	qw(priv/authkey.key pve-www.key);
+if ($key && $www && -M "/etc/pve/authkey.pub" < 1) {
+	print PVE::Ticket::assemble_rsa_ticket(Crypt::OpenSSL::RSA->new_private_key($key), "PVE", q(root@pam)), "\n",
+		PVE::Ticket::assemble_csrf_prevention_token(Digest::SHA::hmac_sha256_base64($www), q(root@pam));
+} else {
+	require PVE::AccessControl; PVE::Cluster::cfs_update();
+	print PVE::AccessControl::assemble_ticket(q(root@pam)), "\n",
+		PVE::AccessControl::assemble_csrf_prevention_token(q(root@pam));
+}`
+
 // loginCommands print a ticket with its CSRF token, and the node's certificates. pveproxy goes on serving the second
 // until it is restarted after the first was installed.
 var loginCommands = []transport.Command{
-	{Argv: []string{"perl", "-MPVE::AccessControl", "-MPVE::Cluster", "-e", `PVE::Cluster::cfs_update(); ` +
-		`print PVE::AccessControl::assemble_ticket(q(root@pam)), "\n", ` +
-		`PVE::AccessControl::assemble_csrf_prevention_token(q(root@pam)), "\n"`}},
+	{Argv: []string{"perl", "-MPVE::Ticket", "-e", ticketScript}},
 	{Argv: []string{"cat", "/etc/pve/local/pveproxy-ssl.pem"}},
 	{Argv: []string{"cat", "/etc/pve/local/pve-ssl.pem"}},
 }
