@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,7 +23,6 @@ import (
 // readyProbe reads what the nodes of a running cluster have room for, before anything is done to them.
 var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
 	major.UnfinishedRead,
-	frame.Read{Name: "storages", Seconds: 30, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`, Pmxcfs: true},
 	frame.Read{Name: "config", Seconds: 10, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
 	frame.Read{Name: "room", Seconds: 10, Command: `sh -c 'df -PB1 / /boot; true'`},
 	frame.Read{Name: "zfs", Seconds: 20, Command: `sh -c 'if command -v zpool >/dev/null 2>&1; then exec zpool list -H; fi'`},
@@ -40,6 +40,9 @@ type readyNode struct {
 	host    string
 	err     error
 	answers frame.Answers
+	// states are those of its storages, and unlisted why they are not known.
+	states   []storage.State
+	unlisted error
 }
 
 // ready checks what work on a running cluster needs of its nodes: storages that are active and not full, room, sound pools of ZFS, and
@@ -70,6 +73,9 @@ func readReady(ctx context.Context, t module.Target, host string) readyNode {
 		return n
 	}
 	n.answers, n.err = frame.Ask(ctx, conn, readyProbe)
+	if text, why := n.answers.Get("config").Found(); n.err == nil && (text != nil || why != "") {
+		n.states, n.unlisted = storage.ReadStates(ctx, conn)
+	}
 	return n
 }
 
@@ -99,15 +105,14 @@ func (n readyNode) storages(full int) []problem {
 	bad := func(saw, want, cure string) problem {
 		return problem{check: checkStorages, host: n.host, saw: saw, want: want, look: look, cure: cure}
 	}
-	a := n.answers.Get("storages")
-	switch {
-	case a.Hung():
+	switch _, late := errors.AsType[*transport.TimeoutError](n.unlisted); {
+	case late:
 		return []problem{bad("pvesm status does not answer: a storage hangs", "every storage of the node active", "fix the storage, or disable it")}
-	case a.RC != 0:
-		return []problem{bad("pvesm status: "+lastLineOf(a.Text), "every storage of the node active", "")}
+	case n.unlisted != nil:
+		return []problem{bad(n.unlisted.Error(), "every storage of the node active", "")}
 	}
 	var found []problem
-	for _, s := range storage.ParseStatus(a.Text) {
+	for _, s := range n.states {
 		switch {
 		case s.Status == "inactive":
 			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", "fix the storage, or disable it"))
@@ -260,9 +265,9 @@ func (n readyNode) backupStorages() []backupStorage {
 	text := n.answers.Text("config")
 	sections, _ := config.ParseSections(text)
 	var out []backupStorage
-	for _, s := range storage.ParseStatus(n.answers.Get("storages").Text) {
+	for _, s := range n.states {
 		section, ok := config.FindSection(sections, s.ID)
-		if s.Status == "active" && ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
+		if ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
 			out = append(out, backupStorage{s.ID, slices.Contains(shares, s.Type) || section.Is("shared")})
 		}
 	}
@@ -307,9 +312,4 @@ func nodeClock(ctx context.Context, t module.Target, states []pve.NodeState) (ti
 		last = err
 	}
 	return time.Time{}, last
-}
-
-func lastLineOf(text []byte) string {
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return lines[len(lines)-1]
 }

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
@@ -14,18 +17,12 @@ import (
 
 func TestRoomOfANode(t *testing.T) {
 	t.Parallel()
-	const status = "Name         Type     Status           Total            Used       Available        %\n"
 	const df = "Filesystem 1-blocks Used Available Capacity Mounted on\n"
 	for name, test := range map[string]struct {
 		read, text string
 		rc         int
 		want       []string
 	}{
-		"all is well":        {"storages", status + "local dir active 1000 500 500 50.00%\nold nfs disabled 0 0 0 N/A\n", 0, nil},
-		"a full storage":     {"storages", status + "local dir active 1000 960 40 96.00%\n", 0, []string{"storages: storage local is 96 % full"}},
-		"one that is away":   {"storages", status + "san nfs inactive 0 0 0 0.00%\n", 0, []string{"storages: storage san is inactive"}},
-		"one that hangs":     {"storages", "", 124, []string{"storages: pvesm status does not answer: a storage hangs"}},
-		"it fails":           {"storages", "no quorum\n", 2, []string{"storages: pvesm status: no quorum"}},
 		"room enough":        {"room", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 300000000 9% /boot\n", 0, nil},
 		"/boot is full":      {"room", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 104857600 9% /boot\n", 0, []string{"space: 100 MiB are free at /boot"}},
 		"no /boot, full /":   {"room", df + "/dev/a 9 9 1048576 9% /\n/dev/a 9 9 1048576 9% /\n", 0, []string{"space: 1 MiB are free at /"}},
@@ -37,7 +34,7 @@ func TestRoomOfANode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			answers := map[string]frame.Answer{"unfinished": {}, "storages": {}, "room": {}, "zfs": {}}
+			answers := map[string]frame.Answer{"unfinished": {}, "room": {}, "zfs": {}}
 			answers[test.read] = frame.Answer{Text: []byte(test.text), RC: test.rc}
 			n := readyNode{host: "pve1", answers: frame.Of(answers)}
 			var got []string
@@ -48,6 +45,39 @@ func TestRoomOfANode(t *testing.T) {
 			}
 			require.Equal(t, test.want, got)
 		})
+	}
+}
+
+// answering gives one answer to every command.
+type answering struct {
+	transport.Conn
+	transport.Result
+	err error
+}
+
+func (a answering) Run(context.Context, transport.Command) (transport.Result, error) {
+	return a.Result, a.err
+}
+
+func TestStoragesOfANode(t *testing.T) {
+	t.Parallel()
+	list := func(text string) answering { return answering{Result: transport.Result{Stdout: []byte(text)}} }
+	for want, conn := range map[string]answering{
+		"": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":512000},` +
+			`{"storage":"old","enabled":0,"active":0}]`),
+		"storage local is 96 % full": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":983040}]`),
+		"storage san is inactive":    list(`[{"storage":"san","enabled":1,"active":0,"total":0,"used":0}]`),
+
+		"pvesm status does not answer: a storage hangs": {err: &transport.TimeoutError{}},
+		"GET /nodes/localhost/storage: no quorum":       {Result: transport.Result{Exit: 255, Stderr: []byte("no quorum\n")}},
+	} {
+		var n readyNode
+		n.states, n.unlisted = storage.ReadStates(t.Context(), conn)
+		got := ""
+		for _, p := range n.storages(95) {
+			got += p.saw
+		}
+		require.Equal(t, want, got)
 	}
 }
 

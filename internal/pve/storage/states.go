@@ -1,0 +1,33 @@
+package storage
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// ReadStates makes the API call behind pvesm status, which itself takes most of a second to start.
+func ReadStates(ctx context.Context, conn transport.Conn) (states []State, err error) {
+	call := api.Get("/nodes/localhost/storage", nil)
+	call.Timeout = api.ProxyPatience
+	var list []object.Values
+	err = api.Do(ctx, conn, call, &list)
+	for _, v := range list {
+		total, _ := strconv.ParseInt(v["total"], 10, 64) // a storage may have no size
+		used, _ := strconv.ParseInt(v["used"], 10, 64)
+		s := State{ID: v["storage"], Type: v["type"], Status: "inactive", Total: total >> 10, Used: used >> 10}
+		if v["enabled"] == "0" {
+			s.Status = "disabled"
+		} else if v["active"] == "1" {
+			s.Status = "active"
+		}
+		states = append(states, s)
+	}
+	slices.SortFunc(states, func(a, b State) int { return strings.Compare(a.ID, b.ID) })
+	return states, err
+}
