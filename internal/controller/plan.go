@@ -1,11 +1,14 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 // Plan shows what a runbook would change. If out is not "", the plan is saved to that file.
@@ -54,9 +57,13 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 
 // plan makes the plan and tells problems of the runbook's expressions.
 func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
+	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
+	earlier, save := aptCache[packages.Solutions](s.c, s.req, "simulations", cluster)
+	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded}
 	s.signals.SetWorking(true)
-	plan, problems := s.engine.Plan(ctx, s.book)
+	plan, problems := s.engine.Plan(memo.In(ctx), s.book)
 	s.signals.SetWorking(false)
+	save(memo.Used())
 	cut := func(p *hcl.Diagnostic) bool { return p.Summary == "Interrupted" }
 	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so

@@ -16,8 +16,10 @@ import (
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/records"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -150,6 +152,14 @@ func shareFiles(a, b []string) bool {
 
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
 func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
+	dial := cfg.Dial
+	cfg.Dial = func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+		conn, err := dial(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		return packages.Memoize(conn), nil
+	}
 	cfg.Rehearsal = s.req.Rehearsal
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source

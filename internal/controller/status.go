@@ -182,9 +182,9 @@ func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inv
 		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
 		defer cancel()
 	}
-	cache, save := m.c.updateCache(s.Request, cluster.Name)
+	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
 	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache)
-	save()
+	save(cache)
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
 	return snapshot, upkeep
 }

@@ -19,6 +19,11 @@ type Change struct {
 	Origin string `json:"origin,omitempty"`
 }
 
+// File is the name of the package's archive in apt's cache.
+func (c Change) File() string {
+	return c.Name + "_" + strings.ReplaceAll(c.To, ":", "%3a") + "_" + c.Arch + ".deb"
+}
+
 // Simulation is what apt would do.
 type Simulation struct {
 	Installs []Change // new ones and upgrades, by name

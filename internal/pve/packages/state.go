@@ -105,7 +105,8 @@ func Reads() []frame.Read {
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
 		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
-		{Name: "simulation", Seconds: 240, Command: `apt-get -s -q -o Debug::NoLocking=1 dist-upgrade`},
+		// Even a simulation writes the planner's log, unless that has no name.
+		{Name: "simulation", Seconds: 240, Command: `apt-get -s -q -o Debug::NoLocking=1 -o Dir::Log::Planner= dist-upgrade`},
 		{Name: "uris", Seconds: 120, Command: `apt-get -y -qq -o Debug::NoLocking=1 --print-uris dist-upgrade`},
 		{Name: "audit", Seconds: 30, Command: `dpkg --audit`},
 		{Name: "interrupted", Seconds: 5, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},

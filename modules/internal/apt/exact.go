@@ -222,7 +222,7 @@ for f in "$@"; do
 done
 echo "$digest" >` + packages.StockFile + "\n"}
 	for _, p := range installs {
-		c.Argv = append(c.Argv, p.Name+"_"+strings.ReplaceAll(p.To, ":", "%3a")+"_"+p.Arch+".deb")
+		c.Argv = append(c.Argv, p.File())
 	}
 	return c
 }

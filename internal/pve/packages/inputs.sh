@@ -1,0 +1,23 @@
+# digest what apt's answer depends on
+# The first line is the digest. It is the same on hosts that would get the same answer. The others are the size and
+# name of each archive that is downloaded already.
+set -e
+paths=$(apt-config shell status Dir::State::status/f marks Dir::State::extended_states/f lists Dir::State::lists/d \
+	sources Dir::Etc::sourcelist/f sources_d Dir::Etc::sourceparts/d pins Dir::Etc::preferences/f \
+	pins_d Dir::Etc::preferencesparts/d archives Dir::Cache::archives/d)
+eval "$paths"
+set -- "$(command -v apt-get)"
+for f in "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"* "$lists"*Release; do
+	if [ -f "$f" ]; then set -- "$@" "$f"; fi
+done
+# A phased update depends on the machine's ID. A compressed list may hide one.
+if grep -qs Phased-Update-Percentage "$lists"*_Packages || ls "$lists"*_Packages.*[z24t] >/dev/null 2>&1; then
+	set -- "$@" /etc/machine-id
+fi
+# The status has holds and apt's own version, the configuration has the architectures, and the running kernel is never
+# removed. A list counts by size and time, as it does for apt's own cache; its Release file has its checksum.
+inputs=$(sha256sum "$status" "$@" && apt-config dump && uname -r && stat -L -c '%n %s %y' "$lists"*_*)
+printf '%s\n' "$inputs" | sha256sum
+cd "$archives"
+set -- *.deb
+if [ -e "$1" ]; then stat -L -c '%s %n' -- "$@"; fi

@@ -1,0 +1,148 @@
+package packages
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// Memo lets one plan share apt's simulation between hosts with the same inputs, and with the next plan (ADR 76).
+type Memo struct {
+	// Version is pxrun's. Earlier are the solutions of the last plan.
+	Version string
+	Earlier Solutions
+	// Applying says that a run follows the plan. It ends at once if there is nothing to do, so each host must say that.
+	Applying bool
+
+	mu    sync.Mutex
+	first map[string]*sync.Once
+	used  Solutions
+}
+
+// Solutions are apt's answers, by the digest of their inputs.
+type Solutions map[string]solution
+
+type memoKey struct{}
+
+// In returns the context of the plan. Under any other, connections ask apt.
+func (m *Memo) In(ctx context.Context) context.Context {
+	m.first, m.used = map[string]*sync.Once{}, Solutions{}
+	return context.WithValue(ctx, memoKey{}, m)
+}
+
+// Used are the solutions for the next plan.
+func (m *Memo) Used() Solutions {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.used)
+}
+
+// seal ties a solution to its inputs and to this program, and shows any damage.
+func (m *Memo) seal(inputs string, s solution) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %d %v",
+		m.Version, probeScript(), inputs, s.Simulation, s.Exit, s.Archives)))
+}
+
+// recall returns the solution of this plan or of the last one, if it can be trusted.
+func (m *Memo) recall(inputs string) (solution, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s, ok := m.used[inputs]
+	if !ok {
+		s = m.Earlier[inputs]
+	}
+	sim, err := ParseSimulation(s.Simulation)
+	if err != nil || s.Seal != m.seal(inputs, s) {
+		return s, false
+	}
+	m.used[inputs] = s
+	return s, !m.Applying || !sim.Nothing()
+}
+
+// solution asks the first of the hosts that have the same inputs. The others wait, and ask for themselves if that fails.
+func (m *Memo) solution(ctx context.Context, conn transport.Conn, inputs string) (s solution, err error) {
+	m.mu.Lock()
+	if m.first[inputs] == nil {
+		m.first[inputs] = new(sync.Once)
+	}
+	first := m.first[inputs]
+	m.mu.Unlock()
+	find := sync.OnceFunc(func() {
+		var ok bool
+		if s, ok = m.recall(inputs); ok {
+			return
+		}
+		if s, err = solve(ctx, conn, inputs); err == nil && s.Exit == 0 {
+			s.Seal = m.seal(inputs, s)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.used[inputs] = s
+		}
+	})
+	first.Do(find)
+	find()
+	return s, err
+}
+
+// Memoize makes a connection answer Probe with the help of the context's Memo. In doubt it runs Probe as it is.
+func Memoize(next transport.Conn) transport.Conn { return memoized{next} }
+
+type memoized struct{ transport.Conn }
+
+func isProbe(c transport.Command) bool { return c.Script == probeScript() }
+
+// Run runs one command.
+func (c memoized) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
+	if ctx.Value(memoKey{}) == nil || !isProbe(cmd) {
+		return c.Conn.Run(ctx, cmd)
+	}
+	results, err := c.Batch(ctx, []transport.Command{cmd})
+	if err != nil {
+		return transport.Result{}, err
+	}
+	return results[0], nil
+}
+
+// Batch makes the other reads while apt simulates.
+func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+	m, planning := ctx.Value(memoKey{}).(*Memo)
+	at := slices.IndexFunc(cs, isProbe)
+	if !planning || at < 0 {
+		return c.Conn.Batch(ctx, cs)
+	}
+	r, err := c.Conn.Run(ctx, inputsCommand)
+	if err != nil {
+		return nil, err
+	}
+	inputs, downloaded := parseInputs(r)
+	if inputs == "" {
+		return c.Conn.Batch(ctx, cs)
+	}
+	var s solution
+	var unsolved error
+	var solving sync.WaitGroup
+	solving.Go(func() { s, unsolved = m.solution(ctx, c.Conn, inputs) })
+	others := slices.Clone(cs)
+	others[at].Script = frame.Script(slices.DeleteFunc(Reads(), func(r frame.Read) bool {
+		return r.Name == "simulation" || r.Name == "uris"
+	})...)
+	results, err := c.Conn.Batch(ctx, others)
+	solving.Wait()
+	switch {
+	case len(results) <= at:
+	case unsolved == nil:
+		results[at] = frame.With(results[at], s.answers(downloaded))
+	default:
+		whole, err := c.Conn.Run(ctx, cs[at])
+		if results[at] = whole; err != nil {
+			return results[:at], err
+		}
+	}
+	return results, err
+}
