@@ -144,7 +144,7 @@ func (in installer) selection(ctx context.Context, t module.Target, host string,
 	if o := in.judgeOffer(s); o != nil {
 		return packages.Simulation{}, in.refusal(host, *o)
 	}
-	simulate := apt.Get("-q", "-s", "-o", "Debug::NoLocking=1", "--only-upgrade", "install")
+	simulate := apt.Get(packages.Simulate("--only-upgrade", "install")...)
 	simulate.Timeout = 5 * time.Minute
 	for _, c := range s.Upgrade.Installs {
 		if c.From != "" && in.step.Includes(c.Name, c.To) {

@@ -78,7 +78,7 @@ func script(reads []Read, filter string) string {
 			files = append(files, r)
 			continue
 		}
-		fmt.Fprintf(&b, "c %s %d %s\n", r.Name, r.Seconds, r.Command)
+		b.WriteString(r.line())
 	}
 	for len(files) > 0 {
 		n := 1

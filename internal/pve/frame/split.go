@@ -31,20 +31,6 @@ func Split(r transport.Result) (Answers, error) {
 	return Answers{all}, nil
 }
 
-// With adds answers to the output of a script, as if it had made those reads.
-func With(r transport.Result, answers map[string]Answer) transport.Result {
-	marker, body, err := frameStart(r.Stdout)
-	if err != nil {
-		return r // Split reports it
-	}
-	out := []byte(marker + "begin\n")
-	for name, a := range answers {
-		out = fmt.Appendf(out, "%s%s\n%s\n%src %d\n", marker, name, a.Text, marker, a.RC)
-	}
-	r.Stdout = append(out, body...)
-	return r
-}
-
 // Stored splits a file into which an Unbuffered script has printed. If the script was killed, the reads that it had
 // finished count, and the others are unread.
 func Stored(file Answer) Answers {

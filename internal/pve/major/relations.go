@@ -38,7 +38,7 @@ func relationReads(s packages.Simulation, options []string) []frame.Read {
 func RelationsProbe(s packages.Simulation, options []string) transport.Command {
 	reads := relationReads(s, options)
 	if vital := SortRemovals(packages.State{Upgrade: s}, Relations{}).Vital; len(vital) > 0 {
-		keep := slices.Concat([]string{"apt-get", "-s", "-q", "-o", "Debug::NoLocking=1"}, options, []string{"install"}, vital)
+		keep := slices.Concat([]string{"apt-get"}, packages.Simulate(options...), []string{"install"}, vital)
 		reads = append(reads, frame.Read{Name: "keep", Seconds: 240, Command: shellescape.QuoteCommand(keep)})
 	}
 	return transport.Command{Script: frame.Script(reads...), Timeout: 15 * time.Minute}

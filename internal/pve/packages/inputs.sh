@@ -10,10 +10,8 @@ set -- "$(command -v apt-get)"
 for f in "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"* "$lists"*Release; do
 	if [ -f "$f" ]; then set -- "$@" "$f"; fi
 done
-# A phased update depends on the machine's ID. A compressed list may hide one.
-if grep -qs Phased-Update-Percentage "$lists"*_Packages || ls "$lists"*_Packages.*[z24t] >/dev/null 2>&1; then
-	set -- "$@" /etc/machine-id
-fi
+# Ubuntu phases its updates by the machine's ID.
+if grep -qs '^Origin: Ubuntu' "$lists"*Release; then set -- "$@" /etc/machine-id; fi
 # The status has holds and apt's own version, the configuration has the architectures, and the running kernel is never
 # removed. A list counts by size and time, as it does for apt's own cache; its Release file has its checksum.
 inputs=$(sha256sum "$status" "$@" && apt-config dump && uname -r && stat -L -c '%n %s %y' "$lists"*_*)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 )
@@ -45,8 +46,7 @@ func (m *Memo) Used() Solutions {
 
 // seal ties a solution to its inputs and to this program, and shows any damage.
 func (m *Memo) seal(inputs string, s solution) string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %d %v",
-		m.Version, probeScript(), inputs, s.Simulation, s.Exit, s.Archives)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %v", m.Version, probeScript(), inputs, s.Texts, s.Archives)))
 }
 
 // recall returns the solution of this plan or of the last one, if it can be trusted.
@@ -57,7 +57,7 @@ func (m *Memo) recall(inputs string) (solution, bool) {
 	if !ok {
 		s = m.Earlier[inputs]
 	}
-	sim, err := ParseSimulation(s.Simulation)
+	sim, err := ParseSimulation(s.Texts["simulation"])
 	if err != nil || s.Seal != m.seal(inputs, s) {
 		return s, false
 	}
@@ -78,7 +78,7 @@ func (m *Memo) solution(ctx context.Context, conn transport.Conn, inputs string)
 		if s, ok = m.recall(inputs); ok {
 			return
 		}
-		if s, err = solve(ctx, conn, inputs); err == nil && s.Exit == 0 {
+		if s, err = solve(ctx, conn, inputs); err == nil && len(s.failed) == 0 {
 			s.Seal = m.seal(inputs, s)
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -109,11 +109,11 @@ func (c memoized) Run(ctx context.Context, cmd transport.Command) (transport.Res
 	return results[0], nil
 }
 
-// Batch makes the other reads while apt simulates.
+// Batch makes the other reads while apt simulates, and those that several tasks of an upgrade ask for once.
 func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
 	m, planning := ctx.Value(memoKey{}).(*Memo)
 	at := slices.IndexFunc(cs, isProbe)
-	if !planning || at < 0 {
+	if !planning || at < 0 || slices.ContainsFunc(cs, func(c transport.Command) bool { return c.Mutates }) {
 		return c.Conn.Batch(ctx, cs)
 	}
 	r, err := c.Conn.Run(ctx, inputsCommand)
@@ -129,10 +129,10 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	var solving sync.WaitGroup
 	solving.Go(func() { s, unsolved = m.solution(ctx, c.Conn, inputs) })
 	others := slices.Clone(cs)
-	others[at].Script = frame.Script(slices.DeleteFunc(Reads(), func(r frame.Read) bool {
-		return r.Name == "simulation" || r.Name == "uris"
-	})...)
-	results, err := c.Conn.Batch(ctx, others)
+	for _, r := range append(solutionReads(), Select("uris")...) {
+		others[at].Script, _ = frame.Without(others[at].Script, r)
+	}
+	results, err := frame.Batch(ctx, c.Conn, others, slices.Concat(pve.NodeReads(), BootReads(), ESPReads()))
 	solving.Wait()
 	switch {
 	case len(results) <= at:

@@ -27,15 +27,19 @@ func parseInputs(r transport.Result) (digest string, downloaded []string) {
 	return strings.TrimSuffix(lines[0], "  -"), lines[1:]
 }
 
-// solution is the output of apt's simulation, with all archives that it installs.
+// solutionReads are the reads whose answers depend only on what inputs.sh digests.
+func solutionReads() []frame.Read { return Select("policy", "origins", "simulation", "held") }
+
+// solution is what apt answers to solutionReads, with all archives that the upgrade installs.
 type solution struct {
-	Simulation string    `json:"simulation"`
-	Exit       int       `json:"-"`
-	Archives   []Archive `json:"archives"`
-	Seal       string    `json:"seal"`
+	Texts    map[string]string `json:"texts"`
+	Archives []Archive         `json:"archives"`
+	Seal     string            `json:"seal"`
+	// failed has the status of each read that failed. Such a solution is not kept.
+	failed map[string]int
 }
 
-// answers are those to the reads simulation and uris. As for apt, a file of the right name and size is downloaded.
+// answers are those to solutionReads and to uris. As for apt, a file of the right name and size is downloaded.
 func (s solution) answers(downloaded []string) map[string]frame.Answer {
 	var uris []byte
 	for _, a := range s.Archives {
@@ -43,19 +47,26 @@ func (s solution) answers(downloaded []string) map[string]frame.Answer {
 			uris = fmt.Appendf(uris, "'%s' %s %d\n", a.URI, a.File, a.Bytes)
 		}
 	}
-	return map[string]frame.Answer{"simulation": {Text: []byte(s.Simulation), RC: s.Exit}, "uris": {Text: uris}}
+	answers := map[string]frame.Answer{"uris": {Text: uris}}
+	for name, text := range s.Texts {
+		answers[name] = frame.Answer{Text: []byte(text), RC: s.failed[name]}
+	}
+	return answers
 }
 
 // solve simulates once. apt-get --print-uris would work the upgrade out again, so the archives come from apt's records.
 func solve(ctx context.Context, conn transport.Conn, inputs string) (solution, error) {
-	c := transport.Command{Script: frame.Script(Select("simulation")...), Timeout: 5 * time.Minute}
-	answers, err := frame.Ask(ctx, conn, c)
-	a := answers.Get("simulation")
-	s := solution{Simulation: string(a.Text), Exit: a.RC}
-	if err != nil || s.Exit != 0 {
+	s := solution{Texts: map[string]string{}, failed: map[string]int{}}
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(solutionReads()...), Timeout: 7 * time.Minute})
+	for name, a := range answers.All() {
+		if s.Texts[name] = string(a.Text); a.RC != 0 {
+			s.failed[name] = a.RC
+		}
+	}
+	if err != nil || s.failed["simulation"] != 0 {
 		return s, err
 	}
-	sim, err := ParseSimulation(s.Simulation)
+	sim, err := ParseSimulation(s.Texts["simulation"])
 	if err != nil {
 		return s, err
 	}

@@ -91,6 +91,12 @@ const (
 // listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
 const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then l=0; fi; echo $(($(date +%s) - l))`
 
+// Simulate makes the arguments of an apt-get that takes no lock and writes nothing. Even a simulation writes the
+// planner's log, unless that has no name.
+func Simulate(args ...string) []string {
+	return append([]string{"-s", "-q", "-o", "Debug::NoLocking=1", "-o", "Dir::Log::Planner="}, args...)
+}
+
 // Reads are the reads that Parse needs. They change nothing and take no lock.
 func Reads() []frame.Read {
 	names := strings.Join(tracked, " ")
@@ -105,8 +111,7 @@ func Reads() []frame.Read {
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
 		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
-		// Even a simulation writes the planner's log, unless that has no name.
-		{Name: "simulation", Seconds: 240, Command: `apt-get -s -q -o Debug::NoLocking=1 -o Dir::Log::Planner= dist-upgrade`},
+		{Name: "simulation", Seconds: 240, Command: "apt-get " + strings.Join(Simulate(), " ") + " dist-upgrade"},
 		{Name: "uris", Seconds: 120, Command: `apt-get -y -qq -o Debug::NoLocking=1 --print-uris dist-upgrade`},
 		{Name: "audit", Seconds: 30, Command: `dpkg --audit`},
 		{Name: "interrupted", Seconds: 5, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},

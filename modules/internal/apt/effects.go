@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // Effects is what apt says that it would do.
@@ -19,7 +20,7 @@ type Effects struct {
 
 // simulate asks apt what it would do. It takes no lock and changes nothing.
 func simulate(ctx context.Context, t module.Target, host string, w work) (Effects, error) {
-	c := Get(append([]string{"-s", "-q", "-o", "Debug::NoLocking=1", w.verb}, w.names...)...)
+	c := Get(append(packages.Simulate(w.verb), w.names...)...)
 	c.Timeout = simulateLimit
 	conn, err := t.Conn(ctx, host)
 	if err != nil {

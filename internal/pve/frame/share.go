@@ -1,0 +1,68 @@
+package frame
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// line is how a script makes a read that does not touch pmxcfs.
+func (r Read) line() string { return fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command) }
+
+// Without takes a read out of a script that Script has made, and reports whether it was there. Reads of pmxcfs stay.
+func Without(script string, r Read) (rest string, had bool) {
+	before, after, had := strings.Cut(script, "\n"+r.line())
+	if !had || !strings.HasPrefix(script, frameHead) {
+		return script, false
+	}
+	return before + "\n" + after, true
+}
+
+// With adds answers to the output of a script, as if it had made those reads.
+func With(r transport.Result, answers map[string]Answer) transport.Result {
+	marker, body, err := frameStart(r.Stdout)
+	if err != nil {
+		return r // Split reports it
+	}
+	out := []byte(marker + "begin\n")
+	for name, a := range answers {
+		out = fmt.Appendf(out, "%s%s\n%s\n%src %d\n", marker, name, a.Text, marker, a.RC)
+	}
+	r.Stdout = append(out, body...)
+	return r
+}
+
+// Batch is conn.Batch for commands that only read. Each of the shared reads is made by the first script that has it,
+// and the later ones get that answer. If the first has none, they have none either.
+func Batch(ctx context.Context, conn transport.Conn, cs []transport.Command, shared []Read) ([]transport.Result, error) {
+	cs = slices.Clone(cs)
+	first, borrowed := map[string]int{}, make([][]string, len(cs))
+	for i := range cs {
+		for _, r := range shared {
+			rest, had := Without(cs[i].Script, r)
+			if _, made := first[r.Name]; had && made {
+				cs[i].Script, borrowed[i] = rest, append(borrowed[i], r.Name)
+			} else if had {
+				first[r.Name] = i
+			}
+		}
+	}
+	results, err := conn.Batch(ctx, cs)
+	own := make([]Answers, len(results))
+	for i, r := range results {
+		own[i], _ = Split(r) // whoever asked for it gets the error
+		answers := map[string]Answer{}
+		for _, name := range borrowed[i] {
+			if from := own[first[name]]; from.Has(name) {
+				answers[name] = from.Get(name)
+			}
+		}
+		if len(answers) > 0 {
+			results[i] = With(r, answers)
+		}
+	}
+	return results, err
+}

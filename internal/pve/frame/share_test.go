@@ -1,0 +1,34 @@
+package frame_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/stretchr/testify/require"
+)
+
+func TestABatchMakesASharedReadOnce(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "log")
+	shared := frame.Read{Name: "count", Seconds: 10, Command: "sh -c 'echo x >>" + log + "; wc -l <" + log + "; exit 3'"}
+	namesake := frame.Read{Name: "count", Seconds: 10, Command: "echo other"}
+	own := frame.Read{Name: "own", Seconds: 10, Command: "echo own"}
+	results, err := frame.Batch(t.Context(), testkit.NewLocal(t), []transport.Command{
+		{Script: frame.Script(namesake)}, {Script: frame.Script(shared)}, {Script: frame.Script(own, shared)},
+	}, []frame.Read{shared})
+	require.NoError(t, err)
+	once := frame.Answer{Text: []byte("1\n"), RC: 3}
+	for i, want := range []frame.Answer{{Text: []byte("other\n")}, once, once} {
+		answers, err := frame.Split(results[i])
+		require.NoError(t, err)
+		require.Equal(t, want, answers.Get("count"))
+		require.Equal(t, i == 2, answers.Has("own"))
+	}
+	made, err := os.ReadFile(log)
+	require.NoError(t, err)
+	require.Equal(t, "x\n", string(made))
+}
