@@ -2,26 +2,15 @@ package boot
 
 import (
 	"cmp"
+	_ "embed"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
-// networkScript takes the configuration from the files and from ifquery, which expands ranges and follows source lines.
-// ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for too.
-const networkScript = `i=/etc/network/interfaces
-for f in $i $i.d/*; do if [ -f "$f" ]; then awk '{ print "conf", $0 }' "$f"; fi; done
-if o=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
-printf '%s\n' "$o" | sed "s/^/$k /"
-ifquery -c -a 2>/dev/null | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
-for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
-	if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf; then
-		printf '%s\n' "$o" | grep -qwiF "$a" || echo "loses $a"
-	fi
-done
-grep -hs '^[^#]*"net"' /etc/udev/rules.d/*.rules | sed -n 's/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p'
-if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi`
+//go:embed network.sh
+var networkScript string
 
 // network is how the node's interfaces are brought up.
 type network struct{ facts }

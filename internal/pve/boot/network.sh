@@ -1,0 +1,26 @@
+# Prints the network configuration that the next boot applies, and how it differs from the running state.
+files=$(for f in /etc/network/interfaces /etc/network/interfaces.d/*; do if [ -f "$f" ]; then awk '{ print }' "$f"; fi; done)
+printf '%s\n' "$files" | sed 's/^/conf /'
+# ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
+loses() {
+	for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
+		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf; then
+			printf '%s\n' "$1" | grep -qwiF "$a" || echo "loses $a"
+		fi
+	done
+}
+# plain succeeds if the files have no range, pattern or template, and include no other file.
+plain() {
+	! printf '%s\n' "$files" | grep -vE '^[[:space:]]*#|^source /etc/network/interfaces\.d/\*$' |
+		grep -qE '[[$%]|glob|regex|source'
+}
+# Each ifquery starts Python. If the first finds nothing wrong with plain files, the second would say nothing new.
+if ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checked" | grep -F '[pass]') ||
+	! plain || [ -n "$(loses "$passed")" ]; then
+	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
+	printf '%s\n' "$expanded" | sed "s/^/$k /"
+	printf '%s\n' "$checked" | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
+	loses "$expanded"
+fi
+grep -hs '^[^#]*"net"' /etc/udev/rules.d/*.rules | sed -n 's/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p'
+if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi
