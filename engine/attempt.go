@@ -234,7 +234,7 @@ func (r *run) warm(ctx context.Context, n *node, c *call, on []inventory.Host) {
 	if n.whole() {
 		probes := map[string][]command{}
 		if !n.itemsAtOnce() { // the changes of other items would void what is fetched ahead
-			for _, p := range r.e.probesOf(r.b, n, c, on) {
+			for _, p := range r.e.probesOf(r.b, n, c, on, false) {
 				probes[p.Host] = append(probes[p.Host], p.Command)
 			}
 		}
@@ -316,7 +316,7 @@ func (r *run) followUp(n *node, c *call, on []inventory.Host, changes []module.C
 	probes, upTo := r.upcoming(n.index+1, on[0].Name, n.block)
 	if slices.ContainsFunc(changes, func(c module.Change) bool { return !c.Imperative }) {
 		own := make([]command, 0, len(c.probes)+len(probes))
-		for _, p := range r.e.probesOf(r.b, n, c, on) {
+		for _, p := range r.e.probesOf(r.b, n, c, on, false) {
 			if p.Host == on[0].Name {
 				own = append(own, p.Command)
 			}

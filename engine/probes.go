@@ -14,7 +14,7 @@ import (
 )
 
 // probesOf lists the reads that a task is about to make for a host and item, once they can be known.
-func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host) []module.Probe {
+func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, planning bool) []module.Probe {
 	if !c.known() || c.skip != "" {
 		return nil
 	}
@@ -25,6 +25,9 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host) []m
 		return probes
 	}
 	t := &target{e: e, b: b, n: n, hosts: hosts}
+	if n.block != nil {
+		t.block = &module.Block{Name: n.block.Name, Planning: planning}
+	}
 	// Probes are a hint; a module that crashes here crashes again in Plan, where it is reported.
 	_ = guard(n.spec.Name, func() error { probes = n.task.Module.Probes(t, c.args); return nil })
 	n.mu.Lock()
@@ -63,7 +66,7 @@ func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]Ta
 	var cs []command
 	for _, item := range items {
 		c := n.callOf(e.scope(b, n, h, item, results))
-		for _, p := range e.probesOf(b, n, c, on) {
+		for _, p := range e.probesOf(b, n, c, on, results == nil) {
 			if p.Host == host {
 				cs = append(cs, p.Command)
 			}
@@ -86,7 +89,7 @@ func (e *Engine) clusterProbes(b *book, n *node, results map[string]TaskResult) 
 	byHost := map[string][]command{}
 	for _, item := range items {
 		c := n.callOf(e.scope(b, n, &hosts[0], item, results))
-		for _, p := range e.probesOf(b, n, c, hosts) {
+		for _, p := range e.probesOf(b, n, c, hosts, results == nil) {
 			byHost[p.Host] = append(byHost[p.Host], p.Command)
 		}
 	}

@@ -90,7 +90,7 @@ func preflight(now func() time.Time) module.Module {
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[preflightArgs, preflightOut]{
-		Probes: func(t module.Target, _ preflightArgs) []module.Probe { return probes(t) },
+		Probes: preflightProbes,
 		Plan: func(ctx context.Context, t module.Target, args preflightArgs) ([]module.Change, error) {
 			return nil, planPreflight(ctx, t, args, now)
 		},

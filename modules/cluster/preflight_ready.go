@@ -45,6 +45,17 @@ type readyNode struct {
 	unlisted error
 }
 
+func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
+	list := probes(t)
+	if args.For == "running" {
+		for _, p := range probes(t) {
+			list = append(list, module.Probe{Host: p.Host, Command: readyProbe},
+				module.Probe{Host: p.Host, Command: storage.StatesCall().Command()})
+		}
+	}
+	return list
+}
+
 // ready checks what work on a running cluster needs of its nodes: storages that are active and not full, room, sound pools of ZFS, and
 // backups if they are asked for.
 func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs) []problem {

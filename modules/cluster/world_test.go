@@ -200,6 +200,8 @@ func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int)
 		return n.snapshot(cmd.Script), "", 0
 	case len(cmd.Argv) > 0 && slices.Contains([]string{"ha-manager", "pvesm", "pvesr"}, cmd.Argv[0]):
 		return "", "", 0
+	case cmd.Request != nil && cmd.Request.Path == "/nodes/localhost/storage":
+		return "[]", "", 0
 	case text == "date +%s.%N":
 		now := time.Now().Add(n.skew)
 		return fmt.Sprintf("%d.%09d\n", now.Unix(), now.Nanosecond()), "", 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -79,6 +80,8 @@ func reboot(ownBootID func() string) module.Module {
 			probes := []module.Probe{{Host: host, Command: packages.BootProbe()}, {Host: host, Command: notesProbe}}
 			if args.Mode == rebootMajor {
 				probes = append(probes, module.Probe{Host: host, Command: major.StageProbe})
+			} else if args.Mode != packages.RebootNever && t.Block() != nil && t.Block().Planning {
+				probes = append(probes, module.Probe{Host: host, Command: boot.Probe}) // read while apt simulates
 			}
 			return probes
 		},
@@ -116,11 +119,11 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	if err != nil {
 		return start{}, fmt.Errorf("%s: inspect its kernels: %w", host, err)
 	}
-	boot, err := packages.ReadBoot(results[0])
+	kernels, err := packages.ReadBoot(results[0])
 	if err != nil {
 		return start{}, fmt.Errorf("%s: %w", host, err)
 	}
-	s := start{Boot: boot, more: results[2:]}
+	s := start{Boot: kernels, more: results[2:]}
 	if err := results[1].Err(notesProbe); err != nil {
 		return start{}, fmt.Errorf("%s: read pxrun's restart records: %w", host, err)
 	}

@@ -11,12 +11,17 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// ReadStates makes the API call behind pvesm status, which itself takes most of a second to start.
-func ReadStates(ctx context.Context, conn transport.Conn) (states []State, err error) {
+// StatesCall is the API call behind pvesm status, which itself takes most of a second to start.
+func StatesCall() api.Call {
 	call := api.Get("/nodes/localhost/storage", nil)
 	call.Timeout = api.ProxyPatience
+	return call
+}
+
+// ReadStates makes that call.
+func ReadStates(ctx context.Context, conn transport.Conn) (states []State, err error) {
 	var list []object.Values
-	err = api.Do(ctx, conn, call, &list)
+	err = api.Do(ctx, conn, StatesCall(), &list)
 	for _, v := range list {
 		total, _ := strconv.ParseInt(v["total"], 10, 64) // a storage may have no size
 		used, _ := strconv.ParseInt(v["used"], 10, 64)
