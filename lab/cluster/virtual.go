@@ -52,9 +52,12 @@ func (n *Node) membersFile() string {
 		b.WriteString("\n}\n")
 		return b.String()
 	}
-	nodes := conf.Nodes()
+	nodes, version := conf.Nodes(), conf.Version()
+	if n.coro.running { // pmxcfs asks corosync, which loads a new file only after a moment
+		version = n.coro.conf.Version()
+	}
 	fmt.Fprintf(&b, ",\n\"cluster\": { \"name\": \"%s\", \"version\": %d, \"nodes\": %d, \"quorate\": %d },\n\"nodelist\": {\n",
-		conf.ClusterName(), conf.Version(), len(nodes), flag(n.writable()))
+		conf.ClusterName(), version, len(nodes), flag(n.writable()))
 	for i, entry := range nodes {
 		if i > 0 {
 			b.WriteString(",\n")
