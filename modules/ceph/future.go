@@ -31,13 +31,14 @@ type future struct {
 	osds                                map[string]int // by node
 	placed                              bool           // hosts are moved in the CRUSH map
 	rules, pools, filesystems, storages map[string]bool
+	removed                             map[string]bool // by the ID of the change
 }
 
 func newFuture() future {
 	set := func() map[string]bool { return map[string]bool{} }
 	return future{
 		members: set(), installed: set(), mons: set(), mgrs: set(), mds: set(), osds: map[string]int{},
-		rules: set(), pools: set(), filesystems: set(), storages: set(),
+		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(),
 	}
 }
 
@@ -49,6 +50,7 @@ func planned(earlier []module.Planned) future {
 			f.members[p.Host] = true
 			continue
 		}
+		f.removed[p.ID] = p.Action == module.Delete
 		f.add(p.Change)
 	}
 	return f

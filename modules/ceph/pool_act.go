@@ -298,6 +298,9 @@ func (w *world) usedBy(part, name string) string {
 		return part + " is internal to Ceph"
 	}
 	for _, s := range w.Storages {
+		if w.will.removed["storage/"+s.ID] {
+			continue
+		}
 		pool := s.Values["pool"]
 		if s.Type == "rbd" && (orDefault(pool, "rbd") == part || s.Values["data-pool"] == part || pool == name) {
 			return "storage " + s.ID + " uses it"
