@@ -251,7 +251,7 @@ func (h *host) software(release cluster.Release) error {
 		}
 		l.storage.Attach(node, storage.NodeOptions{
 			Pools: h.spec.Pools, Groups: h.spec.Groups,
-			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools,
+			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools, OnNode: guests.HandleOnNode,
 		})
 	}
 	if err := l.storage.Serve(l.ctx, h.machine, h.spec.Exports); err != nil {

@@ -56,6 +56,7 @@ func Install(node *cluster.Node) {
 	})
 	d.m.Register("/usr/sbin/pve-firewall", d.program)
 	d.m.Register("/usr/sbin/iptables-restore", testRestore)
+	d.m.Register("/usr/sbin/iptables-save", d.save)
 	d.m.Register("/usr/sbin/conntrack", d.conntrack)
 	addOptionPaths(node)
 	node.World().OnFirewall(func() { d.start(period - d.m.Uptime()%period) })

@@ -75,6 +75,17 @@ func testRestore(_ context.Context, p *machine.Proc) int {
 	return 2
 }
 
+// save is iptables-save: the loaded rules of the files, without their addresses.
+func (d *daemon) save(_ context.Context, p *machine.Proc) int {
+	d.mu.Lock()
+	active := d.active
+	d.mu.Unlock()
+	if active != nil {
+		p.Println(strings.ReplaceAll(strings.Join(active.commands, "\n"), "-j REJECT", "-j PVEFW-reject"))
+	}
+	return 0
+}
+
 var (
 	guestOn     = regexp.MustCompile(`(?im)^enable:\s*1`)
 	filteredNIC = regexp.MustCompile(`(?m)^net(\d+):.*\bfirewall=1`)

@@ -21,7 +21,7 @@ func (h *Host) AddAll(ctx context.Context, list []Spec) error {
 	a := h.byDaemon(ctx)
 	storages := a.storages()
 	for _, s := range list {
-		if err := a.add(s, storages); err != nil {
+		if err := a.add(ctx, s, storages); err != nil {
 			return err
 		}
 	}
@@ -29,7 +29,7 @@ func (h *Host) AddAll(ctx context.Context, list []Spec) error {
 	return nil
 }
 
-func (a *actor) add(s Spec, storages map[string]*storage) error {
+func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}
@@ -45,6 +45,7 @@ func (a *actor) add(s Spec, storages map[string]*storage) error {
 	if err := a.view.WriteFile(path, []byte(conf.String()), 0o640); err != nil {
 		return fmt.Errorf("guest %d: %s: %s", s.ID, path, machine.Reason(err))
 	}
+	a.editing(k, s.ID, conf, nil).addFiles(ctx, storages)
 	if s.Pool != "" {
 		if err := a.addToPool(s.Pool, s.ID); err != nil {
 			return err
@@ -62,6 +63,15 @@ func (a *actor) add(s Spec, storages map[string]*storage) error {
 		return h.enter(i)
 	}
 	return nil
+}
+
+// addFiles makes the guest's volumes that are files. Those of block storages exist because the config names them.
+func (e *editor) addFiles(ctx context.Context, storages map[string]*storage) {
+	for _, d := range e.conf.allDrives(e.k) {
+		if sid, _, _ := d.volume(); e.owns(d) && storages[sid] != nil && storages[sid].files() {
+			_ = e.w.images.SetImage(ctx, e.node, d.file, e.id, d.size()) // a storage that is offline does not get it
+		}
+	}
 }
 
 // Remove takes a guest away, without asking anybody.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // errNoWorker is what pvedaemon says of a task that it loses, when another one ends at this moment.
@@ -47,6 +49,10 @@ func create(ctx context.Context, c *call) int {
 			if err := c.startInTask(ctx, c.k, c.id); err != nil {
 				say(err.Error())
 			}
+		}
+		if c.o.Is("ha-managed") { // a failure is only a warning
+			state := map[bool]string{true: "started", false: "stopped"}[c.o.Is("start")]
+			pvetool.Output(ctx, c.p, "ha-manager", "add", c.sid(), "--state", state)
 		}
 		return nil
 	})

@@ -53,7 +53,7 @@ var (
 	num  = pvetool.Option{Kind: pvetool.Int}
 )
 
-const createParameters = "pool start:b storage bwlimit:i0 "
+const createParameters = "ha-managed:b pool start:b storage bwlimit:i0 "
 
 // commandTables are built once, for all nodes.
 var commandTables = sync.OnceValue(func() map[*kind]map[string]command {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -34,6 +35,14 @@ func (m *Machine) Published() []Package {
 // update is apt-get update. A repository that fails leaves its old lists in use.
 func (a *apt) update() int {
 	m, p := a.p.Machine, a.p
+	if a.uris {
+		for _, s := range m.sources(a.dirs) {
+			for component := range strings.FieldsSeq(s.components) {
+				p.Printf("'%s/dists/%s/%s/binary-amd64/Packages.xz' Packages 0\n", s.uri, s.suite, component)
+			}
+		}
+		return 0
+	}
 	f := m.AptFaults()
 	lists := a.dirs.lists()
 	before, err := m.FS.Stat(lists)

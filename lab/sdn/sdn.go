@@ -81,9 +81,13 @@ func shortName(id string) string {
 func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	for kind, c := range collections {
 		c.File, c.Delete, c.Digest, c.ShowDigest = file(kind), true, true, true
-		c.Parameters = map[string]options{"list": {"pending": flag}}
+		c.Parameters = map[string]options{"list": {"pending": flag}, "create": {}}
+		if node.Release().Major() >= 9 { // nobody takes the lock here, so any token passes
+			c.Parameters["create"]["lock-token"] = pvetool.Option{}
+			c.Parameters["set"], c.Parameters["delete"] = options{"lock-token": {}}, options{"lock-token": {}}
+		}
 		if kind == "vnets" {
-			c.Parameters["create"] = options{"type": {Check: pvetool.OneOf("vnet")}}
+			c.Parameters["create"]["type"] = pvetool.Option{Check: pvetool.OneOf("vnet")}
 		}
 		for _, route := range c.Routes(pvetool.ClusterFS{Locked: node.Locked, Replace: cluster.ReplaceFile}) {
 			if route.Verb == "get" && route.Path == c.Path {

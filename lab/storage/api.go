@@ -11,21 +11,24 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
+// handle adds a route. One below /nodes/{node} is answered by the node that it names.
+func (n *Node) handle(r pvetool.Route) {
+	if below, ok := strings.CutPrefix(r.Path, "/nodes/{node}"); ok && n.onNode != nil {
+		r.Path = below
+		n.onNode(r)
+		return
+	}
+	n.n.API().Handle(r)
+}
+
 // get adds a path that reads.
 func (n *Node) get(path string, options map[string]pvetool.Option, do func(ctx context.Context, r pvetool.Request) (any, error)) {
-	n.n.API().Handle(pvetool.Route{Verb: "get", Path: path, Options: options, Do: func(ctx context.Context, r pvetool.Request) (any, error) {
-		if node, ok := r.Path["node"]; ok {
-			if err := n.checkNode(node); err != nil {
-				return nil, err
-			}
-		}
-		return do(ctx, r)
-	}})
+	n.handle(pvetool.Route{Verb: "get", Path: path, Options: options, Do: do})
 }
 
 // act adds a path that changes something and answers nothing.
 func (n *Node) act(verb, path string, options map[string]pvetool.Option, required []string, do func(ctx context.Context, r pvetool.Request) error) {
-	n.n.API().Handle(pvetool.Route{Verb: verb, Path: path, Options: options, Required: required, Do: func(ctx context.Context, r pvetool.Request) (any, error) {
+	n.handle(pvetool.Route{Verb: verb, Path: path, Options: options, Required: required, Do: func(ctx context.Context, r pvetool.Request) (any, error) {
 		r.Options.Values = maps.Clone(r.Options.Values)
 		maps.DeleteFunc(r.Options.Values, func(key, _ string) bool { _, ours := options[key]; return !ours }) // those of pvesh itself
 		return nil, do(ctx, r)

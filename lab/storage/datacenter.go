@@ -56,7 +56,7 @@ var scalars = map[string]pvetool.Option{
 	"keyboard": {Check: oneOf("de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr")},
 	"language": {}, "http_proxy": {}, "email_from": {}, "console": {Check: oneOf("applet", "vv", "html5", "xtermjs")}, "mac_prefix": {},
 	"max_workers": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}, "fencing": {Check: oneOf("watchdog", "hardware", "both")}, "bwlimit": {},
-	"registered-tags": {}, "description": {}, "consent-text": {},
+	"registered-tags": {}, "description": {}, "consent-text": {}, "migration_unsecure": {Kind: pvetool.Bool},
 }
 
 // optionSince are the versions of pve-cluster that brought options.
@@ -177,6 +177,10 @@ func (n *Node) setDatacenter(ctx context.Context, p *machine.Proc, values map[st
 			now["registered-tags"] = sortedTags(tags)
 		}
 		maps.Copy(now, values)
+		if old, ok := now["migration_unsecure"]; ok && now["migration"] == "" {
+			now["migration"] = map[string]string{"0": "secure", "1": "insecure"}[old]
+			delete(now, "migration_unsecure")
+		}
 		if strings.EqualFold(now["mac_prefix"], "BC:24:11") {
 			delete(now, "mac_prefix")
 		}

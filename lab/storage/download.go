@@ -88,7 +88,7 @@ func (n *Node) addDownloads() {
 	for _, k := range packers {
 		n.n.Machine().Register(k.program, k.unpack)
 	}
-	n.n.API().Handle(pvetool.Route{
+	n.handle(pvetool.Route{
 		Verb: "create", Path: "/nodes/{node}/storage/{storage}/download-url", Required: []string{"content", "filename", "url"},
 		Options: map[string]pvetool.Option{
 			"url": {}, "filename": {}, "content": {Check: oneOf("iso", "vztmpl", "import")}, "verify-certificates": {Kind: pvetool.Bool},
@@ -103,9 +103,6 @@ func (n *Node) downloadURL(ctx context.Context, r pvetool.Request) (any, error) 
 	from, err := url.Parse(values["url"])
 	if err != nil || from.Scheme != "http" && from.Scheme != "https" {
 		return nil, paramError("url", "value does not match the regex pattern")
-	}
-	if err := n.checkNode(r.Path["node"]); err != nil {
-		return nil, err
 	}
 	s, err := readConfig(v).enabled(r.Path["storage"], n.name)
 	if err != nil {

@@ -154,11 +154,3 @@ func pool(v *vfs.View, name string) []int {
 	}
 	return out
 }
-
-// checkNode is the check of a node's name in a path of pvesh.
-func (n *Node) checkNode(name string) error {
-	if name != n.n.Name() && name != "localhost" {
-		return fmt.Errorf("proxy handler failed: node '%s' is not the local one", name)
-	}
-	return nil
-}

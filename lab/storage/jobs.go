@@ -33,6 +33,23 @@ var backupOptions = map[string]pvetool.Option{
 // jobOnly are the options of a job beside those of vzdump.
 var jobOnly = map[string]pvetool.Option{
 	"schedule": {Check: checkSchedule}, "comment": {}, "enabled": {Kind: pvetool.Bool}, "repeat-missed": {Kind: pvetool.Bool},
+	"starttime": {}, "dow": {},
+}
+
+// scheduled turns starttime and dow, which are deprecated, into a schedule.
+func scheduled(given map[string]string) (map[string]string, error) {
+	values := maps.Clone(given)
+	delete(values, "starttime")
+	delete(values, "dow")
+	switch start := given["starttime"]; {
+	case start == "" && given["dow"] != "":
+		return nil, paramError("starttime", "missing property - 'dow' requires this property")
+	case start != "" && given["schedule"] != "":
+		return nil, paramError("starttime", "'starttime' and 'schedule' cannot both be set")
+	case start != "":
+		values["schedule"] = strings.TrimSpace(strings.TrimPrefix(given["dow"], "mon,tue,wed,thu,fri,sat,sun") + " " + start)
+	}
+	return values, nil
 }
 
 func oneOf(words ...string) func(string) string {
@@ -98,14 +115,17 @@ func verify(values map[string]string, complete bool) error {
 }
 
 func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[string]string) error {
-	values = maps.Clone(values)
+	values, err := scheduled(values)
+	if err != nil {
+		return err
+	}
 	id := values["id"]
 	if id == "" {
 		id = fmt.Sprintf("backup-%08x-%04x", n.n.Machine().Now().Unix(), len(readBackupJobs(p.View())))
 	}
 	delete(values, "id")
 	if values["schedule"] == "" {
-		return paramError("starttime", "property is missing and it is not optional")
+		return paramError("schedule", "neither 'starttime' nor 'schedule' were set")
 	}
 	if values["enabled"] == "" {
 		values["enabled"] = "1"
@@ -114,7 +134,7 @@ func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[
 		return err
 	}
 	maps.DeleteFunc(values, func(_, v string) bool { return v == "" })
-	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
+	err = n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		if slices.ContainsFunc(jobs, func(s pvetool.Section) bool { return s.ID == id }) {
 			return nil, fmt.Errorf("Job '%s' already exists", id) //nolint:revive,staticcheck // Proxmox's words
 		}
@@ -127,7 +147,10 @@ func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[
 }
 
 func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, values map[string]string) error {
-	values = maps.Clone(values)
+	values, err := scheduled(values)
+	if err != nil {
+		return err
+	}
 	remove := list(values["delete"])
 	delete(values, "delete")
 	if len(values)+len(remove) == 0 {
@@ -136,7 +159,7 @@ func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, 
 	if err := verify(maps.Clone(values), false); err != nil {
 		return err
 	}
-	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
+	err = n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		i := slices.IndexFunc(jobs, func(s pvetool.Section) bool { return s.ID == id && s.Type == "vzdump" })
 		if i < 0 {
 			return nil, errors.New("no such vzdump job")

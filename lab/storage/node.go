@@ -27,6 +27,8 @@ type NodeOptions struct {
 	DiskGroups func() []string
 	// Fault adds a fault of the node's files and returns what takes it away.
 	Fault func(vfs.Fault) (undo func() error)
+	// OnNode adds a path below /nodes/{node} that the named node answers. With nil, this node answers for all.
+	OnNode func(pvetool.Route)
 }
 
 // Node is a Proxmox node with its storages.
@@ -39,6 +41,7 @@ type Node struct {
 	groups []string
 	space  func(name string) (total, free int64, ok bool)
 	fault  func(vfs.Fault) (undo func() error) // of NodeOptions
+	onNode func(pvetool.Route)
 
 	diskPools  func() map[string][]string
 	diskGroups func() []string
@@ -75,6 +78,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
+		onNode: o.OnNode,
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n

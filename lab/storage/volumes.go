@@ -83,14 +83,7 @@ func (n *Node) itemsOf(v *vfs.View, s pvetool.Section, content string) ([]item, 
 	case s.Values["path"] == "":
 		return n.blockVolumes(v, s), nil
 	case content == "images" || content == "rootdir":
-		files, err := images(v, s)
-		for _, i := range n.blockVolumes(v, s) { // the guests that a lab starts with have no files
-			same := func(f item) bool { return path.Base(f.volid) == path.Base(i.volid) }
-			if strings.Contains(i.volid, "-disk-") && !slices.ContainsFunc(files, same) {
-				files = append(files, i)
-			}
-		}
-		return files, err
+		return images(v, s)
 	}
 	entries, err := v.ReadDir(subdir(s, content))
 	if err != nil {
