@@ -9,6 +9,8 @@
 //
 //	needs        a line for each need of needs_test.go, or "lab: REASON"; a cluster that lacks one skips the script
 //	site.hcl     top-level blocks, such as secrets
+//	keep         paths outside /etc/pve that are put back on each node of a real cluster
+//	node.hcl     the rest of each node's block from here on; ADDRESS and NUMBER stand for the node's own
 //	base.hcl     tasks that come first in each later step
 //	env          NAME=VALUE lines; the values are secrets, and must appear in no output and no stored file
 //	files/NAME   a file beside the site
@@ -18,8 +20,8 @@
 //	             step must find the difference and correct it
 //	NAME.hcl     a step: tasks that are planned and applied. The second plan, and the plan of an import, must be empty.
 //	             A real cluster is imported only in steps that expect something of the import.
-//	cleanup.sh   runs last on each node of a real cluster, also after a failure. Guests, volumes and /etc/pve have been
-//	             put back by then. The script fails if a node still differs from before.
+//	cleanup.sh   runs last on each node of a real cluster, also after a failure. Guests, volumes, /etc/pve and the kept
+//	             paths have been put back by then. The script fails if a node still differs from before.
 //
 // Comment lines of a step hold its expectations, as regular expressions:
 //

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"os/signal"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -54,7 +56,7 @@ func TestKinds(t *testing.T) {
 		require.NoError(t, interrupted.Err())
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			if cluster != nil {
-				tell(interrupted, cluster.newSite(t, needsOf(archive), sectionOf(archive, "cleanup.sh")), archive)
+				tell(interrupted, cluster.newSite(t, archive), archive)
 				return
 			}
 			t.Parallel()
@@ -118,10 +120,13 @@ type story struct {
 }
 
 func (s *story) section(name, text string) {
+	node := cmp.Or(strings.TrimSuffix(strings.TrimSuffix(name, path.Base(name)), "/"), "pve1")
 	switch file, isFile := strings.CutPrefix(name, "files/"); {
 	case isFile:
 		s.write(file, text)
-	case name == "needs", name == "cleanup.sh":
+	case name == "needs", name == "keep", name == "cleanup.sh":
+	case name == "node.hcl":
+		s.describeNodes(text)
 	case name == "site.hcl":
 		s.inventory += text
 	case name == "base.hcl":
@@ -130,14 +135,27 @@ func (s *story) section(name, text string) {
 		s.env = append(s.env, strings.Split(strings.TrimSpace(text), "\n")...)
 	case name == "lock":
 		s.lock = strings.TrimSpace(text)
-	case name == "foreign.sh":
-		s.foreign(text)
+	case path.Base(name) == "foreign.sh":
+		s.foreign(node, text)
 	case strings.HasSuffix(name, ".sh"):
-		s.shellOn(cmp.Or(strings.TrimSuffix(strings.TrimSuffix(name, path.Base(name)), "/"), "pve1"), text)
+		s.shellOn(node, text)
 	default:
 		require.Equal(s.t, ".hcl", filepath.Ext(name))
 		s.step(text)
 	}
+}
+
+var nodeBlock = regexp.MustCompile(`(?s)(node "\S+") \{\s+address = "(\S+)"(?: |\n.*?\n  )\}`)
+
+// describeNodes makes a text the rest of each node's block.
+func (s *story) describeNodes(text string) {
+	number := 0
+	s.inventory = nodeBlock.ReplaceAllStringFunc(s.inventory, func(block string) string {
+		number++
+		m := nodeBlock.FindStringSubmatch(block)
+		own := strings.NewReplacer("ADDRESS", m[2], "NUMBER", strconv.Itoa(number)).Replace(text)
+		return fmt.Sprintf("%s {\naddress = %q\n%s  }", m[1], m[2], own)
+	})
 }
 
 // expected checks a text against the expectations of one word, and reports whether there are any.
@@ -238,11 +256,11 @@ func (s *story) imported(step string) {
 	s.expect(0, "drift", "--undeclared", "-i", file)
 }
 
-func (s *story) foreign(script string) {
+func (s *story) foreign(node, script string) {
 	s.declare(s.last)
 	saved := filepath.Join(s.home, "saved.plan")
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir, "-o", saved)
-	s.shell(script)
+	s.shellOn(node, script)
 	code, out := s.run("apply", saved, "-i", s.dir)
 	require.NotZero(s.t, code, out)
 	s.expect(engine.ExitChanges, "plan", "site", "--detailed-exitcode", "-i", s.dir)

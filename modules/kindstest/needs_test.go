@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/lab/vfs"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,8 +20,12 @@ type need struct {
 	probe string
 	// name is what scripts call it. It stands for the first name that all nodes print.
 	name string
-	// fit gives it to a node of the lab.
-	fit func(*lab.HostSpec, *lab.Formed)
+	// first says that only the first node must have it.
+	first bool
+	// fit gives it to a node of the lab, form to the whole lab, and start to the lab when it runs.
+	fit   func(*lab.HostSpec, *lab.Formed)
+	form  fitting
+	start func(*site, []lab.HostSpec)
 }
 
 // activeStorages prints the storages of a node whose type, content and sharing match.
@@ -42,6 +49,8 @@ func addStorage(f *lab.Formed, section string) {
 	}
 }
 
+const spareLUN = "36001405a1b2c3d4e5f60718293a4b5c6"
+
 var needs = map[string]need{
 	"two nodes":   {nodes: 2},
 	"three nodes": {nodes: 3},
@@ -55,6 +64,13 @@ var needs = map[string]need{
 		name: "shared-disks", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 1),
 		fit: func(_ *lab.HostSpec, f *lab.Formed) {
 			addStorage(f, "dir: shared-disks\n\tpath /srv/shared-disks\n\tshared 1\n\tcontent images,rootdir\n")
+		},
+		start: func(s *site, hosts []lab.HostSpec) {
+			shared := vfs.NewMem(time.Now)
+			for _, h := range hosts {
+				s.shellOn(h.Name, "mkdir -p /srv/shared-disks")
+				require.NoError(s.t, s.lab.Machine(h.Name).FS.Mount("/srv/shared-disks", shared))
+			}
 		},
 	},
 	"ZFS": {
@@ -81,6 +97,32 @@ var needs = map[string]need{
 			h.Files["/var/lib/vz/template/cache/tiny.tar.zst"] = "an archive"
 		},
 	},
+	"spare disk": {
+		name: "ata-SPARE", first: true,
+		probe: `pvesh get /nodes/localhost/disks/list --type unused --skipsmart 1 --output-format json |
+			grep -o '/dev/disk/by-id/[^"]*' | cut -d/ -f5`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Disks = append(h.Disks, disk.Spec{ID: "ata-SPARE"}) },
+	},
+	"multipath-tools, and a spare iSCSI LUN on two paths": {
+		name: spareLUN, first: true,
+		probe: `[ -x /usr/sbin/multipathd ] && [ -z "$(multipath -l)" ] || exit 1
+			lsblk -dnrpo TRAN,NAME | sed -n 's/^iscsi //p' | xargs -rn1 /lib/udev/scsi_id -g -u -d | sort | uniq -d`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			h.Disks = append(h.Disks, disk.Spec{LUN: spareLUN}, disk.Spec{LUN: spareLUN})
+			h.Packages = append(h.Packages, "multipath-tools")
+		},
+	},
+	"one corosync link": {
+		nodes: 2,
+		probe: `grep -q "ring0_addr: $(hostname -i)$" /etc/pve/corosync.conf && ! grep 'ring[1-7]_addr' /etc/pve/corosync.conf`,
+	},
+	"Proxmox VE 8": {
+		probe: `pveversion | grep ^pve-manager/8`,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.4.1" },
+	},
+	"Proxmox VE 9":  {probe: `pveversion | grep ^pve-manager/9`},
+	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},
+	"chrony":        {probe: `chronyc tracking`},
 	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
 	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
 }
@@ -100,15 +142,26 @@ func newSiteFor(t *testing.T, wanted []string) *site {
 		require.True(t, known || strings.HasPrefix(name, "lab: "), "there is no need %q", name)
 		nodes = max(nodes, needs[name].nodes)
 	}
-	return newSiteWith(t, 0, nodes, func(spec *lab.Spec, f *lab.Formed) {
+	var hosts []lab.HostSpec
+	s := newSiteWith(t, 0, nodes, func(spec *lab.Spec, f *lab.Formed) {
 		for _, name := range wanted {
+			if form := needs[name].form; form != nil {
+				form(spec, f)
+			}
 			for i := range spec.Hosts {
 				if fit := needs[name].fit; fit != nil {
 					fit(&spec.Hosts[i], f)
 				}
 			}
 		}
+		hosts = spec.Hosts
 	})
+	for _, name := range wanted {
+		if start := needs[name].start; start != nil {
+			start(s, hosts)
+		}
+	}
+	return s
 }
 
 // systemDisk is the disk of a VM that obeys a shutdown. Its boot sector does nothing else, on QEMU's default machine.

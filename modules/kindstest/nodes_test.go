@@ -37,9 +37,9 @@ func copiesSite(t *testing.T, test func(s *site, replace func(exit int, args ...
 	})
 }
 
-// claimedVM makes a VM with a disk in that directory. The lab would list a disk of the usual name on every node.
+// claimedVM makes a VM with a disk in that directory.
 func claimedVM(id int) string {
-	return fmt.Sprintf("pvesm alloc claimed %d vm-%[1]d-data.raw 1G && qm create %[1]d --scsi0 claimed:%[1]d/vm-%[1]d-data.raw", id)
+	return fmt.Sprintf("qm create %d --scsi0 claimed:1", id)
 }
 
 func TestOnlyAReplicaThatIsThereCounts(t *testing.T) {

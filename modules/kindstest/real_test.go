@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/sourcegraph/conc/iter"
 	"github.com/stretchr/testify/require"
 )
@@ -171,7 +172,7 @@ func (c *realCluster) state(function string, args ...string) error {
 
 // restore puts back what was saved, and proves it. It does nothing if nothing is saved.
 func (c *realCluster) restore() error {
-	for _, step := range []string{"release_ha", "stop_guests", "free_volumes", "restore_pmxcfs"} {
+	for _, step := range []string{"end_runs", "release_ha", "stop_guests", "free_volumes", "restore_pmxcfs"} {
 		if err := c.state(step); err != nil {
 			return err
 		}
@@ -192,7 +193,11 @@ func (c *realCluster) find(name string) finding {
 	case n.probe == "":
 		return finding{}
 	}
-	answers, err := c.onAll(n.probe)
+	asked := *c
+	if n.first {
+		asked.nodes = c.nodes[:1]
+	}
+	answers, err := asked.onAll(n.probe)
 	common := strings.Fields(answers[0])
 	for _, a := range answers {
 		common = slices.DeleteFunc(common, func(word string) bool { return !slices.Contains(strings.Fields(a), word) })
@@ -209,8 +214,9 @@ func (c *realCluster) find(name string) finding {
 }
 
 // newSite prepares the cluster for a script, and has it put back when the test ends.
-func (c *realCluster) newSite(t *testing.T, wanted []string, cleanup string) *site {
+func (c *realCluster) newSite(t *testing.T, archive *txtar.Archive) *site {
 	t.Helper()
+	wanted := needsOf(archive)
 	skipWithout := func(name string) {
 		if f := c.find(name); f.lacks != "" {
 			t.Skip(f.lacks)
@@ -238,7 +244,8 @@ func (c *realCluster) newSite(t *testing.T, wanted []string, cleanup string) *si
 	}
 	s.inventory += "}\n"
 	s.names["cluster.lab"] = "cluster." + c.name
-	require.NoError(t, c.state("owe", s.named(cleanup)))
+	require.NoError(t, c.state("keep", strings.Fields(sectionOf(archive, "keep"))...))
+	require.NoError(t, c.state("owe", s.named(sectionOf(archive, "cleanup.sh"))))
 	require.NoError(t, os.Mkdir(filepath.Join(s.home, ".ssh"), 0o700))
 	require.NoError(t, os.Symlink(c.config, filepath.Join(s.home, ".ssh", "config")))
 	return s

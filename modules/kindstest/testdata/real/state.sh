@@ -34,8 +34,9 @@ fingerprint() {
 	pmxcfs_files /etc/pve | (cd /etc/pve && xargs -d '\n' md5sum)
 	find /etc /usr/local /root /srv /opt -xdev -path /etc/pve -prune -o -type f ! -name '*-' ! -name .pwd.lock \
 		! -path '/root/.[!s]*' ! -name 'known_hosts*' ! -path '/etc/lvm/*' ! -name ld.so.cache \
-		! -name ifupdown2_vrf_map.conf -size -1024k -print0 |
+		! -name ifupdown2_vrf_map.conf ! -name corosync.conf -size -1024k -print0 |
 		xargs -0r md5sum | sort -k2
+	corosync-cmapctl 2>/dev/null | grep '^nodelist.*ring\|knet_link_priority' || :
 	ip -o addr show scope global | awk '{ print $2, $4 }' | sort
 	ls /sys/class/net
 	findmnt -rno TARGET | grep -v '^/\(run\|proc\|sys\|dev\)' | sort
@@ -53,6 +54,14 @@ save() {
 	touch $saved/ready
 }
 
+# keep saves the paths that follow $1. One that does not exist is removed afterwards.
+keep() {
+	shift
+	[ $# != 0 ] || return 0
+	tar -cPf $saved/kept.tar --ignore-failed-read "$@"
+	printf '%s\n' "$@" >$saved/kept
+}
+
 owe() { printf '%s\n' "$2" >$saved/cleanup.sh; }
 
 add_guests() {
@@ -61,6 +70,14 @@ add_guests() {
 		printf '%s\n' 'cores: 1' 'memory: 512' "name: guest$id" "net0: virtio=BC:24:11:00:0${id%??}:${id#?},bridge=$2,firewall=1" \
 			'ostype: l26' 'scsihw: virtio-scsi-single' >/etc/pve/local/qemu-server/$id.conf
 	done
+}
+
+# A pxrun that was killed leaves its lease, and jobs and reverts that go on without it.
+end_runs() {
+	pending || return 0
+	timeout 500 sh -c 'while systemctl list-units --no-legend --state=running "pxrun-*.service" | grep -q .; do sleep 1; done' ||
+		{ echo "pxrun's jobs still run: stop them with systemctl stop 'pxrun-*', and run the suite again"; exit 1; }
+	rm -rf /run/lock/pxrun
 }
 
 # The HA manager must let go first, or it starts the guests again.
@@ -104,6 +121,10 @@ restore_pmxcfs() {
 
 clean_up() {
 	pending || return 0
+	if [ -e $saved/kept ]; then
+		xargs rm -rf <$saved/kept
+		tar -xPf $saved/kept.tar
+	fi
 	[ ! -e $saved/cleanup.sh ] || sh $saved/cleanup.sh || :
 	for dir in /var/lib/pxrun /var/backups/pxrun; do
 		rm -rf $dir
