@@ -69,7 +69,7 @@ func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, 
 		}
 	}
 	if size >= 0 {
-		n.held = append(n.held, &volume{storage: id, name: name, vmid: vmid, size: size})
+		n.held = append(n.held, &volume{storage: id, name: name, vmid: vmid, size: size, sparse: s.Values["sparse"] == "1"})
 	}
 	return nil
 }

@@ -64,6 +64,7 @@ type volume struct {
 	storage, name string
 	vmid          int
 	size          int64
+	sparse        bool   // it reserves no space
 	snapshot      string // of its last replication
 }
 

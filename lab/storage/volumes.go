@@ -202,7 +202,7 @@ func (n *Node) allocated(id string) int64 {
 	defer n.w.mu.Unlock()
 	var sum int64
 	for _, v := range n.held {
-		if v.storage == id {
+		if v.storage == id && !v.sparse {
 			sum += v.size
 		}
 	}
@@ -279,7 +279,7 @@ func (n *Node) allocate(ctx context.Context, p *machine.Proc, id string, vmid in
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.held = append(n.held, &volume{storage: id, name: name, vmid: vmid, size: size})
+	n.held = append(n.held, &volume{storage: id, name: name, vmid: vmid, size: size, sparse: s.Values["sparse"] == "1"})
 	return id + ":" + name, nil
 }
 
