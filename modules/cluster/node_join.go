@@ -68,6 +68,9 @@ func nodeJoin() module.Module {
 	})
 }
 
+// toJoin begins the note that a task wants a node in the cluster, whether or not its plan is refused.
+const toJoin = "to join "
+
 func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module.Change, error) {
 	if t.Cluster() == nil {
 		return nil, errNoCluster
@@ -79,6 +82,9 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 		}
 	}
 	j.joiners = joinersOf(t, args)
+	for _, name := range j.joiners {
+		module.Note(t, toJoin+name)
+	}
 	// A node that neither joins nor is a member may be down; which nodes are members is known only after reading.
 	j.states = members.ForeseeNetwork(t, pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn))
 	if err := j.unreachable(); err != nil {

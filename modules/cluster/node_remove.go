@@ -25,6 +25,7 @@ type nodeRemoveArgs struct {
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the others may take to agree that the node is gone."`
 	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed." example:"[\"192.0.2.14\"]"`
 	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"OSDs of the node that are given up although Ceph may need their data." example:"[3]"`
+	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to let pass. ceph_unknown removes the node although Ceph does not answer."`
 	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. It is only read."`
 }
 

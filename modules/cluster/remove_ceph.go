@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// inCeph lists what Ceph still has of the node. It refuses a member whose OSDs Ceph cannot do without.
+// inCeph lists what Ceph still has of the node. It refuses a member unless Ceph says that it can do without its OSDs.
 func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Leftover, refusal *module.Refusal) {
 	node := v.args.Node
 	add := func(saw, keep string) { left = append(left, pve.Leftover{Kind: pve.LeftCeph, Saw: saw, Keep: keep}) }
@@ -45,6 +45,12 @@ func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Lefto
 	})
 	if err != nil {
 		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
+	}
+	if err != nil && v.listed && len(v.args.Allow) == 0 {
+		return left, &module.Refusal{
+			Host: node, Gate: "remove " + node, Saw: left[0].Saw, Want: "Ceph's word that the other hosts have all data",
+			Look: "ceph -s", Fix: "bring Ceph's monitors back first", Override: `allow = ["ceph_unknown"], and keep its disks`,
+		}
 	}
 	if err != nil || !c.Answers {
 		return left, nil //nolint:nilerr // it is among the leftovers

@@ -77,8 +77,12 @@ func (c copies) synced(ctx context.Context, node string, v guest.Volume) (newest
 		return newest
 	}
 	names, _ := module.Remember(c.t, "replicas "+node, module.UntilWrite, func() (string, error) {
-		const script = "zfs list -H -t snapshot -o name | grep -F @__replicate_; :"
-		return act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
+		const script = `all=$(zfs list -H -t snapshot -o name) || exit; printf '%s\n' "$all" | grep -F @__replicate_; :`
+		names, err := act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
+		if err != nil {
+			c.t.Warn(node, fmt.Sprintf("its replicas cannot be listed, so none counts. Mend that before you give up a guest: %v", err))
+		}
+		return names, nil // the failure is remembered too
 	})
 	for name := range strings.FieldsSeq(names) { // POOL/VOLUME@__replicate_JOB_SECONDS__
 		rest, ours := strings.CutPrefix(name, s.Values["pool"]+"/"+v.Name()+"@__replicate_")

@@ -60,6 +60,8 @@ qm set 301 --scsi1 local-zfs:1`)
 		}
 		require.Contains(t, out, "301.conf /etc/pve/nodes/pve3/qemu-server/301.conf")
 		require.NotContains(t, out, "303.conf /etc/pve/nodes/")
+		s.withFault(lab.Fault{Kind: "fail", Target: "pve3", Match: "^zfs list", Value: "pool I/O is suspended", Every: true})
+		require.Regexp(t, `pve3: its replicas cannot be listed.*pool I/O is suspended`, replace(6))
 	})
 }
 
@@ -115,6 +117,11 @@ func TestScenarioARemovedNodeDoesNotTakeCephsDataUnseen(t *testing.T) {
 		require.Contains(t, s.expect(6, "plan", s.dir), "abandon_osds = [")
 		s.declare(fmt.Sprintf(removePve2, "abandon_osds = [0, 1, 2]"))
 		require.Contains(t, s.expect(0, "plan", s.dir), "perhaps the only copy of Ceph's data")
+		s.strike("ceph-hang", "pve1")
+		s.strike("ceph-hang", "pve3")
+		require.Contains(t, s.expect(6, "plan", s.dir), `allow = ["ceph_unknown"]`)
+		s.declare(fmt.Sprintf(removePve2, `allow = ["ceph_unknown"]`))
+		require.Contains(t, s.expect(0, "plan", s.dir), "Ceph cannot be asked")
 	})
 }
 
@@ -134,6 +141,7 @@ func TestScenarioANewMachineJoinsOnlyAtTheVersionsOfItsNeighbours(t *testing.T) 
 			code, out := s.run(attempt...)
 			require.NotZero(t, code, out)
 			require.Regexp(t, `pve-qemu-kvm \S+ instead of 99.1-1, corosync \S+ instead of 99.1-1`, out)
+			require.NotContains(t, out, "does not join it")
 			require.NotContains(t, s.clusterFile("corosync.conf"), "name: pve2")
 		}
 		upgrade("pve2", "pve-qemu-kvm")
