@@ -145,6 +145,9 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	chosen = slices.DeleteFunc(chosen, func(g guest.Guest) bool {
 		return args.target(g.ID) != g.Node && leftOut(t, g, args.target(g.ID))
 	})
+	if chosen, err = w.withFollowers(t, chosen, &args); err != nil {
+		return nil, err
+	}
 	nodes := []string{}
 	for _, g := range chosen {
 		if to := args.target(g.ID); to != g.Node {

@@ -3,12 +3,17 @@ package guest
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -29,6 +34,35 @@ type place struct {
 	Down  string `json:"down,omitempty"`
 }
 
+// withFollowers adds the guests that the HA manager takes along with the chosen ones, and their targets to args
+// (pve-ha-manager 5.2.0, Manager.pm, queue_resource_motion).
+func (w *world) withFollowers(t module.Target, chosen []guest.Guest, args *migrateArgs) ([]guest.Guest, error) {
+	targets := map[string]inventory.NodeRef{}
+	maps.Copy(targets, args.Targets)
+	args.Targets = targets
+	for _, g := range chosen {
+		to := args.target(g.ID)
+		if !g.ByHA() || to == g.Node || to == "" {
+			continue
+		}
+		together := ha.Together(w.HA.Rules, w.Site.Names(), g.SID())
+		for _, f := range w.Guests {
+			switch named := slices.ContainsFunc(chosen, func(c guest.Guest) bool { return c.ID == f.ID }); {
+			case !f.ByHA() || !slices.Contains(together, f.SID()) || !named && f.Node == to:
+			case !named:
+				chosen, targets[strconv.Itoa(f.ID)] = append(chosen, f), inventory.NodeRef(to)
+				t.Warn(f.Node, fmt.Sprintf("%s goes with %s to %s: an HA rule keeps them together", f, g, to))
+			case args.target(f.ID) != to:
+				return nil, &module.Refusal{
+					Host: g.Node, Gate: fmt.Sprintf("move %s to %s", g, to), Saw: fmt.Sprintf("an HA rule keeps %s with it, which has another target", f),
+					Want: "one target for both", Look: "ha-manager rules config", Fix: "name one target, or disable the rule",
+				}
+			}
+		}
+	}
+	return chosen, nil
+}
+
 // decide decides the move of each guest. What those before bring to a node counts for those after. Guests that are where they
 // belong are left out.
 func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool) []step {
@@ -43,6 +77,9 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is named for it", Want: "a node", Look: "pvecm nodes", Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
 			out = append(out, step{guest: g, Move: m})
 			continue
+		}
+		if moves.Heading(g, to) { // the manager's own work is no obstacle
+			mine[g.ID], g.Managed.Service.State = true, "started"
 		}
 		o := args.options()
 		o.Promised, o.Mine = promised[to], mine[g.ID]

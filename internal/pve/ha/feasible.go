@@ -47,6 +47,24 @@ func Conflicts(rules []Rule, nodes []string) []Conflict {
 	return c.found
 }
 
+// Together lists the resources that positive affinity keeps with one, itself included. Rules that Proxmox VE ignores do not count.
+func Together(rules []Rule, nodes []string, sid string) []string {
+	var c conflicts
+	found := Conflicts(rules, nodes)
+	for _, r := range rules {
+		void := slices.ContainsFunc(found, func(f Conflict) bool { return !f.Kept && slices.Contains(f.Rules, r.ID) })
+		if r.Type == ResourceAffinity && r.Affinity != Negative && !r.Disabled && !void {
+			c.together = append(c.together, r)
+		}
+	}
+	for _, b := range c.bundles() {
+		if slices.Contains(b.resources, sid) {
+			return b.resources
+		}
+	}
+	return nil
+}
+
 type conflicts struct {
 	nodes                   []string
 	placed, apart, together []Rule

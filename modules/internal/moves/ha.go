@@ -20,12 +20,18 @@ import (
 // new master takes two minutes to come up when one has died (reference §5.5).
 const takeUpTime = 3 * time.Minute
 
+// Heading reports whether the HA manager is moving a guest to a node.
+func Heading(g guest.Guest, to string) bool {
+	return g.ByHA() && Migrating(g.Managed.Service) && g.Managed.Service.Target == to
+}
+
 // byHA asks the HA manager and follows the guest. Its command ends well whatever becomes of it; what it refuses is only in the
 // journal of its master (reference §5.5).
 func (m *Move) byHA(ctx context.Context, t module.Target, w *guest.Site) error {
 	sid := m.Guest.SID()
 	since := m.clock(ctx, t, w)
-	if !slices.ContainsFunc(w.HA.Pending, func(line string) bool { return strings.HasPrefix(line, "migrate "+sid+" ") }) {
+	asked := slices.ContainsFunc(w.HA.Pending, func(line string) bool { return strings.HasPrefix(line, "migrate "+sid+" ") })
+	if g, _ := w.Guest(m.Guest.ID); !asked && !Heading(g, m.Target) {
 		argv := []string{"ha-manager", "migrate", sid, m.Target}
 		if _, err := members.Run(ctx, t, m.Actor, strings.Join(argv, " "), transport.Command{Argv: argv, Timeout: time.Minute}); err != nil {
 			return err // what it says of rules counts, although the command is queued all the same

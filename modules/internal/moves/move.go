@@ -91,7 +91,10 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	switch {
 	case !there:
 		return fmt.Errorf("%s does not exist any more", m.Guest)
-	case g.Node == m.Target && m.Ran:
+	case m.ByHA && Heading(g, m.Target): // it follows another guest, or an earlier run has asked
+		m.running = g.Managed.State == "started"
+		return m.watched(ctx, t, func(ctx context.Context) error { return m.byHA(ctx, t, site) })
+	case g.Node == m.Target && (m.Ran || m.ByHA && g.Managed.State == "started"):
 		m.running = true
 		return m.settle(ctx, t, nil)
 	case g.Node == m.Target:
