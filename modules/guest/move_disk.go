@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
+	"github.com/pxrun/pxrun/modules/provision"
 )
 
 //go:embed move_disk.md
@@ -33,6 +34,7 @@ type moveDiskArgs struct {
 	Restart         bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After it the task fails, and the container keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a container that has not shut down after shutdown_timeout is powered off."`
+	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
 	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
 	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
 }
@@ -111,6 +113,15 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	w.ask(ctx, t, []string{g.Node})
 	if refusals := w.refuseDisk(gate, g, there, args); len(refusals) > 0 {
 		if waits := plannedStorage(t.Planned(), args.Storage); waits == "" || len(refusals) > 1 {
+			return nil, refusals
+		}
+	}
+	if running, _ := w.Runs(g); g.Kind == guest.CT && running && len(args.Allow) == 0 {
+		refusals := provision.StartRefusals(ctx, t, g.ID)
+		for _, r := range refusals {
+			r.Gate, r.Override = gate, `allow = ["cannot_start"]`
+		}
+		if len(refusals) > 0 {
 			return nil, refusals
 		}
 	}

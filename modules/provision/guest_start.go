@@ -16,6 +16,50 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
+// StartRefusals are the reasons for which guests could not start again as they are, for modules that stop them for a while.
+// The caller sets Gate and Override. A guest that an earlier task of the plan changes is judged when the task's turn comes.
+func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals module.Refusals) {
+	if len(ids) == 0 || module.SituationOf(t).Rehearsal { // a snapshot has no images, snippets or folders
+		return nil
+	}
+	unknown := func(err error) *module.Refusal {
+		return &module.Refusal{Saw: "whether guests can start again is not known: " + err.Error(), Want: "an answer", Look: "pxrun status"}
+	}
+	e, done := earlierOf(t)
+	defer done()
+	w, err := lookAtGuests(ctx, t, "read the guests", e.joins, ids...)
+	if err != nil {
+		return module.Refusals{unknown(err)}
+	}
+	for _, id := range ids {
+		g, there := w.Guest(id)
+		if _, changed := e.blueprints[id]; changed || !there {
+			continue
+		}
+		l := &lifecycle{Life: Life{ID: id}, kind: g.Kind, name: g.Name}
+		err := (&planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e}).admitStart(g)
+		flaws, refused := errors.AsType[module.Refusals](err)
+		if err != nil && !refused {
+			refusals = append(refusals, unknown(err))
+		}
+		for _, r := range flaws {
+			r.Saw = g.String() + strings.TrimPrefix(r.Saw, "it")
+		}
+		refusals = append(refusals, flaws...)
+	}
+	return refusals
+}
+
+// admitStart refuses a guest that could not start with the config that it has.
+func (p *planning) admitStart(g guest.Guest) error {
+	node, _ := p.nodeOf(g)
+	if node.Err != nil {
+		return node.Err
+	}
+	have := guestconf.Parse(g.Kind, p.texts[g.ID])
+	return p.admit(node, &guestconf.Proposal{ID: g.ID, Before: have, After: have, Starts: true})
+}
+
 // mayRestart checks a guest once more just before it is shut down, and asks its node to build the command of a VM's start.
 func (l *lifecycle) mayRestart(ctx context.Context, t module.Target, now observed) error {
 	if slices.Contains(l.Allow, cannotStart) {
@@ -28,10 +72,7 @@ func (l *lifecycle) mayRestart(ctx context.Context, t module.Target, now observe
 	e, done := earlierOf(t)
 	defer done()
 	p := &planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, gate: "restart " + l.String()}
-	node, _ := p.nodeOf(now.Guest)
-	have := now.config()
-	err = p.admit(node, &guestconf.Proposal{ID: l.ID, Before: have, After: have, Starts: true})
-	if err != nil || l.kind != guest.VM {
+	if err = p.admitStart(now.Guest); err != nil || l.kind != guest.VM {
 		return err
 	}
 	conn, err := t.Conn(ctx, now.Node)

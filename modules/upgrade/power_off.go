@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/provision"
 )
 
 //go:embed power_off.md
@@ -28,7 +29,7 @@ type powerOffArgs struct {
 	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long the guests of one startup order may take in a planned stop. A longer down delay extends it."`
 	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
 	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests ceph gates" doc:"Checks that only warn, as all do under a deadline. With gates, the site's gate blocks are not asked."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks that only warn, as all do under a deadline. With gates, the site's gate blocks are not asked."`
 }
 
 // Validate refuses a deadline that leaves no time for anything.
@@ -169,6 +170,10 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 	}
 	c, silence := s.askCeph(ctx, t)
 	names, closed := s.closed(c, silence)
+	for _, r := range s.cannotStart(ctx, t) {
+		r.Gate, r.Override = stopGate, `ignore = ["cannot_start"]`
+		names, closed = append(names, "cannot_start"), append(closed, r)
+	}
 	for i, r := range closed {
 		if slices.Contains(s.args.Ignore, names[i]) {
 			t.Warn(s.up[0], "ignored: "+r.Saw)
@@ -180,6 +185,15 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 		return nil, refusals
 	}
 	return s.steps(c), nil
+}
+
+// cannotStart refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
+func (s *stopping) cannotStart(ctx context.Context, t module.Target) module.Refusals {
+	var ids []int
+	for _, g := range s.guests(func(g guest.Guest) bool { return s.quorate() && s.ran(g) && slices.Contains(s.up, g.Node) }) {
+		ids = append(ids, g.ID)
+	}
+	return provision.StartRefusals(ctx, t, ids...)
 }
 
 func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {

@@ -31,8 +31,8 @@ runbook "cluster_stop" {
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Checks that only warn: nodes, quorum, guests, ceph; gates skips the site's gate blocks"
-    choices     = ["nodes", "quorum", "guests", "ceph", "gates"]
+    description = "Checks that only warn: nodes, quorum, guests, cannot_start, ceph; gates skips the site's gate blocks"
+    choices     = ["nodes", "quorum", "guests", "cannot_start", "ceph", "gates"]
   }
 
   task "power_off" "cluster" {
