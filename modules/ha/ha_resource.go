@@ -31,7 +31,7 @@ type haResourceArgs struct {
 	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are under HA. Absent, they are taken out of it and keep running."`
 	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into its state."`
 
-	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest that state stops may take to shut down. After it the task fails, and the guest keeps running."`
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 }
 
@@ -67,12 +67,14 @@ func haResource() module.Module {
 			if err != nil {
 				return nil, err
 			}
+			back := w.handBack(ctx, t, args)
 			w.ask(ctx, t, args.Resources, args.State)
 			steps, refusals := w.resources(args)
 			if len(refusals) > 0 {
 				return nil, refusals
 			}
-			return w.plan(ctx, t, steps, nil, args.HATimeout)
+			changes, err := w.plan(ctx, t, steps, nil, args.HATimeout)
+			return append(back, changes...), err
 		},
 		Read: func(ctx context.Context, t module.Target, args haResourceArgs) (haResourceOut, error) {
 			out := haResourceOut{States: map[string]string{}, Nodes: map[string]string{}}
@@ -91,6 +93,21 @@ func haResource() module.Module {
 		},
 	})
 	return reconcile.Listed(m, haResourceArgs.declares, listResources)
+}
+
+// handBack ends the interrupted shutdowns of the task's guests. The rest is planned on the states that they get.
+func (w *world) handBack(ctx context.Context, t module.Target, args haResourceArgs) (changes []module.Change) {
+	for _, sid := range args.Resources {
+		named, there := w.Guest(sid)
+		if r, _ := w.Resource(sid); there && r.State == "ignored" && args.State != "ignored" && !w.projected[sid] {
+			g := guest.Named(named)
+			g.Managed.State = r.State
+			back, state := moves.HandBack(ctx, t, g)
+			w.editResource(sid, func(r *ha.Resource) { r.State = state })
+			changes = append(changes, back...)
+		}
+	}
+	return changes
 }
 
 // resources decides what to do for each guest.

@@ -49,10 +49,8 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 			return nil, err
 		}
 	}
-	if g.Managed.State == "ignored" && (p.State != "" || p.Restart) && !p.comparing {
-		p.t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it. If an interrupted shutdown left it so: "+
-			"ha-manager set %s --state started (or stopped)", g, g.SID()))
-	}
+	handBack, state := moves.HandBack(p.ctx, p.t, g)
+	d.Managed.State = state
 	busy := p.busy(node, d)
 	changes, err := p.planPool(g)
 	if err != nil {
@@ -64,7 +62,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	} else if more, err = p.planEdit(d, env, edit, busy == nil); err != nil {
 		return nil, err
 	}
-	if changes = append(changes, more...); len(changes) == 0 || p.comparing {
+	if changes = slices.Concat(handBack, changes, more); len(changes) == 0 || p.comparing {
 		if node.Err != nil && !p.comparing && !module.Performing(p.t) {
 			p.t.Warn(g.Node, fmt.Sprintf("only the config of %s was compared: %v", g, node.Err))
 		}

@@ -119,7 +119,11 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		limit := guestJobTimeout + 2*task.grace
 		command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
 		// Detached: a snapshot that dies with the connection leaves the guest locked.
-		r, err := a.Detach(ctx, d.Node, module.Job{Name: fmt.Sprintf("guest-%d", g.id), Command: command, Timeout: limit})
+		job := module.Job{Name: fmt.Sprintf("guest-%d", g.id), Command: command, Timeout: limit}
+		if step.Script != "" {
+			job.Name = d.ShutdownJob(step.HAState)
+		}
+		r, err := a.Detach(ctx, d.Node, job)
 		if err == nil {
 			err = r.Err(command)
 		} else if step.Script != "" {

@@ -164,9 +164,15 @@ func (g Guest) MayBeIgnored(err error) error {
 	if err == nil || !g.ByHA() {
 		return err
 	}
-	return fmt.Errorf("%w\n  next: HA ignores %s until the job ends. If it stays ignored: ha-manager set %s --state %s",
-		err, g, g.SID(), g.Managed.State)
+	return fmt.Errorf("%w\n  next: HA ignores %s until the job ends. If %s has died, apply the guest's task when it is back, or:\n"+
+		"    ha-manager set %s --state %s; rm %s", err, g, g.Node, g.SID(), g.Managed.State, g.ShutdownMark())
 }
+
+// ShutdownMark is the file in which Shutdown.Command keeps the HA states before and after, while HA ignores the guest.
+func (g Guest) ShutdownMark() string { return "/etc/pve/priv/pxrun-shutdown-" + strconv.Itoa(g.ID) }
+
+// ShutdownJob names the job of a Shutdown.Command.
+func (g Guest) ShutdownJob(after string) string { return fmt.Sprintf("guest-%d-%s", g.ID, after) }
 
 // Predict implements Operation.
 func (Shutdown) Predict(d Detail) Detail { return d.withPower("stopped", "stopped") }

@@ -3,6 +3,7 @@
 # empty without HA. $after is the HA state after a shutdown, or "restart". Exit status 3: the guest has not shut down.
 tool=$1 sid=$2 seconds=$3 force=$4 before=$5 after=$6
 id=${sid#*:}
+mark=/etc/pve/priv/pxrun-shutdown-$id # tells a later run that nobody has chosen the state ignored
 
 is() { "$tool" status "$id" | grep -q "status: $1"; }
 
@@ -32,15 +33,18 @@ work() {
 hand_back() {
 	[ -n "$before" ] || return 0
 	for _ in 1 2 3 4 5 6; do
-		ha-manager set "$sid" --state "$1" && return
+		ha-manager set "$sid" --state "$1" && rm -f "$mark" && return
 		sleep 10
 	done
-	echo "HA still ignores $sid and will not recover it; run: ha-manager set $sid --state $1" >&2
+	echo "HA still ignores $sid and will not recover it; apply its task again" >&2
 	return 1
 }
 
 trap 'hand_back "$before"; exit 1' HUP INT TERM
-[ -z "$before" ] || ha-manager set "$sid" --state ignored || exit 1
+if [ -n "$before" ]; then
+	echo "$before $after" >"$mark" || exit 1
+	ha-manager set "$sid" --state ignored || { rm -f "$mark"; exit 1; }
+fi
 work
 status=$?
 [ "$status" = 0 ] && [ "$after" != restart ] || after=$before

@@ -20,7 +20,7 @@ func ShutDown(ctx context.Context, t module.Target, g guest.Guest, op guest.Shut
 	c := transport.Command{Mutates: true}
 	c.Script, c.Argv = op.Command(g, after)
 	r, err := t.Detach(ctx, g.Node, module.Job{
-		Name: fmt.Sprintf("guest-%d-%s", g.ID, after), Command: c, Timeout: 2*op.Timeout + shutdownSlack,
+		Name: g.ShutdownJob(after), Command: c, Timeout: 2*op.Timeout + shutdownSlack,
 		ByName: true, // a second run finds the guest ignored, and so has another command
 	})
 	if err != nil || r.Exit == 0 {

@@ -1,0 +1,91 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/transport"
+)
+
+// HandBack plans the end of a ShutDown that has left a guest ignored by HA. state is its requested HA state afterwards.
+// The guest's node must answer: one that is cut off may still run the guest, and has no watchdog for it.
+func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []module.Change, state string) {
+	if g.Managed.State != "ignored" || module.SituationOf(t).Comparing || !t.Selected(g.Node) {
+		return nil, g.Managed.State
+	}
+	after, state, err := interrupted(ctx, t, g)
+	if err != nil {
+		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it; a shutdown may have left it so: %v", g, err))
+	}
+	if err != nil || state == "" {
+		return nil, g.Managed.State
+	}
+	id := "ha/hand-back/" + g.SID()
+	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id }) {
+		return nil, state
+	}
+	return []module.Change{{
+		ID: id, Host: g.Node, Action: module.Run, Facts: []any{g.String()},
+		Summary: fmt.Sprintf("hand %s back to the HA manager as %s: an interrupted shutdown has left it ignored", g, state),
+		Apply:   func(ctx context.Context, t module.Target) error { return handBack(ctx, t, g, after, state) },
+	}}, state
+}
+
+// interrupted reads the mark of a shutdown, and chooses the HA state that stops nothing. Both are "" without a mark.
+func interrupted(ctx context.Context, t module.Target, g guest.Guest) (after, state string, err error) {
+	conn, err := t.Conn(ctx, g.Node)
+	if err != nil {
+		return "", "", err
+	}
+	c := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{g.ShutdownMark()}, Timeout: time.Minute}
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return "", "", err
+	}
+	before, after, marked := strings.Cut(r.Out(), " ")
+	if !marked {
+		return "", "", r.Err(c)
+	}
+	running, err := guest.ReadRunning(ctx, g.Node, conn)
+	switch {
+	case running[g.ID] != "":
+		return after, "started", err
+	case after == "restart":
+		return after, before, err
+	}
+	return after, after, err
+}
+
+// handBack follows the shutdown's job if that still runs, and else does its last step. Then it waits for the manager.
+func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state string) error {
+	c := transport.Command{
+		Script: `[ ! -e "$1" ] || { ha-manager set "$2" --state "$3" && rm -f "$1"; }`,
+		Argv:   []string{g.ShutdownMark(), g.SID(), state}, Mutates: true,
+	}
+	r, err := t.Detach(ctx, g.Node, module.Job{Name: g.ShutdownJob(after), ByName: true, Command: c, Timeout: time.Hour})
+	if err == nil && r.Exit != guest.StillRuns { // the task's own shutdown says that
+		err = r.Err(c)
+	}
+	if err != nil {
+		return err
+	}
+	return t.WaitFor(ctx, module.Condition{Name: "HA manages " + g.String(), Timeout: shutdownSlack, Check: func(ctx context.Context) error {
+		s, err := ReadHA(ctx, t, g.Node)
+		if err != nil || s.Manager != nil && s.Manager.Disarmed != "" {
+			return err
+		}
+		v, _ := s.Service(g.SID())
+		if v.State == "stopped" || v.State == "started" && v.Running {
+			return nil
+		}
+		if err = fmt.Errorf("its HA state is %q (look: ha-manager status)", v.State); v.State == "error" {
+			return module.Fatal(err)
+		}
+		return err
+	}})
+}
