@@ -68,6 +68,8 @@ var neverShown = map[string]string{
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart " + ofMigrations,
+	// It replaces the override of a guest that cannot start.
+	"power_off": "allow",
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Its objects are never removed, and have no fixed field.
