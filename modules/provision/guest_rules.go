@@ -212,7 +212,7 @@ func (p *planning) judgeLiveClone(src blueprint) error {
 	host := &nodeHost{planning: p, node: node}
 	if key := src.config.Unmirrorable(host, host.Storage(p.Storage)); key != "" && !slices.Contains(p.Allow, cannotWrite) {
 		return p.refusalOf(src.Node, guestconf.Flaw{
-			Saw: fmt.Sprintf("%s runs, and its %s uses io_uring, which storage %s cannot take", src, key, p.Storage),
+			Saw: fmt.Sprintf("%s runs, and its %s has an aio mode that storage %s cannot take", src, key, p.Storage),
 			Fix: "shut it down first, or restart it with aio=threads for that disk", AtWrite: true,
 		})
 	}
