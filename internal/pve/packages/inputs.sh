@@ -7,15 +7,16 @@ paths=$(apt-config shell status Dir::State::status/f marks Dir::State::extended_
 	pins_d Dir::Etc::preferencesparts/d archives Dir::Cache::archives/d)
 eval "$paths"
 set -- "$(command -v apt-get)"
-for f in "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"* "$lists"*Release; do
+for f in "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"*; do
 	if [ -f "$f" ]; then set -- "$@" "$f"; fi
 done
 # Ubuntu phases its updates by the machine's ID.
 if grep -qs '^Origin: Ubuntu' "$lists"*Release; then set -- "$@" /etc/machine-id; fi
 # The status has holds and apt's own version, the configuration has the architectures, and the running kernel is never
-# removed. A list counts by size and time, as it does for apt's own cache; its Release file has its checksum.
-inputs=$(sha256sum "$status" "$@" && apt-config dump && uname -r && stat -L -c '%n %s %y' "$lists"*_*)
-printf '%s\n' "$inputs" | sha256sum
+# removed. A large list counts by its size and its server's time, as in apt's own cache; its Release file has its sum.
+inputs=$(sha256sum "$status" "$@" && apt-config dump && uname -r)
+indexes=$(find -L "$lists" -maxdepth 1 -type f -name '*_*' \( -size +4M -printf '%p %s %T@\n' -o -exec sha256sum {} + \))
+{ printf '%s\n' "$inputs"; printf '%s\n' "$indexes" | LC_ALL=C sort; } | sha256sum
 cd "$archives"
 set -- *.deb
 if [ -e "$1" ]; then stat -L -c '%s %n' -- "$@"; fi

@@ -58,7 +58,7 @@ func newAptRoot(t *testing.T) aptRoot {
 		}
 		h.Program(t, name, fmt.Sprintf(`echo "$*" >>%[1]s/calls; APT_CONFIG=%[1]s/apt.conf exec %[2]s "$@"`, h.dir, program))
 	}
-	h.Program(t, "find", "") // the probe would search this machine's /etc
+	h.Program(t, "find", `[ "$1" = /etc ] || exec /usr/bin/find "$@"`) // the probe would search this machine's /etc
 	return h
 }
 
@@ -121,7 +121,7 @@ func TestAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 		solverRuns      int
 	}{
 		{"an archive was downloaded", "var/cache/apt/archives/two_2.0_all.deb", "1234", 0},
-		{"a newer list", listOfRoot, offer("one", "1:3.0") + offer("two", "2.0"), 1},
+		{"a newer list of the same size", listOfRoot, offer("one", "1:3.0") + offer("two", "2.0"), 1},
 		{"a hold", statusOfRoot, have("one", "1.0", "hold") + have("two", "1.0", "install"), 1},
 		{"a pin", "etc/apt/preferences.d/two", "Package: two\nPin: version 2.0\nPin-Priority: -1\n", 1},
 		{"an option", "etc/apt/apt.conf.d/wordy", "APT::Get::Show-Versions \"1\";\n", 1},
