@@ -130,6 +130,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.e.tellUnknown(ctx)
 	if p.Empty() {
 		r.nothing(ctx, p)
+		r.clearDebts(work)
 		return r.yield(ctx, work)
 	}
 	if r.e.early.Load() {
@@ -158,6 +159,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		r.undoWhatIsSafe(work)
 	}
 	r.reportEarlyEnd(work)
+	r.clearDebts(work)
 	return r.blocked()
 }
 

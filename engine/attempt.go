@@ -64,6 +64,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Changes[0].Predicted != "") {
 		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})
 	}
+	if err := r.borrow(ctx, n, c, changes); err != nil {
+		o.notDone = promises(changes)
+		return err
+	}
 	if err := r.converge(ctx, unbounded, c, look, act, hp, changes, o); err != nil {
 		o.notDone = append(o.notDone, promises(after)...)
 		return err
@@ -71,6 +75,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err := r.changes(ctx, n, c, act, after, o); err != nil {
 		return err
 	}
+	r.pay(ctx, n, c, on[0].Name)
 	if err := act.keepError(); err != nil {
 		return err
 	}

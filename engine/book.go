@@ -23,6 +23,7 @@ type book struct {
 	scripted bool
 
 	proposed proposedPackages
+	debts    *debts
 }
 
 // node is one task of the runbook.
@@ -64,6 +65,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 		b.byName[rb.Site.Hosts[i].Name] = &rb.Site.Hosts[i]
 	}
 	b.flatten(rb.Steps, nil)
+	b.follow()
 	seen := map[string]bool{}
 	var problems diag.List
 	for _, n := range b.nodes {

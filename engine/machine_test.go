@@ -46,6 +46,9 @@ func (m *machine) trip(ctx context.Context) error {
 }
 
 func (m *machine) do(ctx context.Context, c transport.Command) (transport.Result, error) {
+	if c.Script != "" { // the notes of what is owed, which this machine does not keep
+		return transport.Result{}, nil
+	}
 	switch c.Argv[0] {
 	case "get":
 		m.w.mu.Lock()

@@ -349,6 +349,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	}
 	if len(changes) > 0 {
 		hp.Changes = changes
+		p.tellDebts(ctx, n, subject, hp.Item)
 		if found := p.asFound(ctx, n, t, c.args, changes); found != nil {
 			return hp, found
 		}

@@ -148,7 +148,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 		return
 	}
 	defer release()
-	var first []command
+	first := b.debtProbes()
 	needFacts := false
 	for i, n := range b.nodes {
 		first = append(first, cluster[i][host]...)
@@ -165,6 +165,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 	}
 	// A read that fails here fails again where a task makes it, and is reported there.
 	_ = k.ahead(ctx, first)
+	e.readDebts(ctx, b, k)
 	if !needFacts || e.gather(ctx, k) != nil {
 		return
 	}

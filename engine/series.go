@@ -142,6 +142,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	if problems.HasErrors() {
 		return TaskResult{}, problems
 	}
+	clear(b.debts.followers) // a script decides itself what follows a change
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
 	s.tasks += len(b.nodes)

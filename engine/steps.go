@@ -112,6 +112,9 @@ type Task struct {
 	Before, After *Hook
 	// Gates are the site's gate blocks, for a module that asks them itself: see module.Gated.
 	Gates []*Task
+	// Follows are the paths of the earlier tasks of which an expression asks whether they have changed. The answer is
+	// yes until this task has succeeded after such a change, in whichever run.
+	Follows []string
 	// NeedsFacts says that an expression uses self.facts.
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.

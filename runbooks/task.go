@@ -70,7 +70,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	when := bu.when(t, content, sc, p)
 	args := bu.arguments(t, b, rest, sc, p)
 	t.Args, bu.l.argumentsOf[t] = args.evaluate, args
-	t.NeedsFacts = when.facts || args.uses.facts
+	t.NeedsFacts, t.Follows = when.facts || args.uses.facts, bu.follows(b.Body)
 	bu.around(t, content.Blocks, sc, p)
 	bu.gated(t)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })

@@ -1,0 +1,174 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/owed"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// debts are the changes whose follow-ups may not have run (ADR 80). This file decides; owing.go reads and writes.
+type debts struct {
+	// followers are, by the path of a task, those that ask whether it has changed. An after hook follows its own task.
+	followers map[string][]*node
+
+	mu sync.Mutex
+	// earlier are the debts that other processes have left, own those of this one.
+	earlier, own []owed.Note
+	paid         map[payment]bool
+	tokens       map[string]string   // this process's, by the path of their task
+	keepers      map[string][]string // the tokens of which a host has a file
+}
+
+type payment struct{ token, by, host, item string }
+
+func paymentOf(n owed.Note) payment { return payment{n.Token, n.By, n.Host, n.Item} }
+
+// follow finds the follow-ups of a book, and lets their expressions see earlier debts as changes.
+func (b *book) follow() {
+	b.debts = &debts{followers: map[string][]*node{}, paid: map[payment]bool{}, tokens: map[string]string{}, keepers: map[string][]string{}}
+	for _, n := range b.nodes {
+		for _, path := range n.follows() {
+			b.debts.followers[path] = append(b.debts.followers[path], n)
+		}
+		if len(n.task.Follows) == 0 {
+			continue
+		}
+		t, plain := *n.task, n.task
+		t.Hosts, t.Items, t.Args = reminded(b, n, t.Hosts), reminded(b, n, t.Items), reminded(b, n, t.Args)
+		if when := reminded(b, n, t.When); when != nil {
+			t.When = func(s Scope) (bool, *Unknown, diag.List) { // a debt never keeps a task from running
+				if yes, unknown, problems := plain.When(s); yes || unknown != nil || problems.HasErrors() {
+					return yes, unknown, problems
+				}
+				return when(s)
+			}
+		}
+		n.task = &t
+	}
+}
+
+// follows are the paths of the tasks that a task follows up.
+func (n *node) follows() []string {
+	if n.task.After != nil {
+		return append(slices.Clip(n.task.Follows), n.task.Path)
+	}
+	return n.task.Follows
+}
+
+// owner is a subject as notes have it: a task that runs once may have another one in the next run.
+func (n *node) owner(subject string) string {
+	if n.whole() || n.once() {
+		return ""
+	}
+	return subject
+}
+
+// open are the earlier debts that a task has yet to follow up for a host and item. With no host, as for the expression
+// that gives its hosts, each debt counts for its own.
+func (b *book) open(n *node, host, item string) []owed.Note {
+	d := b.debts
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var open []owed.Note
+	for _, debt := range d.earlier {
+		source := b.byPath(debt.Step)
+		if source == nil || !slices.Contains(n.follows(), debt.Step) {
+			continue
+		}
+		subject := host
+		if host == "" {
+			subject = debt.Host
+		}
+		perHost := source == n || n.block != nil && source.block == n.block
+		switch {
+		case perHost && debt.Host != "" && debt.Host != subject, source == n && debt.Item != item:
+		case !d.paid[payment{debt.Token, n.task.Path, n.owner(subject), item}]:
+			open = append(open, debt)
+		}
+	}
+	return open
+}
+
+// reminded is an expression of a task, to which the tasks that it has yet to follow up have changed something.
+func reminded[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
+	if evaluate == nil {
+		return nil
+	}
+	return func(s Scope) (T, *Unknown, diag.List) {
+		var host, item string
+		if s.Host != nil {
+			host = s.Host.Name
+		}
+		if s.Item != nil {
+			item = s.Item.Key
+		}
+		for _, debt := range b.open(n, host, item) {
+			name := b.byPath(debt.Step).task.Name
+			if result, ran := s.Results[name]; ran {
+				s.Results = maps.Clone(s.Results)
+				s.Results[name] = withDebt(result, debt)
+			}
+		}
+		return evaluate(s)
+	}
+}
+
+// withDebt is a result as it was when the debt was made. A host that has failed since then stays as it is.
+func withDebt(result TaskResult, debt owed.Note) TaskResult {
+	hosts := maps.Clone(result.Hosts)
+	for name, h := range hosts {
+		if h.Failed || h.Status == event.NotRun || debt.Host != "" && debt.Host != name {
+			continue
+		}
+		h.Changed, h.Status = true, worse(h.Status, event.Changed)
+		if items := attributes(h.Items); items[debt.Item] != cty.NilVal {
+			item := attributes(items[debt.Item])
+			item["changed"] = cty.True
+			items[debt.Item] = cty.ObjectVal(item)
+			h.Items = cty.ObjectVal(items)
+		}
+		hosts[name] = h
+	}
+	return taskResult(hosts)
+}
+
+// repaid are the tokens that nothing is owed for any more: their task and all its follow-ups have ended well.
+func (r *run) repaid() (tokens []string) {
+	d := r.b.debts
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, debt := range slices.Concat(d.earlier, d.own) {
+		source := r.b.byPath(debt.Step)
+		if source == nil || slices.Contains(tokens, debt.Token) || !debt.Within(r.e.cfg.Limit) {
+			continue
+		}
+		if !slices.ContainsFunc(append([]*node{source}, d.followers[debt.Step]...), func(n *node) bool {
+			return !r.endedWell(n) && (n != source || n.left == "" || n.task.After != nil)
+		}) {
+			tokens = append(tokens, debt.Token)
+		}
+	}
+	return tokens
+}
+
+// endedWell reports whether a task is through on all of its hosts, and neither tags nor the limit have left it out.
+func (r *run) endedWell(n *node) bool {
+	n.mu.Lock()
+	hosts := n.hosts
+	n.mu.Unlock()
+	if n.left != "" || hosts == nil || len(hosts) == 0 && len(r.e.cfg.Limit) > 0 {
+		return false
+	}
+	rec := r.records[n.index]
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return !slices.ContainsFunc(hosts, func(host string) bool {
+		o := rec.outcomes[host]
+		return o == nil || severity[o.status] > severity[event.Changed]
+	})
+}

@@ -1,0 +1,161 @@
+package kindstest_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/stretchr/testify/require"
+)
+
+// followed changes a file, and fails before the follow-up on a node that has /run/stop.
+const followed = `
+task "file" "conf" {
+  for_each = { a = "1", b = self_value }
+  path     = "/etc/app-${each.key}.conf"
+  content  = each.value
+}
+task "command" "between" { run = "test ! -e /run/stop" }
+`
+
+// reload counts its successes, and fails on a node that has /run/refuse.
+const reload = `run = "test ! -e /run/refuse && echo x >>/run/reloads"`
+
+// followUps is a site whose every run comes from a machine that knows nothing of the others.
+type followUps struct{ *site }
+
+func (s followUps) apply(want int, args ...string) string {
+	s.t.Helper()
+	require.NoError(s.t, os.RemoveAll(s.state()))
+	return s.expect(want, append([]string{"apply", "site", "--auto-approve", "-i", s.dir}, args...)...)
+}
+
+func (s followUps) declareWith(value, follower string) {
+	s.declare(strings.Replace(followed, "self_value", value, 1) + follower)
+}
+
+// reloads are the counts of both nodes.
+func (s followUps) reloads() (counts string) {
+	for _, node := range []string{"pve1", "pve2"} {
+		counts += strings.TrimSpace(s.shellOn(node, "touch /run/reloads; wc -l </run/reloads"))
+	}
+	return counts
+}
+
+func (s followUps) leavesNothing() {
+	s.t.Helper()
+	for _, node := range []string{"pve1", "pve2"} {
+		s.shellOn(node, "test ! -e /var/lib/pxrun/owed")
+	}
+}
+
+func TestAFollowUpIsOwedUntilItHasSucceededOnce(t *testing.T) {
+	t.Parallel()
+	for name, attribute := range map[string]string{
+		"when":   "when = task.conf.changed",
+		"status": `when = task.conf.status == "changed"`,
+		"item":   `when = task.conf.items["b"].changed`,
+		"result": "when = task.conf.results[self.name].changed",
+		"hosts":  "hosts = [for name, r in task.conf.results : name if r.changed]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := followUps{newSite(t, 0)}
+				defer s.close()
+				s.declareWith(`"1"`, "task \"command\" \"reload\" {\n"+reload+"\n"+attribute+"\n}")
+				s.shellOn("pve2", "touch /run/stop /run/refuse")
+				s.apply(engine.ExitPartly)
+				require.Equal(t, "00", s.reloads(), "a failure in between")
+
+				s.shellOn("pve2", "rm /run/stop")
+				require.Contains(t, s.apply(engine.ExitPartly), "still due: site/conf made a change")
+				require.Equal(t, "10", s.reloads(), "its own failure")
+
+				s.shellOn("pve2", "rm /run/refuse")
+				s.apply(0)
+				require.Equal(t, "11", s.reloads())
+				s.leavesNothing()
+				s.apply(0)
+				require.Equal(t, "11", s.reloads())
+			})
+		})
+	}
+}
+
+func TestWhatIsOwed(t *testing.T) {
+	t.Parallel()
+	const plain = "task \"command\" \"reload\" {\n" + reload + "\nwhen = task.conf.changed\ntags = [\"reload\"]\n}\n"
+	for name, test := range map[string]func(s followUps){
+		"a new change is owed to a node that has paid": func(s followUps) {
+			s.shellOn("pve2", "touch /run/refuse")
+			s.apply(engine.ExitPartly)
+			s.shellOn("pve2", "rm /run/refuse")
+			s.declareWith(`"2"`, plain)
+			s.apply(0)
+			require.Equal(s.t, "21", s.reloads())
+		},
+		"tags put it off": func(s followUps) {
+			s.apply(0, "--skip-tags", "reload")
+			s.apply(0, "--tags", "reload")
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"a limited run owes nothing outside its limit": func(s followUps) {
+			s.shellOn("pve2", "printf 1 | tee /etc/app-a.conf >/etc/app-b.conf")
+			s.apply(0, "--limit", "pve1")
+			s.apply(0)
+			require.Equal(s.t, "10", s.reloads())
+		},
+		"a limited run pays only its part": func(s followUps) {
+			s.apply(0, "--skip-tags", "reload")
+			s.apply(0, "--limit", "pve1")
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"a renamed follow-up pays": func(s followUps) {
+			s.apply(0, "--skip-tags", "reload")
+			s.declareWith(`"1"`, strings.Replace(plain, `"command" "reload"`, `"command" "other"`, 1))
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"a follow-up of a follow-up": func(s followUps) {
+			s.declareWith(`"1"`, plain+"task \"command\" \"last\" {\nrun = \"test -e /run/go && echo x >>/run/reloads\"\n"+
+				"when = task.reload.changed\n}")
+			s.apply(engine.ExitPartly)
+			s.shellOn("pve1", "touch /run/go")
+			s.shellOn("pve2", "touch /run/go")
+			s.apply(0)
+			require.Equal(s.t, "22", s.reloads())
+		},
+		"in a rolling block each node has its own": func(s followUps) {
+			s.declare("rolling \"all\" {\nover = cluster.nodes\n" + strings.Replace(followed, "self_value", `"1"`, 1) + plain + "}")
+			s.shellOn("pve2", "touch /run/stop")
+			s.apply(engine.ExitPartly)
+			s.shellOn("pve2", "rm /run/stop")
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"without a place for the note nothing is changed": func(s followUps) {
+			for _, node := range []string{"pve1", "pve2"} {
+				s.shellOn(node, "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/owed")
+			}
+			require.Contains(s.t, s.apply(engine.ExitFailed), "cannot be noted that site/reload must follow")
+			for _, node := range []string{"pve1", "pve2"} {
+				s.shellOn(node, "test ! -e /etc/app-a.conf; rm /var/lib/pxrun/owed")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := followUps{newSite(t, 0)}
+				defer s.close()
+				s.declareWith(`"1"`, plain)
+				test(s)
+				s.leavesNothing()
+			})
+		})
+	}
+}
