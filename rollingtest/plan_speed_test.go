@@ -53,8 +53,8 @@ func withVMs(n int) shape {
 func TestAPlanStartsNoPerlProgramForEachVM(t *testing.T) {
 	for _, vms := range []int{3, 24} {
 		c := planWith(t, withVMs(vms))
-		require.Equal(t, map[string]int{"perl": 3, "pvesm": 3}, c.perl, "a ticket and a storage check for each node")
-		require.Equal(t, vms, c.requests)
+		require.Equal(t, map[string]int{"perl": 3}, c.perl, "a ticket for each node")
+		require.Equal(t, vms+3, c.requests, "one for each VM, and the storages of each node")
 		require.Less(t, c.took, 2*time.Second)
 	}
 }
