@@ -1,6 +1,7 @@
 package kindstest_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -81,5 +82,19 @@ func TestAClusterIsNotStoppedWithAGuestThatCannotStart(t *testing.T) {
 		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "cluster_stop"))
 		p.shell("qm status 100 | grep running")
 		require.Regexp(t, `ignored: vm 100.* could not start`, p.apply(0, "cluster_stop", `ignore=["cannot_start"]`))
+	})
+}
+
+func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
+	onPlant(t, 3, nil, func(p *plant) {
+		p.shell("echo 'ide2: local:iso/gone.iso,media=cdrom' >>/etc/pve/qemu-server/100.conf")
+		const drain = "task \"drain\" \"empty\" {\nhosts = [\"pve1\"]\npolicy = \"shutdown\"\nguests = { 100 = \"shutdown\" }\n%s\n}"
+		p.declare(fmt.Sprintf(drain, ""))
+		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "site"))
+		require.Regexp(t, `vm 100.* could not start`, p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
+		p.shell("qm status 100 | grep running")
+		p.declare(fmt.Sprintf(drain, `ignore = ["cannot_start"]`))
+		p.run("apply", "site", "--auto-approve", "-i", p.dir)
+		p.shell("qm status 100 | grep stopped")
 	})
 }

@@ -50,7 +50,7 @@ type drainArgs struct {
 	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason before the node is refused."`
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may be drained although someone else put them in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network." example:"[\"ha\"]"`
+	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
 }
 
 var guestPolicies = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
@@ -225,6 +225,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	changes = e.changes(t, plans)
 	if len(changes) == 0 {
 		return nil, false, nil
+	}
+	if refusals := refuseToStop(ctx, t, "drain "+node, args.stopping(plans, false)); len(refusals) > 0 {
+		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore,

@@ -71,7 +71,8 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		if err != nil {
 			return module.Course{}, err
 		}
-		c.Refusals = slices.Concat(c.Refusals, taken, closed)
+		stuck := refuseToStop(ctx, t, fmt.Sprintf("rolling %q", r.Block), blockArgsOf(r.Hosts).stopping(p))
+		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
 	}
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {
 		// What is under way goes on to its end; it is read again then.

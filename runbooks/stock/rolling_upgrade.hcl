@@ -224,7 +224,7 @@ runbook "rolling_upgrade" {
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network"
+    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start"
     group       = "Overrides"
   }
   argument "decided" {

@@ -28,11 +28,14 @@ const (
 	CephStop  = "ceph_stop"  // Ceph bears that the node's daemons stop
 )
 
-// MigrationNetwork is the gate of a drain that tries the migration network.
-const MigrationNetwork = "migration_network"
+// The gates of a drain that try the migration network, and ask whether the guests that stop can start again.
+const (
+	MigrationNetwork = "migration_network"
+	CannotStart      = "cannot_start"
+)
 
 // Ignorable are the gates that a person may open: those behind which inconvenience waits, not loss.
-var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags, MigrationNetwork}
+var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags, MigrationNetwork, CannotStart}
 
 // Options say what is asked, and what is allowed.
 type Options struct {

@@ -301,7 +301,7 @@ func TestOverridesThatWereNeeded(t *testing.T) {
 		f.Ceph = &full
 		f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}}
 	}), all))
-	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; use one of: others, links, clocks, ha, tasks, ceph_flags, migration_network`)
+	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; use one of: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start`)
 }
 
 // hostNode is a host of the CRUSH map with one OSD.
