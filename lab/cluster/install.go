@@ -145,7 +145,10 @@ func (n *Node) powerLost() {
 
 // firstBoot gives the node the state of a fresh installation.
 func (n *Node) firstBoot(ctx context.Context, o NodeOptions) error {
-	for _, dir := range []string{"/etc/pve", "/etc/corosync/uidgid.d", "/var/lib/pve-cluster", "/var/lib/corosync", "/var/log/pve/tasks", "/var/lib/vz"} {
+	for _, dir := range []string{
+		"/etc/pve", "/etc/corosync/uidgid.d", "/var/lib/pve-cluster", "/var/lib/corosync", "/var/log/pve/tasks",
+		"/var/lib/vz/dump", "/var/lib/vz/template/cache", "/var/lib/vz/template/iso", // pvestatd has activated the storage local
+	} {
 		if err := n.m.FS.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
