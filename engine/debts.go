@@ -19,6 +19,7 @@ type debts struct {
 	mu sync.Mutex
 	// earlier are the debts that other processes have left, own those of this one.
 	earlier, own []owed.Note
+	payments     []owed.Note // of other processes
 	paid         map[payment]bool
 	tokens       map[string]string   // this process's, by the path of their task
 	keepers      map[string][]string // the tokens of which a host has a file
@@ -151,6 +152,15 @@ func (r *run) repaid() (tokens []string) {
 			return !r.endedWell(n) && (n != source || n.left == "" || n.task.After != nil)
 		}) {
 			tokens = append(tokens, debt.Token)
+		}
+	}
+	if len(r.e.cfg.Limit) > 0 || slices.ContainsFunc(r.b.hosts, r.e.links.failed) {
+		return tokens // a host that was not read may have a debt
+	}
+	for _, p := range d.payments { // a run was cut between removing its debts and its payments
+		owing := slices.ContainsFunc(d.earlier, func(debt owed.Note) bool { return debt.Token == p.Token })
+		if source := r.b.byPath(p.Step); source != nil && source.left == "" && !owing {
+			tokens = append(tokens, p.Token)
 		}
 	}
 	return tokens

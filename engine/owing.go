@@ -38,7 +38,7 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 	for _, note := range owed.Parse(r.Out()) {
 		d.keepers[k.host.Name] = append(d.keepers[k.host.Name], note.Token)
 		if note.By != "" {
-			d.paid[paymentOf(note)] = true
+			d.paid[paymentOf(note)], d.payments = true, append(d.payments, note)
 		} else if note.Token != d.tokens[note.Step] { // a host is read again after a checkpoint
 			d.earlier = append(d.earlier, note)
 		}

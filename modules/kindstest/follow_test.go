@@ -97,6 +97,12 @@ func TestWhatIsOwed(t *testing.T) {
 			s.apply(0)
 			require.Equal(s.t, "21", s.reloads())
 		},
+		"a payment that has outlived its debt is removed": func(s followUps) {
+			s.apply(0)
+			s.shell(`mkdir /var/lib/pxrun/owed; echo '{"token":"T","step":"site/conf","by":"site/reload"}' >/var/lib/pxrun/owed/T.paid`)
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
 		"tags put it off": func(s followUps) {
 			s.apply(0, "--skip-tags", "reload")
 			s.apply(0, "--tags", "reload")
