@@ -51,7 +51,7 @@ var neverShown = map[string]string{
 	"ha_resource": "restart " + ofMigrations,
 	"ha_rule":     "restart " + ofMigrations,
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
-	"drain":   "restart target_storage with_local_disks",
+	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
 	// It migrates only stopped guests, replaces the advice on storages, and shows no override of a migration.
 	"replacement": "restart target_storage ignore_options overcommit ensure",

@@ -151,7 +151,7 @@ func TestAPIAnswersAsPveproxy(t *testing.T) {
 		require.Equal(t, "POST "+graph, l.Writes()[0].Session)
 		l.ResetWrites()
 		c.expect("GET /nodes/pve3/storage/local/content", `200 OK|{"data":[`)
-		require.Equal(t, "pve3: pvedaemon worker: mkdir /var/lib/vz/template", l.Writes()[0].String(), "a GET is audited too")
+		require.Equal(t, "pve3: pvedaemon worker: mkdir /var/lib/vz/import", l.Writes()[0].String(), "a GET is audited too")
 		c.expect("PUT "+graph+` {"server":"b","port":2003,"disable":true,"delete":["path"]}`, "200 OK")
 		c.expect("GET "+graph, `{"data":{"disable":1,"port":2003,"server":"b","type":"graphite"}}`)
 

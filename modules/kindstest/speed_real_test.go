@@ -103,9 +103,9 @@ func (m *speedSite) upgrade(b *testing.B) {
 		_, warm := m.pxrun(state, "plan", "rolling_upgrade")
 		simulations, first, again = append(simulations, ended-began), append(first, cold), append(again, warm)
 	}
-	fmt.Printf("one simulation by apt     %s  %d packages\n", simulations, pending)
-	fmt.Printf("first plan of an upgrade  %s  %s\n", first, verdict(first.against(simulations), 1.5, "×"))
-	fmt.Printf("the next plan             %s  %s\n", again, verdict(again.median(), 2, "s"))
+	b.Logf("one simulation by apt     %s  %d packages", simulations, pending)
+	b.Logf("first plan of an upgrade  %s  %s", first, verdict(first.against(simulations), 1.5, "×"))
+	b.Logf("the next plan             %s  %s", again, verdict(again.median(), 2, "s"))
 }
 
 // objects compares whole runs with a client that repeats the API calls of one.
@@ -133,9 +133,9 @@ func (m *speedSite) objects(b *testing.B) {
 		turn(&whole, func() float64 { _, took := m.pxrun(state, "apply", "objects", "--auto-approve"); return took })
 		turn(&blind, func() float64 { return m.bare(writes) })
 	}
-	fmt.Printf("bare client, same calls   %s  %d calls\n", same, len(calls))
-	fmt.Printf("creating 200 objects      %s  %s\n", whole, verdict(whole.against(same), 1.2, "×"))
-	fmt.Printf("bare client, writes only  %s  pxrun takes %.2f ×\n", blind, whole.against(blind))
+	b.Logf("bare client, same calls   %s  %d calls", same, len(calls))
+	b.Logf("creating 200 objects      %s  %s", whole, verdict(whole.against(same), 1.2, "×"))
+	b.Logf("bare client, writes only  %s  pxrun takes %.2f ×", blind, whole.against(blind))
 }
 
 // bare makes calls one after the other over HTTPS with keep-alive, and returns the seconds. Its ticket is not timed.

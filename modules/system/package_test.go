@@ -138,9 +138,9 @@ func TestPackageAptIsCalledAsTheReferenceSays(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(root, "log"))
 	require.NoError(t, err)
 	require.Equal(t, strings.Join([]string{
-		"noninteractive -s -q -o Debug::NoLocking=1 install jq",
+		"noninteractive -s -q -o Debug::NoLocking=1 -o Dir::Log::Planner= install jq",
 		"noninteractive -q -o DPkg::Lock::Timeout=300 update",
-		"noninteractive -s -q -o Debug::NoLocking=1 install jq",
+		"noninteractive -s -q -o Debug::NoLocking=1 -o Dir::Log::Planner= install jq",
 		"noninteractive -y -q -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o DPkg::Lock::Timeout=300 install jq",
 		"",
 	}, "\n"), string(log))
