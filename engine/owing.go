@@ -101,8 +101,12 @@ func (r *run) pay(ctx context.Context, n *node, asked *call, at string) {
 		}
 	}
 	d.mu.Unlock()
-	if len(payments) > 0 {
-		_ = r.keep(context.WithoutCancel(ctx), at, payments...) // clearDebts removes the debt, or warns
+	if len(payments) == 0 {
+		return
+	}
+	if err := r.keep(context.WithoutCancel(ctx), at, payments...); err != nil {
+		text := "its success cannot be noted, so a later apply may repeat it: " + err.Error()
+		r.e.tell(ctx, n.task.Path, asked.host, event.Warning{Text: text})
 	}
 }
 

@@ -103,6 +103,12 @@ func TestWhatIsOwed(t *testing.T) {
 			s.apply(0)
 			require.Equal(s.t, "11", s.reloads())
 		},
+		"a success that cannot be noted is told": func(s followUps) {
+			const breaks = `run = "cd /var/lib/pxrun/owed; for f in *.owed; do mkdir $${f%.owed}.paid; done"`
+			s.declareWith(`"1"`, strings.Replace(plain, reload, breaks, 1))
+			require.Contains(s.t, s.apply(0, "--limit", "pve1"), "its success cannot be noted")
+			s.shell("rm -r /var/lib/pxrun/owed")
+		},
 		"tags put it off": func(s followUps) {
 			s.apply(0, "--skip-tags", "reload")
 			s.apply(0, "--tags", "reload")
