@@ -91,7 +91,8 @@ func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
 		const drain = "task \"drain\" \"empty\" {\nhosts = [\"pve1\"]\npolicy = \"shutdown\"\nguests = { 100 = \"shutdown\" }\n%s\n}"
 		p.declare(fmt.Sprintf(drain, ""))
 		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "site"))
-		require.Regexp(t, `vm 100.* could not start`, p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
+		require.Regexp(t, `vm 100.* could not start(?s:.*)ignore.*cannot_start`,
+			p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
 		p.shell("qm status 100 | grep running")
 		p.declare(fmt.Sprintf(drain, `ignore = ["cannot_start"]`))
 		p.run("apply", "site", "--auto-approve", "-i", p.dir)

@@ -29,7 +29,7 @@ type powerOffArgs struct {
 	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long the guests of one startup order may take in a planned stop. A longer down delay extends it."`
 	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
 	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks that only warn, as all do under a deadline. With gates, the site's gate blocks are not asked."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks that only warn, as all do under a deadline. gates skips the site's gate blocks."`
 }
 
 // Validate refuses a deadline that leaves no time for anything.
