@@ -195,14 +195,19 @@ func nameSubnet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
 	return err
 }
 
-// zoneStatus reports an error for a zone whose bridge the node does not have.
+// zoneStatus reports an error for a zone that has a VNet, and whose bridge the node does not have. The real one judges
+// VNets, so a zone without any is always available.
 func zoneStatus(_ context.Context, r pvetool.Request) (any, error) {
 	ran, err := readRunning(r.Proc.View())
 	interfaces, _ := r.Proc.View().ReadFile("/etc/network/interfaces") // without it there is no bridge
 	out := []pvetool.Object{}
+	used := map[string]bool{}
+	for _, vnet := range ran["vnets"].IDs {
+		used[vnet["zone"]] = true
+	}
 	for _, id := range slices.Sorted(maps.Keys(ran["zones"].IDs)) {
-		status := "available"
-		if bridge := ran["zones"].IDs[id]["bridge"]; bridge != "" && !strings.Contains(string(interfaces), "iface "+bridge+" ") {
+		status, bridge := "available", ran["zones"].IDs[id]["bridge"]
+		if used[id] && bridge != "" && !strings.Contains(string(interfaces), "iface "+bridge+" ") {
 			status = "error"
 		}
 		out = append(out, pvetool.Object{"zone": id, "status": status})
