@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -66,10 +68,20 @@ func answers(node *cluster.Node, server string) bool {
 	return !strings.HasSuffix(server, ".invalid") && server != "localhost" && !net.ParseIP(server).IsLoopback()
 }
 
-// testMetricServer connects to a server that is reached by TCP.
+// routable reports whether a UDP socket can be opened: a name must resolve, and an IPv6 address needs IPv6 on the node.
+func routable(node *cluster.Node, server string) bool {
+	if to, err := netip.ParseAddr(server); err == nil && to.Is6() && !to.IsLoopback() {
+		return slices.ContainsFunc(node.Machine().Interfaces(), func(i machine.Interface) bool {
+			return slices.ContainsFunc(i.Addrs, func(a netip.Prefix) bool { return a.Addr().Is6() && a.Addr().IsGlobalUnicast() })
+		})
+	}
+	return !strings.HasSuffix(server, ".invalid")
+}
+
+// testMetricServer opens a socket. Only by TCP must the server answer.
 func testMetricServer(node *cluster.Node, s pvetool.Section) error {
 	v := s.Values
-	if v == nil || answers(node, v["server"]) {
+	if v == nil || routable(node, v["server"]) && answers(node, v["server"]) {
 		return nil
 	}
 	disable, set := v["disable"]
@@ -80,6 +92,9 @@ func testMetricServer(node *cluster.Node, s pvetool.Section) error {
 		return fmt.Errorf("couldn't create carbon socket [%s]:%s - Connection refused", v["server"], v["port"])
 	case enabled && strings.HasPrefix(v["influxdbproto"], "http"):
 		return fmt.Errorf("500 Can't connect to %s:%s (Connection refused)", v["server"], v["port"])
+	case enabled && !routable(node, v["server"]):
+		return fmt.Errorf("couldn't create %s socket [%s]:%s - Network is unreachable",
+			strings.Replace(s.Type, "graphite", "carbon", 1), v["server"], v["port"])
 	}
 	return nil
 }
