@@ -155,6 +155,10 @@ func TestAPIAnswersAsPveproxy(t *testing.T) {
 		c.expect("PUT "+graph+` {"server":"b","port":2003,"disable":true,"delete":["path"]}`, "200 OK")
 		c.expect("GET "+graph, `{"data":{"disable":1,"port":2003,"server":"b","type":"graphite"}}`)
 
+		c.expect("POST /access/users userid=zo%C3%AB@pve", "200 OK")
+		c.expect("PUT /access/users/zo%C3%AB@pve comment=x", "no such user")
+		c.expect("PUT /access/users/zo%EB@pve comment=x", "200 OK")
+
 		c.csrf = ""
 		c.expect("DELETE "+graph, "401 Permission denied - invalid csrf token")
 		c.expect("GET /version", "200 OK")

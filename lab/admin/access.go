@@ -24,16 +24,12 @@ type call struct {
 	node   *cluster.Node
 }
 
-// get returns a parameter from the options or the path. Proxmox takes the bytes of a path for Latin-1.
+// get returns a parameter from the options or the path.
 func (c call) get(name string) string {
 	if value, ok := c.Options.Values[name]; ok {
 		return value
 	}
-	var text []rune
-	for _, b := range []byte(c.Path[name]) {
-		text = append(text, rune(b))
-	}
-	return string(text)
+	return c.Path[name]
 }
 
 // handler answers a call, or changes its config.

@@ -39,7 +39,11 @@ const maxBody = 512 << 10
 // readCall reads a request to its end. It returns a response if the request is refused for its form.
 func readCall(r *http.Request) (call, *response) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
-	path, isAPI := strings.CutPrefix(r.URL.Path, "/api2/json")
+	var latin1 []rune // unlike pvesh, it takes each byte of a path for a character
+	for _, b := range []byte(r.URL.Path) {
+		latin1 = append(latin1, rune(b))
+	}
+	path, isAPI := strings.CutPrefix(string(latin1), "/api2/json")
 	c := call{method: r.Method, path: "/" + strings.Trim(path, "/"), csrf: r.Header.Get("CSRFPreventionToken")}
 	kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	switch {

@@ -102,13 +102,14 @@ func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step recon
 	return s.Needs(ctx, groups, a.Groups...)
 }
 
-// refuseNonASCII refuses to write a user or token that the API could create, but not find again: it does not decode paths.
+// refuseNonASCII refuses to write a user or token that pveproxy could create, but not find again: it does not decode
+// paths. pvesh does, but finds only names within Latin-1, and a name beyond it changes the encoding of all of user.cfg.
 func refuseNonASCII(s *reconcile.Session, step reconcile.Step) error {
 	if step.Action == "" || utf8.RuneCountInString(step.Want.Key) == len(step.Want.Key) {
 		return nil
 	}
-	return s.Refuse("the API of Proxmox VE cannot change or remove a user whose name is not ASCII", "a name in ASCII",
-		"choose another name; change an existing user with pveum on a node")
+	return s.Refuse("the web interface of Proxmox VE cannot change or remove a user whose name is not ASCII",
+		"a name in ASCII", "choose another name; change an existing user with pveum on a node")
 }
 
 func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
