@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -31,6 +32,10 @@ func (c *call) checkDrives(values map[string]string) error {
 		m := newDisk.FindStringSubmatch(d.file)
 		if d.opts["import-from"] != "" && (m == nil || m[2] != "0") {
 			return invalid(d.key, "'import-from' requires special syntax - use <storage ID>:0,import-from=<source>")
+		}
+		if c.k == vm && path.IsAbs(d.file) && !strings.HasPrefix(d.file, "/dev/") && !strings.Contains(d.file, ":") {
+			// The real one first looks for a volume with this path.
+			return invalid(d.key, "unable to associate path '"+d.file+"' to any storage")
 		}
 		from, name, _ := strings.Cut(d.opts["import-from"], ":")
 		from = cmp.Or(c.o.Values["import-working-storage"], from)

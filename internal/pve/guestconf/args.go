@@ -72,7 +72,7 @@ type Space struct {
 
 // Attachment is what a disk and a mount point share.
 type Attachment struct {
-	Volume string `hcl:"volume,optional" doc:"An existing volume, or a path on the node, instead of a new volume. With ensure, it also finds a detached volume."`
+	Volume string `hcl:"volume,optional" doc:"An existing volume, or a path on the node (for a VM below /dev), instead of a new volume. With ensure, it also finds a detached volume."`
 	Backup *bool  `hcl:"backup,optional" pve:"backup" doc:"Whether backups include it (default for a new volume: true)."`
 	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present detached absent" doc:"detached keeps the data as an unused disk. absent destroys it."`
 }

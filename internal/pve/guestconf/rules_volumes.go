@@ -77,6 +77,11 @@ var diskRules = []rule{
 		m := otherContent.FindStringSubmatch(s.file())
 		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
 	}},
+	// The path of a storage's file is taken, but stored as its volume ID, so that the task would never be done.
+	{atWrite, vmDisks, "name a file of a storage as STORAGE:NAME, or copy it to a new disk with image", func(s *subject) string {
+		outside := path.IsAbs(s.file()) && !strings.HasPrefix(s.file(), "/dev/") && !strings.Contains(s.file(), ":")
+		return say(outside && s.Edit.Set[s.key] != "", "%s is the path %s, which is not below /dev", s.key, s.file())
+	}},
 	{atWrite, vmDisks, "remove format", func(s *subject) string {
 		_, have, _ := strings.Cut(path.Base(s.file()), ".")
 		return say(oneOf(have, "raw qcow2 vmdk") && cmp.Or(s.p["format"], have) != have, "%s is not in the format %s", s.file(), s.p["format"])
