@@ -158,7 +158,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 		if err != nil {
 			return nil, err
 		}
-		return packages.Memoize(conn), nil
+		return packages.Memoize(h.Name, conn), nil
 	}
 	cfg.Rehearsal = s.req.Rehearsal
 	s.bus, s.signals = bus, signals

@@ -14,13 +14,29 @@ plain() {
 	! printf '%s\n' "$files" | grep -vE '^[[:space:]]*#|^source /etc/network/interfaces\.d/\*$' |
 		grep -qE '[[$%]|glob|regex|source'
 }
+# inputs prints what ifquery and loses compare, without timers and counters.
+inputs() {
+	printf '%s\n' "$files"
+	{ ip -d -o link; ip -o addr; ip route; ip -6 route; bridge vlan; } |
+		sed -E 's/(_timer|_lft|expires|fdb_n_learned) +[0-9.]+//g'
+	grep -rs '' /etc/hosts /etc/corosync/corosync.conf /etc/frr/frr.conf /etc/network/ifupdown2 \
+		/proc/sys/kernel/random/boot_id /proc/sys/net/ipv[46]/conf/*/forwarding
+	stat -c %Z /var/lib/dpkg/status
+}
+# A plan passes the digest of the inputs with which the last plan found nothing wrong.
+digest=
+if [ -n "${PXRUN_SETTLED:-}" ] && plain; then digest=$(inputs 2>&1 | sha256sum | cut -c1-64); fi
 # Each ifquery starts Python. If the first finds nothing wrong with plain files, the second would say nothing new.
-if ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checked" | grep -F '[pass]') ||
+if [ -n "$digest" ] && [ "$digest" = "$PXRUN_SETTLED" ]; then
+	echo "settled $digest"
+elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checked" | grep -F '[pass]') ||
 	! plain || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"
 	printf '%s\n' "$checked" | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
 	loses "$expanded"
+elif [ -n "$digest" ]; then
+	echo "settled $digest"
 fi
 grep -hs '^[^#]*"net"' /etc/udev/rules.d/*.rules | sed -n 's/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p'
 if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi

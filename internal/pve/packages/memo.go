@@ -1,13 +1,16 @@
 package packages
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -26,7 +29,7 @@ type Memo struct {
 	used  Solutions
 }
 
-// Solutions are apt's answers, by the digest of their inputs.
+// Solutions are apt's answers, by the digest of their inputs, and what was found settled, by host.
 type Solutions map[string]solution
 
 type memoKey struct{}
@@ -78,7 +81,7 @@ func (m *Memo) solution(ctx context.Context, conn transport.Conn, inputs string)
 		if s, ok = m.recall(inputs); ok {
 			return
 		}
-		if s, err = solve(ctx, conn, inputs); err == nil && len(s.failed) == 0 {
+		if s, err = solve(ctx, conn, inputs); err == nil {
 			s.Seal = m.seal(inputs, s)
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -90,10 +93,43 @@ func (m *Memo) solution(ctx context.Context, conn transport.Conn, inputs string)
 	return s, err
 }
 
-// Memoize makes a connection answer Probe with the help of the context's Memo. In doubt it runs Probe as it is.
-func Memoize(next transport.Conn) transport.Conn { return memoized{next} }
+// A slow read may print "settled DIGEST" if it has found nothing wrong with inputs of that digest. The next plan gives
+// it the digest back in this variable.
+const settledVariable = "PXRUN_SETTLED"
 
-type memoized struct{ transport.Conn }
+var settledLine = lazy.Compile(`(?m)^settled ([0-9a-f]{64})$`)
+
+func (m *Memo) offerSettled(host string, cs []transport.Command) {
+	last := m.Earlier[host]
+	if last.Seal != m.seal(host, last) {
+		last.Texts = nil
+	}
+	for i, c := range cs {
+		if c.Env == nil && strings.Contains(c.Script, settledVariable) {
+			cs[i].Env = map[string]string{settledVariable: cmp.Or(last.Texts["settled"], "nothing")}
+		}
+	}
+}
+
+func (m *Memo) keepSettled(host string, results []transport.Result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range results {
+		if found := settledLine.FindSubmatch(r.Stdout); found != nil {
+			s := solution{Texts: map[string]string{"settled": string(found[1])}}
+			s.Seal = m.seal(host, s)
+			m.used[host] = s
+		}
+	}
+}
+
+// Memoize makes a connection answer Probe with the help of the context's Memo. In doubt it runs Probe as it is.
+func Memoize(host string, next transport.Conn) transport.Conn { return memoized{next, host} }
+
+type memoized struct {
+	transport.Conn
+	host string
+}
 
 func isProbe(c transport.Command) bool { return c.Script == probeScript() }
 
@@ -132,7 +168,9 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	for _, r := range append(solutionReads(), Select("uris")...) {
 		others[at].Script, _ = frame.Without(others[at].Script, r)
 	}
+	m.offerSettled(c.host, others)
 	results, err := frame.Batch(ctx, c.Conn, others, slices.Concat(pve.NodeReads(), BootReads(), ESPReads()))
+	m.keepSettled(c.host, results)
 	solving.Wait()
 	switch {
 	case len(results) <= at:

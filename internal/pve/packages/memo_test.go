@@ -84,6 +84,12 @@ func outlook(t *testing.T, r transport.Result) string {
 	var text strings.Builder
 	for _, r := range solutionReads() {
 		a := answers.Get(r.Name)
+		if sim, err := ParseSimulation(string(a.Text)); r.Name == "simulation" && err == nil {
+			for i := range sim.Installs {
+				sim.Installs[i].Origin = "" // only a run reports it
+			}
+			a.Text = fmt.Appendf(nil, "%+v", sim)
+		}
 		fmt.Fprintf(&text, "%s %d: %s\n", r.Name, a.RC, a.Text)
 	}
 	for _, a := range ParseURIs(string(answers.Text("uris"))) {
@@ -94,7 +100,7 @@ func outlook(t *testing.T, r transport.Result) string {
 
 // plan asks as a plan does, compares the answer with that of apt alone, and returns what the next plan gets.
 func (h aptRoot) plan(m *Memo, solverRuns int, why string) (next Solutions, seen string) {
-	r, err := Memoize(h).Run(m.In(h.t.Context()), Probe())
+	r, err := Memoize("pve1", h).Run(m.In(h.t.Context()), Probe())
 	require.NoError(h.t, err)
 	require.Equal(h.t, solverRuns, h.solverRuns(), why)
 	own, err := frame.Split(r)
@@ -124,7 +130,7 @@ func TestAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 		{"a newer list of the same size", listOfRoot, offer("one", "1:3.0") + offer("two", "2.0"), 1},
 		{"a hold", statusOfRoot, have("one", "1.0", "hold") + have("two", "1.0", "install"), 1},
 		{"a pin", "etc/apt/preferences.d/two", "Package: two\nPin: version 2.0\nPin-Priority: -1\n", 1},
-		{"an option", "etc/apt/apt.conf.d/wordy", "APT::Get::Show-Versions \"1\";\n", 1},
+		{"an option", "etc/apt/apt.conf.d/holds", "APT::Ignore-Hold \"1\"; APT::Get::allow-change-held-packages \"1\";\n", 1},
 		{"a package was installed", statusOfRoot, have("one", "1:3.0", "install") + have("two", "1.0", "install"), 1},
 	} {
 		h.write(change.file, change.text)
@@ -142,11 +148,39 @@ func TestAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(h.dir, "var/log/apt/eipp.log.xz"))
 }
 
+func TestAPlanReadsEachKindOfChangeAsASimulationDoes(t *testing.T) {
+	t.Parallel()
+	h := newAptRoot(t)
+	depends := func(stanza, more string) string { return strings.Replace(stanza, "Description", more+"\nDescription", 1) }
+	h.write(listOfRoot, depends(offer("one", "1:2.0~rc1+b1"), "Depends: new\nBreaks: old")+offer("new", "1")+offer("held", "2"))
+	h.write(statusOfRoot, have("one", "1.0", "install")+have("old", "1.0", "install")+have("held", "1", "hold"))
+	h.write("etc/apt/apt.conf.d/purge", "APT::Get::Purge \"1\";\n")
+	_, seen := h.plan(&Memo{}, 1, "a new, a removed and a held package")
+	require.Contains(t, seen, "{Name:new Arch:all From: To:1 Origin:} {Name:one Arch:all From:1.0 To:1:2.0~rc1+b1 Origin:}")
+	require.Contains(t, seen, "Removes:[{Name:old Arch: From:1.0 To: Origin:}] KeptBack:[held]")
+}
+
+func TestAPlanGetsBackWhatTheLastOneFoundSettled(t *testing.T) {
+	t.Parallel()
+	h := newAptRoot(t)
+	digest := strings.Repeat("a", 64)
+	given := func(m *Memo) string {
+		read := transport.Command{Script: `echo "$PXRUN_SETTLED"; echo settled ` + digest}
+		r, err := Memoize("pve1", h).Batch(m.In(t.Context()), []transport.Command{Probe(), read})
+		require.NoError(t, err)
+		return strings.Fields(r[1].Out())[0]
+	}
+	first := &Memo{}
+	require.Equal(t, "nothing", given(first))
+	require.Equal(t, digest, given(&Memo{Earlier: first.Used()}))
+	require.Equal(t, "nothing", given(&Memo{Earlier: first.Used(), Version: "next"}))
+}
+
 func TestAFailedSimulationIsNotKept(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	h.write(statusOfRoot, stanza("one", "1.0", "Status: install ok installed\nDepends: absent\n"))
-	kept, seen := h.plan(&Memo{}, 1, "broken dependencies")
+	kept, seen := h.plan(&Memo{}, 3, "after a failure the whole probe runs")
 	require.Contains(t, seen, "simulation 100:")
 	require.Empty(t, kept)
 }
@@ -158,14 +192,14 @@ func TestHostsWithTheSameInputsShareASimulationOnlyInAPlan(t *testing.T) {
 	results, errs := make([]transport.Result, 2), make([]error, 2)
 	var hosts sync.WaitGroup
 	for i := range results {
-		hosts.Go(func() { results[i], errs[i] = Memoize(h).Run(ctx, Probe()) })
+		hosts.Go(func() { results[i], errs[i] = Memoize("pve1", h).Run(ctx, Probe()) })
 	}
 	hosts.Wait()
 	require.Equal(t, []error{nil, nil}, errs)
 	require.Equal(t, 1, h.solverRuns())
 	require.Equal(t, outlook(t, results[0]), outlook(t, results[1]))
 
-	_, err := Memoize(h).Run(t.Context(), Probe())
+	_, err := Memoize("pve1", h).Run(t.Context(), Probe())
 	require.NoError(t, err)
 	require.Equal(t, 2, h.solverRuns())
 }

@@ -44,7 +44,8 @@ func ParseSimulation(text string) (Simulation, error) {
 		switch {
 		case len(f) == 0:
 		case indented && kept:
-			s.KeptBack = append(s.KeptBack, f...)
+			names, _, _ := strings.Cut(line, "(") // with Show-Versions
+			s.KeptBack = append(s.KeptBack, strings.Fields(names)...)
 			continue
 		case f[0] == "Inst" && len(f) > 1:
 			s.Installs = append(s.Installs, installLine(line))

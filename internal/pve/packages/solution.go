@@ -35,8 +35,6 @@ type solution struct {
 	Texts    map[string]string `json:"texts"`
 	Archives []Archive         `json:"archives"`
 	Seal     string            `json:"seal"`
-	// failed has the status of each read that failed. Such a solution is not kept.
-	failed map[string]int
 }
 
 // answers are those to solutionReads and to uris. As for apt, a file of the right name and size is downloaded.
@@ -49,65 +47,66 @@ func (s solution) answers(downloaded []string) map[string]frame.Answer {
 	}
 	answers := map[string]frame.Answer{"uris": {Text: uris}}
 	for name, text := range s.Texts {
-		answers[name] = frame.Answer{Text: []byte(text), RC: s.failed[name]}
+		answers[name] = frame.Answer{Text: []byte(text)}
 	}
 	return answers
 }
 
-// solve simulates once. apt-get --print-uris would work the upgrade out again, so the archives come from apt's records.
+// listing runs apt's solver alone, which takes less than half the time of a simulation. The folder that does not exist
+// makes apt name the archives that are downloaded already.
+var listing = frame.Read{Name: "simulation", Seconds: 240, Command: "apt-get -y -q -V --print-uris -o Debug::NoLocking=1 " +
+	"-o APT::Output-Version=0 -o APT::Get::Show-Upgraded=1 -o Dir::Cache::archives=/nonexistent dist-upgrade"}
+
+// solve works the upgrade out once, for both the simulation and the archives.
 func solve(ctx context.Context, conn transport.Conn, inputs string) (solution, error) {
-	s := solution{Texts: map[string]string{}, failed: map[string]int{}}
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(solutionReads()...), Timeout: 7 * time.Minute})
-	for name, a := range answers.All() {
-		if s.Texts[name] = string(a.Text); a.RC != 0 {
-			s.failed[name] = a.RC
-		}
-	}
-	if err != nil || s.failed["simulation"] != 0 {
-		return s, err
-	}
-	sim, err := ParseSimulation(s.Texts["simulation"])
+	s := solution{Texts: map[string]string{}}
+	reads := frame.Script(append(Select("policy", "origins", "held"), listing)...)
+	r, err := conn.Batch(ctx, []transport.Command{{Script: reads, Timeout: 7 * time.Minute}, inputsCommand})
 	if err != nil {
 		return s, err
 	}
-	show, sources := []string{"apt-cache", "show"}, []string{"apt-cache", "madison"}
-	for _, p := range sim.Installs {
-		show, sources = append(show, p.Name+":"+p.Arch+"="+p.To), append(sources, p.Name+":"+p.Arch)
-	}
-	r, err := conn.Batch(ctx, []transport.Command{{Argv: show}, {Argv: sources}, inputsCommand})
-	if err != nil {
-		return s, err
-	}
-	if after, _ := parseInputs(r[2]); after != inputs {
+	if after, _ := parseInputs(r[1]); after != inputs {
 		return s, errors.New("apt's files have changed during the simulation")
 	}
-	s.Archives, err = archivesOf(sim.Installs, r[0].Out(), r[1].Out())
+	answers, err := frame.Split(r[0])
+	if err != nil {
+		return s, err
+	}
+	for name, a := range answers.All() {
+		if a.RC != 0 {
+			return s, fmt.Errorf("reading %q failed", name)
+		}
+		s.Texts[name] = string(a.Text)
+	}
+	s.Archives = ParseURIs(s.Texts["simulation"])
+	s.Texts["simulation"] = asSimulation(s.Texts["simulation"])
+	_, err = ParseSimulation(s.Texts["simulation"])
 	return s, err
 }
 
-// archivesOf reads the output of apt-cache show and apt-cache madison. apt takes the first source of a version.
-func archivesOf(installs []Change, records, sources string) ([]Archive, error) {
-	from, sizes := map[string]string{}, map[string]int64{}
-	for _, line := range slices.Backward(strings.Split(sources, "\n")) {
-		if f := strings.Fields(line); len(f) > 5 && f[len(f)-1] == "Packages" { // NAME[:ARCH] | VERSION | URI … Packages
-			name, _, _ := strings.Cut(f[0], ":")
-			from[name+" "+f[2]] = f[4]
+// asSimulation adds to the output of listing the lines that a simulation would have, without the origins.
+func asSimulation(text string) string {
+	out, heading, installed := []byte(text), "", map[string]string{}
+	for line := range strings.Lines(text) {
+		f := strings.Fields(line)
+		switch {
+		case len(f) > 2 && strings.HasPrefix(line, "'"): // 'URI' NAME_VERSION_ARCH.deb SIZE
+			name, rest, _ := strings.Cut(strings.TrimSuffix(f[1], ".deb"), "_")
+			version, arch, _ := strings.Cut(strings.ReplaceAll(rest, "%3a", ":"), "_")
+			from, foreign := installed[name+":"+arch]
+			if !foreign {
+				from = installed[name]
+			}
+			out = fmt.Appendf(out, "Inst %s [%s] (%s [%s])\n", name, from, version, arch)
+		case len(f) < 2 || !strings.HasPrefix(line, " "):
+			heading = line
+		case strings.Contains(heading, "will be REMOVED"): // NAME (VERSION)
+			out = fmt.Appendf(out, "Remv %s [%s]\n", strings.TrimSuffix(f[0], "*"), strings.Trim(f[1], "()"))
+		case strings.Contains(heading, "NEW packages"):
+			installed[f[0]] = ""
+		case len(f) > 3 && f[2] == "=>": // NAME (OLD => NEW)
+			installed[f[0]] = strings.TrimPrefix(f[1], "(")
 		}
 	}
-	for _, record := range slices.Backward(strings.Split(records, "\n\n")) {
-		field := func(name string) string {
-			_, rest, _ := strings.Cut("\n"+record, "\n"+name+": ")
-			value, _, _ := strings.Cut(rest, "\n")
-			return value
-		}
-		sizes[Change{Name: field("Package"), To: field("Version"), Arch: field("Architecture")}.File()] = number(field("Size"))
-	}
-	archives := make([]Archive, len(installs))
-	for i, p := range installs {
-		archives[i] = Archive{URI: from[p.Name+" "+p.To], File: p.File(), Bytes: sizes[p.File()]}
-		if archives[i].URI == "" || archives[i].Bytes == 0 {
-			return nil, fmt.Errorf("apt-cache does not know the archive %s", p.File())
-		}
-	}
-	return archives, nil
+	return string(out)
 }
