@@ -145,6 +145,12 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 	}
 	defer from.Close() //nolint:errcheck // only read
 	f := transport.File{Path: a.Path, Mode: a.newMode(w, want), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
+	if want.secret && (f.Mode == 0 || f.Mode&0o004 != 0) && !onPmxcfs(a.Path) {
+		mark := transport.Command{Script: markSecret, Argv: []string{path.Clean(a.Path)}, Mutates: true}
+		if _, err := run(ctx, t, mark); err != nil {
+			return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", a.Path, err))
+		}
+	}
 	if err := conn.Put(ctx, f); err != nil {
 		if r, failed := look(ctx, t, exists(path.Dir(a.Path))); failed == nil && r.Exit == 1 {
 			return module.Untouched(fmt.Errorf("the directory %s does not exist: correct the path, or create it "+

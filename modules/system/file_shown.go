@@ -23,9 +23,16 @@ const (
 	noDiff       = " (binary or too large for a diff; fetch the file to compare it)"
 )
 
-// readOldFile prints a file's real path, then in one line its mode and those of the directories above it, and with $2 its content.
-const readOldFile = `# read a file for the diff
-[ -f "$1" ] || exit 0
+// secretMark names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
+const secretMark = `if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
+`
+
+// markSecret precedes the writing of a secret to a file that all users may be able to read.
+const markSecret = secretMark + `umask 077 && mkdir -p "$mark"`
+
+// readOldFile prints a file's real path, then in one line its mode and those of the directories above it, or "secret",
+// and with $2 its content.
+const readOldFile = "# read a file for the diff\n" + secretMark + `[ -f "$1" ] || exit 0
 p=$1 d=$1 LC_ALL=C
 while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
 [ -z "$d" ] || p=$(readlink -f -- "$1") || exit
@@ -33,6 +40,7 @@ text=$2 d=$p
 set --
 while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
 modes=$(stat -c %a "$@") || exit
+if [ -e "$mark" ]; then modes=secret; fi
 printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then exec cat "$p"; fi
 `
 
@@ -63,6 +71,9 @@ func readOld(ctx context.Context, t module.Target, path string, withText bool) (
 	var old oldFile
 	if privateToPVE.MatchString(resolved) || !onPmxcfs(resolved) && !forAll.MatchString(modes) { // all of /etc/pve is closed to others
 		old.private = "not all users can read this file"
+	}
+	if modes == "secret" {
+		old.private = "pxrun has written a secret to this file"
 	}
 	if found && isText([]byte(text)) {
 		old.text = append([]byte{}, text...)
