@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, every test of every package with the race detector, all chains of kills
 # among them, and fuzzing. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a fifth of the time each for mixes and for cuts, then packages in a new order each time, then fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, 1,000 drawn sites, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a sixth of the time each for mixes, cuts and drawn sites, then packages in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -35,11 +35,13 @@ run() {
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
-  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -for $((total / 5))s
-  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first -for $((total / 5))s
+  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./modules/kindstest -run TestDrawnSites -seed $first -for $((total / 6))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -mixes 3000
   run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first
+  run $plain "$go" test -vet=off -timeout 0 ./modules/kindstest -run TestDrawnSites -seed $first -draws 1000
 fi
 
 # Upgrades in bubbles of time are too much for the race detector: those tests run without it.
