@@ -33,6 +33,10 @@ var replacing string
 // permissions change.
 var Functions = Unmounted + replacing
 
+// Unloaded is the last line of a daemon's file until the daemon has read it. The file of a run that was cut in between
+// is not the wanted one, so the next run writes and reloads it again.
+const Unloaded = "# pxrun has yet to have this file reloaded.\n"
+
 // Script is a shell script that may call Functions. Traces and errors show its title.
 func Script(title, body string) string { return "# " + title + "\n" + Functions + body }
 

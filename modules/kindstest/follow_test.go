@@ -1,7 +1,9 @@
 package kindstest_test
 
 import (
+	"fmt"
 	"os"
+	"path"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -167,6 +169,47 @@ func TestWhatIsOwed(t *testing.T) {
 				s.declareWith(`"1"`, plain)
 				test(s)
 				s.leavesNothing()
+			})
+		})
+	}
+}
+
+// A daemon that has a server or a LUN too many looks as it should. Only the unfinished file tells of the lost reload.
+func TestAReloadInsideAModuleIsOwedToo(t *testing.T) {
+	t.Parallel()
+	const lun = "36001405a1b2c3d4e5f60718293a4b5c6"
+	for program, c := range map[string]struct {
+		need, verb, before, task, proof string
+		code                            int
+	}{
+		"/usr/bin/chronyc": {
+			need: "chrony", verb: "reload", code: engine.ExitFailed,
+			before: "printf 'server 192.0.2.%s\\n' 99 12 >/etc/chrony/sources.d/pxrun.sources; chronyc reload sources",
+			task:   `task "time_sync" "it" { servers = ["192.0.2.12"] }`,
+			proof:  "! chronyc -n -c sources | grep -F 192.0.2.99",
+		},
+		"/usr/sbin/multipathd": {
+			need: "multipath-tools, and a spare iSCSI LUN on two paths", verb: "reconfigure", code: engine.ExitPartly,
+			before: "multipath -a " + lun + "; systemctl enable --now multipathd; multipathd reconfigure",
+			task:   `task "multipath" "it" { wwids = ["` + lun + `"] }`,
+			proof:  "! grep 'has yet' /etc/multipath/conf.d/pxrun.conf",
+		},
+	} {
+		t.Run(c.verb, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := followUps{newSiteFor(t, []string{c.need})}
+				defer s.close()
+				s.shell(c.before)
+				s.declare(c.task)
+				wrapper := "/usr/local/sbin/" + path.Base(program)
+				s.shell(fmt.Sprintf(`printf '%%s\n' '#!/bin/sh' 'if [ "$1" = %s ]; then mkdir /run/once && exit 1; echo x >>/run/reloads; fi' `+
+					`'exec %s "$@"' >%s; chmod +x %[3]s`, c.verb, program, wrapper))
+				s.apply(c.code, "--limit", "pve1")
+				s.apply(0, "--limit", "pve1")
+				s.apply(0, "--limit", "pve1")
+				require.Equal(t, "10", s.reloads())
+				s.shell(c.proof)
 			})
 		})
 	}

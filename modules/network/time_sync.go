@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -249,10 +250,17 @@ func (a timeSyncArgs) fileChange(host string, s timeState) module.Change {
 		if err != nil {
 			return err
 		}
-		if err := conn.Put(ctx, transport.File{Path: ownSources, Mode: 0o644, Content: strings.NewReader(text), Size: int64(len(text))}); err != nil {
+		put := func(text string) error {
+			f := transport.File{Path: ownSources, Mode: 0o644, Content: strings.NewReader(text), Size: int64(len(text))}
+			return conn.Put(ctx, f)
+		}
+		if err := put(text + safefile.Unloaded); err != nil {
 			return err
 		}
-		return act(ctx, t, transport.Command{Argv: []string{"chronyc", "reload", "sources"}, Mutates: true})
+		if err := act(ctx, t, transport.Command{Argv: []string{"chronyc", "reload", "sources"}, Mutates: true}); err != nil {
+			return err
+		}
+		return put(text)
 	}
 	return c
 }

@@ -115,13 +115,17 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 
 var writeScript = safefile.Script("write a file", `mounted "${1%/*}" && mkdir -p "${1%/*}" && rewrite "$1" cat`)
 
+func putMultipath(ctx context.Context, t module.Target, text string) error {
+	c := transport.Command{Script: writeScript, Argv: []string{multipathConf}, Stdin: []byte(text)}
+	_, err := members.Run(ctx, t, t.Host().Name, "write "+multipathConf, c)
+	return err
+}
+
 func writeMultipath(host, have, want string) module.Change {
 	c := module.Change{
 		ID: host + "/multipath/file", Host: host, Action: module.Create, Summary: "write " + multipathConf, After: want,
 		Apply: func(ctx context.Context, t module.Target) error {
-			c := transport.Command{Script: writeScript, Argv: []string{multipathConf}, Stdin: []byte(want)}
-			_, err := members.Run(ctx, t, host, "write "+multipathConf, c)
-			return err
+			return putMultipath(ctx, t, want+safefile.Unloaded)
 		},
 	}
 	if have != "" {
@@ -138,6 +142,9 @@ systemctl enable --now multipathd.service && multipathd reconfigure >&2`
 func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) error {
 	c := transport.Command{Script: activateScript, Argv: a.WWIDs, Timeout: actTimeout}
 	if _, err := members.Run(ctx, t, t.Host().Name, "reconfigure multipathd", c); err != nil {
+		return err
+	}
+	if err := putMultipath(ctx, t, multipathFile(a.WWIDs)); err != nil {
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{
