@@ -16,7 +16,11 @@ import (
 // haLab is a cluster of three nodes with a machine on pve1 that the HA manager looks after.
 func haLab(t *testing.T) *lab.Lab {
 	t.Helper()
-	l := build(t, threeNodes())
+	spec := threeNodes()
+	for i := range spec.Hosts {
+		spec.Hosts[i].Pools = []string{"tank"}
+	}
+	l := build(t, spec)
 	_, errs, _ := sh(t, l, "pve1", "pvecm create lab")
 	require.Empty(t, errs)
 	eventually(t, l, "pve1 is writable", writable(l, "pve1"))
@@ -39,6 +43,32 @@ func haLine(t *testing.T, l *lab.Lab, node, line string) func() bool {
 		out, _, _ := sh(t, l, node, "ha-manager status")
 		return strings.Contains(out, line+"\n")
 	}
+}
+
+func TestARecoveredVMStartsOnlyWhereItsDiskIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := haLab(t)
+		run := func(node, script string) string {
+			out, errs, code := sh(t, l, node, "set -e; "+script)
+			require.Zero(t, code, errs)
+			return out
+		}
+		run("pve1", "pvesm add zfspool tank --pool tank; qm create 201 --scsi0 tank:1; qm create 202 --scsi0 tank:1")
+		require.NoError(t, l.AddGuest(t.Context(), "pve1", guest.Spec{ID: 203, Disks: []guest.Disk{{Storage: "tank", SizeGiB: 1}}}))
+		run("pve1", `pvesr create-local-job 202-0 pve2; pvesr create-local-job 202-1 pve3
+			for id in 201 202 203; do ha-manager add vm:$id; done`)
+		for _, node := range []string{"pve2", "pve3"} {
+			eventually(t, l, "the replica is there", func() bool { return strings.Contains(run(node, "pvesm list tank"), "vm-202") })
+		}
+		eventually(t, l, "the machine runs", func() bool { return l.Guests().Running("pve1", "vm:203") })
+
+		_, err := l.AddFault(lab.Fault{Kind: "power-off", Target: "pve1"})
+		require.NoError(t, err)
+		require.NoError(t, l.Clock().Sleep(t.Context(), 15*time.Minute))
+		require.Regexp(t, `vm:201 \(pve[23], error\)\n.*vm:202 \(pve[23], started\)\n.*vm:203 \(pve[23], error\)`,
+			run("pve2", "ha-manager status"))
+		require.NotRegexp(t, "vm-20[13]", run("pve2", "pvesm list tank")+run("pve3", "pvesm list tank"))
+	})
 }
 
 func TestHAManagerRunsAndRecoversRealGuests(t *testing.T) {

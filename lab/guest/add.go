@@ -65,10 +65,11 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 	return nil
 }
 
-// addFiles makes the guest's volumes that are files. Those of block storages exist because the config names them.
+// addFiles makes the guest's volumes that are files or on ZFS. The others exist wherever a config names them.
 func (e *editor) addFiles(ctx context.Context, storages map[string]*storage) {
 	for _, d := range e.conf.allDrives(e.k) {
-		if sid, _, _ := d.volume(); e.owns(d) && storages[sid] != nil && storages[sid].files() {
+		sid, _, _ := d.volume()
+		if s := storages[sid]; e.owns(d) && s != nil && (s.files() || s.kind == "zfspool") {
 			_ = e.w.images.SetImage(ctx, e.node, d.file, e.id, d.size()) // a storage that is offline does not get it
 		}
 	}

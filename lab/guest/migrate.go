@@ -383,9 +383,7 @@ func (m *migration) reassign(ctx context.Context) error {
 		return fmt.Errorf("Failed to move config to node '%s' - rename failed: %s", m.target, machine.Reason(err)) //nolint:staticcheck // Proxmox's words
 	}
 	for _, v := range m.volumes {
-		if !v.synced {
-			m.carry(ctx, v.id, v.to)
-		}
+		m.carry(ctx, v)
 	}
 	m.w.mu.Lock()
 	moved := m.w.moved

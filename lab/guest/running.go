@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -265,6 +266,11 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := a.activate(ctx, k, c, o.storages); err != nil {
 		return err
 	}
+	if o.incoming == "" {
+		if err := a.findVolumes(ctx, k, c); err != nil {
+			return err
+		}
+	}
 	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
 		return err
 	}
@@ -316,6 +322,25 @@ func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(str
 		}
 		if err := a.reach(ctx, all, sid); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// findVolumes fails if a local block storage lacks a volume of the guest, as after HA has moved only its config.
+func (a *actor) findVolumes(ctx context.Context, k *kind, c *Config) error {
+	if a.w.images == (noImages{}) {
+		return nil
+	}
+	all := a.storages()
+	for _, d := range k.drivesOf(c.Values) {
+		sid, _, _ := d.volume()
+		if s := all[sid]; s == nil || s.shared || s.files() || d.unused || d.cdrom {
+			continue
+		}
+		existing, err := a.w.images.Images(ctx, a.node, sid)
+		if _, ok := existing[d.file]; err != nil || !ok {
+			return cmp.Or(err, fmt.Errorf("volume '%s' does not exist", d.file))
 		}
 	}
 	return nil

@@ -166,11 +166,17 @@ func (e *editor) undo(ctx context.Context) {
 }
 
 // carry moves a local volume with its guest, if the storage has heard of it. The copy has been checked and timed before.
-func (m *migration) carry(ctx context.Context, from, to string) {
-	sid, _, _ := strings.Cut(from, ":")
+// A replicated one stays as the replica.
+func (m *migration) carry(ctx context.Context, v volume) {
+	sid, _, _ := strings.Cut(v.id, ":")
+	target := m.w.Host(m.target).node
 	existing, _ := m.w.images.Images(ctx, m.node, sid)
-	if size, ok := existing[from]; ok && m.w.images.SetImage(ctx, m.w.Host(m.target).node, to, m.id, size) == nil {
-		_ = m.w.images.SetImage(ctx, m.node, from, m.id, -1)
+	replicas, _ := m.w.images.Images(ctx, target, sid)
+	if _, there := replicas[v.to]; there && v.synced {
+		return
+	}
+	if size, ok := existing[v.id]; ok && m.w.images.SetImage(ctx, target, v.to, m.id, size) == nil && !v.synced {
+		_ = m.w.images.SetImage(ctx, m.node, v.id, m.id, -1)
 	}
 }
 

@@ -171,13 +171,15 @@ func images(v *vfs.View, s pvetool.Section) ([]item, error) {
 // blockVolumes lists the volumes of a block storage: those that were allocated, and those that configs of guests name.
 func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section) []item {
 	var out []item
+	elsewhere := map[string]bool{} // a config that comes here does not bring these along
 	n.w.mu.Lock()
 	for _, other := range n.w.nodes {
-		if other != n && !sharedStorage(s) {
-			continue
-		}
 		for _, one := range other.held {
-			if one.storage == s.ID {
+			switch {
+			case one.storage != s.ID:
+			case other != n && !sharedStorage(s):
+				elsewhere[one.name] = elsewhere[one.name] || one.snapshot == ""
+			default:
 				out = append(out, item{volid: s.ID + ":" + one.name, format: "raw", content: "images", size: one.size, vmid: one.vmid})
 			}
 		}
@@ -188,7 +190,7 @@ func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section) []item {
 			continue
 		}
 		for _, d := range g.disks {
-			if d.storage == s.ID {
+			if d.storage == s.ID && !elsewhere[d.name] {
 				out = append(out, item{volid: s.ID + ":" + d.name, format: "raw", content: "images", size: d.size, vmid: g.id})
 			}
 		}
