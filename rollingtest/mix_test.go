@@ -125,7 +125,7 @@ var (
 	onNewerOut = regexp.MustCompile(`fix: stop the machine until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
 
-// followAdvice does what the guide's table says for the two outcomes that a resume alone does not end. Neither is
+// followAdvice does what the guide's table says for the outcomes that a resume alone does not end. None is
 // accepted without a fault of the lab.
 func (m *mix) followAdvice(out string) (did []string) {
 	if len(m.faults) == 0 {
@@ -134,6 +134,15 @@ func (m *mix) followAdvice(out string) (did []string) {
 	for _, lock := range deadLock.FindAllStringSubmatch(out, -1) {
 		m.w.on(lock[1], lock[2])
 		did = append(did, lock[2])
+	}
+	// A power cut during the one boot of a new kernel looks like a kernel that does not boot.
+	powerCut := slices.ContainsFunc(m.what, func(t trouble) bool { return t.name == "a node loses its power" })
+	if powerCut && strings.Contains(out, "then remove the pin with pxrun release") {
+		code, out := m.next.run("release", "--all", "-i", m.w.path("site.hcl"))
+		m.keep("released", code, out)
+		code, out = m.next.upgrade()
+		m.keep("started again", code, out)
+		did = append(did, "pxrun release")
 	}
 	var policies []string
 	for _, vm := range onNewerOut.FindAllStringSubmatch(out, -1) {
