@@ -159,6 +159,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		r.undoWhatIsSafe(work)
 	}
 	r.reportEarlyEnd(work)
+	r.reviewFindings(work)
 	r.clearDebts(work)
 	return r.blocked()
 }

@@ -14,10 +14,12 @@ import (
 // plan asks the module what it would change.
 func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Change, error) {
 	var changes []module.Change
-	err := guard(n.spec.Name, func() error {
-		var err error
-		changes, err = n.task.Module.Plan(ctx, t, asked.args)
-		return n.advise(err)
+	err := t.collect(asked, func() error {
+		return guard(n.spec.Name, func() error {
+			var err error
+			changes, err = n.task.Module.Plan(ctx, t, asked.args)
+			return n.advise(err)
+		})
 	})
 	if err != nil {
 		return nil, n.conceal(err)

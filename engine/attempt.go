@@ -127,6 +127,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	start := r.e.cfg.Clock.Now()
 	over := r.e.links.calm.change()
+	if r.b.findings != nil {
+		r.b.findings.changes.Add(1)
+	}
 	err = cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, act)) }))
 	if err != nil || !c.Setting || c.Action == module.Delete {
 		r.e.links.memory.clear()

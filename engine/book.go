@@ -24,6 +24,7 @@ type book struct {
 
 	proposed proposedPackages
 	debts    *debts
+	findings *findings // nil in a Series
 }
 
 // node is one task of the runbook.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 )
 
 // PlanFormat is the version of the plan's stored form.
@@ -22,6 +23,8 @@ type Plan struct {
 	Tasks  []TaskPlan `json:"tasks"`
 	// Blocks are the courses of rolling blocks.
 	Blocks []BlockPlan `json:"blocks,omitempty"`
+	// Findings are declared and not in effect. They are no part of what is approved.
+	Findings []finding.Finding `json:"findings,omitempty"`
 	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
 	ErrorsCaught bool `json:"-"`
 

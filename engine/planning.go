@@ -36,6 +36,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	e.reach(ctx, b)
 	p.steps(ctx, rb.Steps, nil, nil)
 	p.checkLate(ctx)
+	p.plan.Findings = b.findings.list()
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -347,9 +348,9 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		p.e.tellCrash(ctx, n, subject, err)
 		return hp, nil
 	}
+	t.findDebts(c, len(changes) > 0)
 	if len(changes) > 0 {
 		hp.Changes = changes
-		p.tellDebts(ctx, n, subject, hp.Item)
 		if found := p.asFound(ctx, n, t, c.args, changes); found != nil {
 			return hp, found
 		}
@@ -474,7 +475,7 @@ func (h HostPlan) status() event.Status {
 func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 	done := event.RunDone{Status: event.Cancelled, Duration: e.cfg.Clock.Now().Sub(start)}
 	if p != nil {
-		done.Status = event.OK
+		done.Status, done.Summary.Findings = event.OK, p.Findings
 		for _, t := range p.Tasks {
 			for _, h := range t.Hosts {
 				done.Status = worse(done.Status, h.status())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -40,7 +41,10 @@ type target struct {
 
 	mu   sync.Mutex
 	used []*link // hosts that the task talks to
-	kept error   // why a value that is shown only once could not be stored
+	// found are the findings of the last plan; collects says that it is being made.
+	found    []finding.Finding
+	collects bool
+	kept     error // why a value that is shown only once could not be stored
 }
 
 func (t *target) Host() inventory.Host {

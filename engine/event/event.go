@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.
@@ -141,6 +142,8 @@ type (
 	// Warning is something that the user should know and that does not stop the run.
 	Warning struct {
 		Text string `json:"text"`
+		// Finding says that it is also in the list of findings, while it holds.
+		Finding bool `json:"finding,omitempty"`
 	}
 	// UndoRegistered is a temporary change about to be made, with the way back.
 	UndoRegistered struct {
@@ -307,6 +310,8 @@ type Summary struct {
 	Steps []StepSummary `json:"steps"`
 	// Left are temporary changes that are still in place.
 	Left []module.Undo `json:"left,omitempty"`
+	// Findings are declared and not in effect.
+	Findings []finding.Finding `json:"findings,omitempty"`
 }
 
 // StepSummary is one task.

@@ -123,6 +123,10 @@ func (s Summary) redacted(redact func(string) string) Summary {
 			h.Done, h.NotDone = redactAll(h.Done, redact), redactAll(h.NotDone, redact)
 		}
 	}
+	s.Findings = slices.Clone(s.Findings)
+	for i, f := range s.Findings {
+		s.Findings[i] = f.Map(redact)
+	}
 	for i := range s.Left {
 		s.Left[i] = redactUndo(s.Left[i], redact)
 	}

@@ -1,0 +1,115 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// findings keeps what each task has found, for each subject and item, when it was last planned. A book of a Series has
+// none: it shows no list, so its findings are warnings.
+type findings struct {
+	changes atomic.Int64 // that the run has begun
+
+	mu   sync.Mutex
+	last map[approvedKey]sighting
+}
+
+// sighting is what one plan of a task has found, with all that is needed to plan it again.
+type sighting struct {
+	n       *node
+	asked   *call
+	hosts   []inventory.Host
+	changes int64 // begun by then
+	found   []finding.Finding
+}
+
+var _ finding.Collector = (*target)(nil)
+
+// Found keeps a finding of a task that declares a state and is being planned. Any other is a warning.
+func (t *target) Found(f finding.Finding) {
+	if t.n.task.Sensitive {
+		f.Text, f.Fix = fmt.Sprintf("%s is %s (details withheld: the task is sensitive)", f.Subject, f.State), ""
+	}
+	f.Task, f.Item = t.n.task.Path, t.key.item
+	if t.b.rb.Cluster != nil {
+		f.Cluster = t.b.rb.Cluster.Name
+	}
+	t.mu.Lock()
+	listed := t.collects
+	if listed {
+		t.found = append(t.found, f)
+	}
+	t.mu.Unlock()
+	if !t.n.warned(f.Host + "\n" + f.Statement()) {
+		t.e.tell(context.Background(), f.Task, f.Host, event.Warning{Text: f.Statement(), Finding: listed})
+	}
+}
+
+// collect runs a look at the target's task. Its findings replace those of the last, unless it fails without any.
+func (t *target) collect(asked *call, look func() error) error {
+	all := t.b.findings
+	if all == nil || t.key.step == "" {
+		return look()
+	}
+	t.found, t.collects = nil, t.n.spec.Purpose == module.State
+	err := look()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.collects = false
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if len(t.found) > 0 {
+		all.last[t.key] = sighting{t.n, asked, t.hosts, all.changes.Load(), t.found}
+	} else if err == nil {
+		delete(all.last, t.key)
+	}
+	return err
+}
+
+// keys are those of the sightings, in the order of the runbook.
+func (all *findings) keys() []approvedKey {
+	return slices.SortedFunc(maps.Keys(all.last), func(a, b approvedKey) int {
+		return cmp.Or(all.last[a].n.index-all.last[b].n.index, cmp.Compare(a.host, b.host), cmp.Compare(a.item, b.item))
+	})
+}
+
+// list is called while no task is planned.
+func (all *findings) list() []finding.Finding {
+	if all == nil {
+		return nil
+	}
+	var found []finding.Finding
+	for _, key := range all.keys() {
+		found = append(found, all.last[key].found...)
+	}
+	return finding.List(found)
+}
+
+// reviewFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.
+func (r *run) reviewFindings(ctx context.Context) {
+	all := r.b.findings
+	if all == nil || r.blocked() != nil {
+		return
+	}
+	ctx, done := r.stopper.waiting(ctx)
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
+	defer cancel()
+	for _, key := range all.keys() {
+		if s := all.last[key]; s.changes < all.changes.Load() && ctx.Err() == nil {
+			look := &target{e: r.e, b: r.b, n: s.n, hosts: s.hosts, run: r, key: key}
+			r.warm(ctx, s.n, s.asked, s.hosts)
+			_, _ = s.n.plan(ctx, look, s.asked) // what cannot be read stays in the list
+		}
+	}
+}

@@ -1,0 +1,109 @@
+// Package finding holds what is declared and not in effect, where no change of a plan mends it.
+package finding
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// State says in which way something is not in effect.
+type State string
+
+// The states.
+const (
+	Stopped     State = "stopped"
+	Disabled    State = "disabled"
+	Pending     State = "pending"
+	Unreachable State = "unreachable"
+	Overruled   State = "overruled"
+	Failing     State = "failing"
+)
+
+// Severity has the words of the checks of pxrun status.
+type Severity string
+
+// The severities.
+const (
+	Critical Severity = "critical" // it does not work now
+	Warning  Severity = "warning"
+)
+
+func (s State) severity() Severity {
+	if s == Stopped || s == Unreachable || s == Failing {
+		return Critical
+	}
+	return Warning
+}
+
+// Finding is one such thing.
+type Finding struct {
+	// Subject is what an admin calls it: "storage pbs", "VM 101". Host is "" if it is the whole cluster's.
+	Subject string `json:"subject"`
+	Host    string `json:"host,omitempty"`
+	State   State  `json:"state"`
+	// Text is a whole statement of what was seen, and Fix says how to go on.
+	Text string `json:"text"`
+	Fix  string `json:"fix,omitempty"`
+	// Severity follows from State unless it is set.
+	Severity Severity `json:"severity"`
+	// The engine sets these. Task is RUNBOOK/NAME, and Item its key of for_each.
+	Cluster string `json:"cluster,omitempty"`
+	Task    string `json:"task,omitempty"`
+	Item    string `json:"item,omitempty"`
+}
+
+// Statement is the text with its fix.
+func (f Finding) Statement() string {
+	if f.Fix == "" {
+		return f.Text
+	}
+	return f.Text + "; " + f.Fix
+}
+
+// Line is the finding as every list words it.
+func (f Finding) Line() string {
+	if f.Host == "" {
+		return f.Statement()
+	}
+	return f.Host + ": " + f.Statement()
+}
+
+// Map returns the finding with its free texts passed through a function, such as a redactor.
+func (f Finding) Map(text func(string) string) Finding {
+	f.Subject, f.Text, f.Fix, f.Item = text(f.Subject), text(f.Text), text(f.Fix), text(f.Item)
+	return f
+}
+
+// List is one list of several: the critical findings first, and once what several tasks have seen.
+func List(parts ...[]Finding) (all []Finding) {
+	seen := map[[2]string]bool{}
+	for _, f := range slices.Concat(parts...) {
+		if said := [2]string{f.Cluster, f.Line()}; !seen[said] {
+			seen[said], all = true, append(all, f)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Finding) int { return strings.Compare(string(a.Severity), string(b.Severity)) })
+	return all
+}
+
+// Target is the part of a module's target that Report needs.
+type Target interface{ Warn(host, text string) }
+
+// Collector is a Target that keeps findings.
+type Collector interface{ Found(Finding) }
+
+// Report hands a finding to a target. One that keeps none shows it as a warning.
+func Report(t Target, f Finding) {
+	f.Severity = cmp.Or(f.Severity, f.State.severity())
+	if c, ok := t.(Collector); ok {
+		c.Found(f)
+		return
+	}
+	t.Warn(f.Host, f.Statement())
+}
+
+// SwitchedOff reports an object that is disabled while its task does not say so. on is the attribute that enables it.
+func SwitchedOff(t Target, subject, on string) {
+	Report(t, Finding{Subject: subject, State: Disabled, Text: subject + " is disabled", Fix: on + " enables it"})
+}
