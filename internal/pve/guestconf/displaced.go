@@ -63,7 +63,7 @@ func (w Want) Displaced(have Config, slot string, stored map[string]int64, sourc
 }
 
 // moved reports whether the disk at key looks like the one that the task declares for slot. A config has no history, so
-// this is a guess from sizes, paths and the usual order of disks.
+// this is a guess from paths and the usual order of disks. A size rules nothing out: the disk or the task may have grown.
 func (w Want) moved(have Config, slot, key string) bool {
 	f, d := formatOf(w.Kind, key), w.wishes[slot]
 	p, size := f.parse(have.latest(key)), guest.ParseSize(have.size(key))
@@ -72,13 +72,15 @@ func (w Want) moved(have Config, slot, key string) bool {
 		return false
 	case w.Kind == guest.CT:
 		return strings.Trim(p["mp"], "/") == strings.Trim(d.props["mp"], "/")
-	case size != 0 && size < d.Size.bytes():
+	case storageOf(p["file"]) == "":
 		return false
 	case key == have.systemDisk():
-		return slot == family(slot)+"0" && storageOf(p["file"]) != ""
+		return slot == family(slot)+"0"
 	}
+	// A task that declares none of the guest's disks may add one behind them.
+	adds := !slices.ContainsFunc((&comparison{have: have}).disks(), func(key string) bool { return w.wishes[key].Size != "" })
 	earlier := family(key) == family(slot) && cmp.Or(cmp.Compare(len(key), len(slot)), cmp.Compare(key, slot)) < 0
-	return size != 0 && (!earlier || size-d.Size.bytes() < rounding)
+	return !adds || !earlier || size >= d.Size.bytes() && size-d.Size.bytes() < rounding
 }
 
 // systemDisk is the disk that a VM boots from.

@@ -16,7 +16,12 @@ func TestWhereTheDiskOfAVacantSlotMayBe(t *testing.T) {
 	for name, c := range map[string]struct{ have, task, found string }{
 		"beside the system disk":    {system, disk("scsi1", "8G"), ""},
 		"behind a larger disk":      {system + "scsi1: " + data + ",size=9G", disk("scsi2", "2G"), ""},
-		"beside a smaller disk":     {system + "virtio0: " + data + ",size=1G", disk("scsi1", "2G"), ""},
+		"behind a smaller disk":     {system + "scsi1: " + data + ",size=1G", disk("scsi2", "2G"), ""},
+		"beside a host's disk":      {system + "virtio0: /dev/sdb,size=1G", disk("scsi1", "2G"), ""},
+		"moved, and to be grown":    {system + "virtio0: " + data + ",size=1G", disk("scsi1", "2G"), data},
+		"moved up, and to be grown": {system + "scsi1: " + data + ",size=1G", disk("scsi0", "8G") + disk("scsi2", "2G"), data},
+		"a system disk to be grown": {"virtio0: " + data + ",size=1G", disk("scsi0", "2G"), data},
+		"moved, without a size":     {system + "virtio0: " + data, disk("scsi1", "2G"), data},
 		"beside a declared disk":    {system + "scsi2: " + data + ",size=2G", disk("scsi1", "2G") + disk("scsi2", "2G"), ""},
 		"on another bus, and grown": {system + "virtio0: " + data + ",size=3G", disk("scsi1", "2G"), data},
 		"in an earlier slot":        {system + "scsi1: " + data + ",size=2G", disk("scsi10", "2G"), data},
