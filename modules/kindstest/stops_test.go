@@ -99,3 +99,30 @@ func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
 		p.shell("qm status 100 | grep stopped")
 	})
 }
+
+func TestADrainTellsWhatAStartNeedsFromWhatItDoesNot(t *testing.T) {
+	onPlant(t, 3, nil, func(p *plant) {
+		p.declare("task \"drain\" \"empty\" {\nhosts = [\"pve1\", \"pve3\"]\nguests = { 100 = \"shutdown\", 105 = \"shutdown\" }\n}")
+		p.shell(`mkdir -p /var/lib/vz/snippets; pvesm set local --content iso
+			echo true >/var/lib/vz/snippets/hook.sh; chmod +x /var/lib/vz/snippets/hook.sh`)
+		const vm, ct, optional = "pve1/qemu-server/100", "pve3/lxc/105", "lxc.mount.entry: /dev/ttyUSB0 a none bind,optional,create=file"
+		for _, c := range []struct{ guest, lines, refused string }{
+			{vm, "ide2: none,media=cdrom\nide3: local-lvm:vm-100-cloudinit,media=cdrom\nusb0: host=1234:5678", ""},
+			{vm, "hookscript: local:snippets/hook.sh", ""},
+			{vm, "hookscript: local:snippets/gone.sh", "snippets"},
+			{ct, "mp3: /var/lib/vz,mp=/data\n" + optional, ""},
+			{ct, optional + "\nlxc.mount.entry: /srv/optional b none bind\n" + optional, "has no /srv/optional"},
+			{ct, "lxc.net.1.type: phys\nlxc.net.1.link: enp5s0", ""},
+			{ct, "lxc.net.1.type: macvlan\nlxc.net.1.link: enp5s0", "has no interface enp5s0"},
+		} {
+			file := "/etc/pve/nodes/" + c.guest + ".conf"
+			p.shell(fmt.Sprintf("cat %s >/tmp/kept; echo '%s' >>%[1]s", file, c.lines))
+			if c.refused == "" {
+				p.expect(0, "plan", "site", "-i", p.dir)
+			} else {
+				require.Regexp(t, "could not start: .*"+c.refused, p.expect(engine.ExitRefused, "plan", "site", "-i", p.dir))
+			}
+			p.shell("cat /tmp/kept >" + file)
+		}
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -15,7 +14,8 @@ import (
 // earlier is an index of what the earlier tasks of a plan do. Target.Planned grows from task to task, so each task adds only
 // what is new.
 type earlier struct {
-	mu sync.Mutex
+	// held is its lock. Nodes are asked under it, and simulated time stands still for whoever waits for a mutex.
+	held chan struct{}
 	// claims are the tasks that declare guests, by ID.
 	claims map[int]string
 	// blueprints are the guests that they create or change, as they will be.
@@ -47,14 +47,16 @@ var systemModules = []string{"mount", "local_disk", "multipath", "package", "ker
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {
 	fresh := func() (*earlier, error) {
-		return &earlier{claims: map[int]string{}, blueprints: map[int]blueprint{}, reserved: map[reservation]int64{}}, nil
+		return &earlier{
+			held: make(chan struct{}, 1), claims: map[int]string{}, blueprints: map[int]blueprint{}, reserved: map[reservation]int64{},
+		}, nil
 	}
 	if module.Performing(t) || t.Cluster() == nil {
 		e, _ = fresh()
 	} else {
 		e, _ = module.Remember(t, "earlier guests "+t.Cluster().Name, module.AcrossSettings, fresh)
 	}
-	e.mu.Lock()
+	e.held <- struct{}{}
 	planned := t.Planned()
 	if e.seen == 0 || e.seen > len(planned) || planned[e.seen-1].ID != e.last {
 		e.foreseen = foreseen{
@@ -65,7 +67,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 	for ; e.seen < len(planned); e.seen++ {
 		e.add(&planned[e.seen])
 	}
-	return e, e.mu.Unlock
+	return e, func() { <-e.held }
 }
 
 func (f *foreseen) add(p *module.Planned) {

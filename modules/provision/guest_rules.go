@@ -147,7 +147,12 @@ func (h *nodeHost) judge(pr *guestconf.Proposal) (refused, noted []guestconf.Fla
 
 // unmet is the first storage, bridge, mapping or file that a start would miss.
 func (h *nodeHost) unmet(c guestconf.Config) []guestconf.Flaw {
-	l := h.lacks(h.node, needsOf(h.kind, parameters(c.AtStart())))
+	n := needsOf(h.kind, parameters(c.AtStart()))
+	n.files = slices.DeleteFunc(n.files, func(volume string) bool { // a start reads a snippet that its storage does not list
+		name, _, snippet := strings.Cut(volume, ":snippets/")
+		return snippet && storage.Rejects(h.Storage(name), "snippets") && h.Holds(`test -f "$(pvesm path "$1")"`, volume)
+	})
+	l := h.lacks(h.node, n)
 	if l.saw == "" || l.coming != "" {
 		return nil
 	}

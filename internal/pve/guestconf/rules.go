@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -150,14 +151,21 @@ func thick(s config.Section, kind guest.Kind) bool {
 	return s.Type == "lvm" || zvol && !s.Is("sparse") || slices.Contains([]string{"full", "falloc"}, s.Values["preallocation"])
 }
 
-// AtStart are the options that a start uses.
+// AtStart are the options whose needs a node must show before a start. A container's physical card is not among them:
+// its node does not see that while the container runs.
 func (c Config) AtStart() map[string]string {
 	values := maps.Clone(c.Next)
-	maps.DeleteFunc(values, func(key, _ string) bool {
-		return family(key) == "unused" || key == "cicustom" && c.cloudInitDrive() == ""
+	values["lxc.mount.entry"] = optionalMount.ReplaceAllString(values["lxc.mount.entry"], "")
+	maps.DeleteFunc(values, func(key, value string) bool {
+		card, links := strings.CutSuffix(key, ".link")
+		return value == "" || family(key) == "unused" || key == "cicustom" && c.cloudInitDrive() == "" ||
+			links && c.Next[card+".type"] == "phys"
 	})
 	return values
 }
+
+// optionalMount matches the lines of lxc.mount.entry without whose source a container starts.
+var optionalMount = lazy.Compile(`(?m)^(\S+[ \t]+){3}(\S+,)?optional\b.*\n?`)
 
 // say is a rule's answer: the text if wrong is true.
 func say(wrong bool, format string, args ...any) string {
