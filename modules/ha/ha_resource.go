@@ -69,8 +69,12 @@ func haResource() module.Module {
 			}
 			back := w.handBack(ctx, t, args)
 			w.ask(ctx, t, args.Resources, args.State)
+			halfMade, err := w.refuseHalfMade(ctx, t, args)
+			if err != nil {
+				return nil, err
+			}
 			steps, refusals := w.resources(args)
-			if len(refusals) > 0 {
+			if refusals = append(halfMade, refusals...); len(refusals) > 0 {
 				return nil, refusals
 			}
 			changes, err := w.plan(ctx, t, steps, nil, args.HATimeout)

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -31,6 +32,43 @@ func (w *world) ask(ctx context.Context, t module.Target, sids []string, state s
 			}
 		}
 	}
+}
+
+// refuseHalfMade refuses to start the guests whose creation was cut off, unless an earlier task finishes it.
+func (w *world) refuseHalfMade(ctx context.Context, t module.Target, args haResourceArgs) (refusals module.Refusals, err error) {
+	var ids []int
+	planned := t.Planned()
+	for _, sid := range args.Resources {
+		r, _ := w.Resource(sid)
+		finish := fmt.Sprintf("guest/%d/finish", guestID(sid))
+		if g, there := w.Guest(sid); there && g.Running != "running" && r.State != "started" &&
+			!slices.ContainsFunc(planned, func(p module.Planned) bool { return p.ID == finish }) {
+			ids = append(ids, guestID(sid))
+		}
+	}
+	if len(ids) == 0 || args.State != "started" || args.Ensure == "absent" {
+		return nil, nil
+	}
+	conn, err := t.Conn(ctx, w.actor)
+	if err != nil {
+		return nil, err
+	}
+	site, _, err := guest.ReadWhole(ctx, w.actor, conn, ids...)
+	if err != nil {
+		return nil, err
+	}
+	if why := site.Missing("configs"); why != "" {
+		return nil, fmt.Errorf("%s: %s", w.actor, why)
+	}
+	for _, g := range site.Guests {
+		if g.Unfinished {
+			refusals = append(refusals, &module.Refusal{
+				Host: g.Node, Gate: "start " + g.String(), Saw: fmt.Sprintf("the creation of %s is not finished", g),
+				Want: "a complete guest", Look: fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID), Fix: guest.FinishFirst,
+			})
+		}
+	}
+	return refusals, nil
 }
 
 func askNode(ctx context.Context, t module.Target, node string, sids []string) map[string]string {

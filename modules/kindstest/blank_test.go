@@ -114,6 +114,24 @@ func TestAContainerWhoseSetUpWasCutOffIsNotStarted(t *testing.T) {
 	})
 }
 
+func TestNothingButItsOwnTaskStartsAHalfMadeGuest(t *testing.T) {
+	onPlant(t, 3, nil, func(p *plant) {
+		const vm = "task \"vm\" \"db\" {\nid = 201\nnode = \"pve2\"\non_boot = true\nmemory = 128\n}\n"
+		p.declare(vm)
+		mend := p.withFault(lab.Fault{Kind: "fail", Target: "pve2", Match: "qemu/201/status/start", Every: true})
+		p.apply(engine.ExitPartly, "site")
+		mend()
+		p.lab.Machine("pve2").PowerOff()
+		p.switchOn("pve2")
+		p.pass(5 * time.Minute)
+		p.shellOn("pve2", "qm status 101 | grep running && qm status 201 | grep stopped")
+
+		p.declare(vm + "task \"ha_resource\" \"ha\" {\nresources = [\"vm:201\"]\nstate = \"started\"\n}")
+		p.apply(0, "site")
+		p.shellOn("pve2", "qm status 201 | grep running && qm config 201 | grep 'onboot: 1' && ! qm config 201 | grep finished")
+	})
+}
+
 func TestTheSlowWorkOfAContainerIsAwaited(t *testing.T) {
 	onThreeNodes(t, func(s *site) {
 		s.addContainer("pve1", 300)

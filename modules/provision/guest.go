@@ -169,7 +169,7 @@ func (m *guestModule[A]) Existing(ctx context.Context, node string, conn transpo
 // declareGuest writes the task of a guest. It leaves out where the guest is, and whether it runs.
 func declareGuest(g guest.Guest, c guestconf.Config) object.Declared {
 	task := object.Declared{Name: cmp.Or(c.Name(), fmt.Sprint(g.Kind, g.ID)), IDs: []string{guestID(g.ID)}}
-	if _, unfinished := cutMark(c, g.ID); unfinished || creationLock(g) {
+	if g.Unfinished || creationLock(g) {
 		task.Notes = []string{fmt.Sprintf("%s is still being created, and is not imported", g)}
 		return task
 	}

@@ -134,6 +134,7 @@ func (p *planning) fromScratch() (origin, error) {
 	params := parameters(edit.Set)
 	params.Set("vmid", strconv.Itoa(p.ID))
 	params.Set("description", withMark(edit.Set["description"], p.ID))
+	params.Del("onboot") // see configure
 	if params.Has("smbios1") {
 		params.Set("smbios1", guestconf.WithUUID(params.Get("smbios1")))
 	}
@@ -187,11 +188,10 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 		g.Lock = ""
 	}
 	node, d := p.nodeOf(g)
-	_, unfinished := cutMark(src.config, g.ID)
 	switch busy := p.busy(node, d); {
 	case busy != nil:
 		err = busy
-	case unfinished:
+	case g.Unfinished:
 		err = p.refuse(fmt.Sprintf("the creation of %s is not finished", g), "a complete source", "apply its task first")
 	case g.Kind == guest.CT && d.Running():
 		err = p.refuse(g.String()+" is running", "a template, or a stopped container", "shut it down first")

@@ -21,17 +21,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// mark is the line in a guest's description that says that pxrun is creating it. The call that creates the guest writes it,
-// and the last call removes it. With the ID in it, a clone does not inherit its meaning.
-func mark(id int) string { return fmt.Sprintf("pxrun has not finished creating guest %d.", id) }
-
 func withMark(description string, id int) string {
-	return strings.TrimPrefix(description+"\n\n"+mark(id), "\n\n")
+	return strings.TrimPrefix(description+"\n\n"+guest.Mark(id), "\n\n")
 }
 
 // cutMark returns a guest's description without the mark, and whether it has one.
 func cutMark(c guestconf.Config, id int) (description string, marked bool) {
-	before, after, marked := strings.Cut(c.Next["description"], mark(id))
+	before, after, marked := strings.Cut(c.Next["description"], guest.Mark(id))
 	return strings.TrimRight(before+after, " \n"), marked
 }
 
@@ -241,7 +237,7 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 	if err != nil {
 		return err
 	}
-	description, err := l.configure(ctx, t, now, env)
+	last, err := l.configure(ctx, t, now, env)
 	switch {
 	case err != nil:
 	case l.template():
@@ -249,39 +245,45 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 	case l.State == stateStopped:
 		err = l.switchTo(ctx, t, now.Detail, stateStopped)
 	case !now.Template:
+		now.Unfinished = false // only the mark is left
 		err = l.switchTo(ctx, t, now.Detail, stateRunning)
 	}
 	if err != nil {
 		return err
-	}
-	params := url.Values{"delete": {"description"}}
-	if description != "" {
-		params = url.Values{"description": {description}}
 	}
 	if now.ByHA() { // the manager may have started it elsewhere
 		if now, err = observe(ctx, t, l.ID); err != nil {
 			return err
 		}
 	}
-	return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, params, "config"), nil)
+	return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, last, "config"), nil)
 }
 
-// configure makes a marked guest as declared, except for its description, which it returns.
-func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed, env guestconf.Env) (string, error) {
+// configure makes a marked guest as declared, except for what it returns: the description without the mark, and onboot,
+// with which a node's boot would start the guest half-made.
+func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed, env guestconf.Env) (url.Values, error) {
 	have := now.config()
 	description, marked := cutMark(have, l.ID)
 	if !marked {
-		return "", fmt.Errorf("%s is not the guest that pxrun was creating: plan again", now)
+		return nil, fmt.Errorf("%s is not the guest that pxrun was creating: plan again", now)
 	}
 	env.Running, env.Fresh = now.Running(), !now.Running()
 	edit, refusals := guestconf.Compare(have, l.want, env)
 	if len(refusals) > 0 {
-		return "", refusals
+		return nil, refusals
 	}
 	if declared, set := edit.Set["description"]; set || slices.Contains(edit.Delete, "description") {
 		description = declared
 		delete(edit.Set, "description")
 		edit.Delete = slices.DeleteFunc(edit.Delete, func(key string) bool { return key == "description" })
+	}
+	last := url.Values{"delete": {"description"}}
+	if description != "" {
+		last = url.Values{"description": {description}}
+	}
+	if config.Bool(edit.Set["onboot"]) {
+		last.Set("onboot", "1")
+		delete(edit.Set, "onboot")
 	}
 	err := l.write(ctx, t, now.Guest, have.Digest, env, edit)
 	for _, v := range edit.Destroy {
@@ -289,7 +291,7 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 			err = destroyVolume(ctx, t, l.ID, v)
 		}
 	}
-	return description, err
+	return last, err
 }
 
 // awaitTasks waits for what an earlier run has started on the guest, such as a resize.

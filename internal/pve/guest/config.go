@@ -21,6 +21,8 @@ var (
 // Parse reads a guest's config. Pending changes count only where a move applies them or takes their volumes along.
 func Parse(kind Kind, id int, node, text string) Guest {
 	g := Guest{ID: id, Kind: kind, Node: node}
+	current, _, _ := strings.Cut(text, "\n[")
+	g.Unfinished = strings.Contains(current, Mark(id))
 	c := sectionsOf(text)
 	g.plain(c.current)
 	if kind == CT {

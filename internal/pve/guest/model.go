@@ -54,6 +54,8 @@ type Guest struct {
 	Template bool
 	OnBoot   bool
 	Startup  Startup
+	// Unfinished says that its notes have the Mark.
+	Unfinished bool
 	// Memory is the configured maximum in bytes, Cores all virtual processors.
 	Memory int64
 	Cores  int
@@ -82,6 +84,13 @@ type Guest struct {
 	// Uptime is that of the process, as old as Status.
 	Uptime time.Duration
 }
+
+// Mark is the line in a guest's description that says that pxrun is creating it. The call that creates the guest writes it,
+// and the last call removes it. With the ID in it, a clone does not inherit its meaning.
+func Mark(id int) string { return fmt.Sprintf("pxrun has not finished creating guest %d.", id) }
+
+// FinishFirst says how to go on with a guest that is Unfinished.
+const FinishFirst = "apply its own task first; or, if it is complete, remove pxrun's line from its notes"
 
 // SID is the guest's name in the HA manager: "vm:100".
 func (g Guest) SID() string { return fmt.Sprintf("%s:%d", g.Kind, g.ID) }

@@ -85,6 +85,9 @@ func (Start) Decide(d Detail) (*Step, error) {
 		step.Summary += " through the HA manager"
 		step.Argv, step.HAState = []string{"ha-manager", "set", d.SID(), "--state", "started"}, "started"
 	}
+	if d.Unfinished && !d.Running() {
+		return step, fmt.Errorf("the creation of %s is not finished: %s", d, FinishFirst)
+	}
 	return step, d.canSwitchPower()
 }
 

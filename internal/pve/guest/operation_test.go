@@ -131,3 +131,14 @@ func TestSetRefusesAFieldInAnotherUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestAHalfMadeGuestIsNotStarted(t *testing.T) {
+	start := func(id int, text string) error {
+		_, err := guest.Start{}.Decide(guest.Detail{Guest: guest.Parse(guest.VM, id, "pve1", text)})
+		return err
+	}
+	const marked = "#notes\n#pxrun has not finished creating guest 100.\ncores: 1\n"
+	require.ErrorContains(t, start(100, marked), "the creation of vm 100 is not finished")
+	require.NoError(t, start(101, marked), "a clone has its source's notes")
+	require.NoError(t, start(100, "cores: 1\n\n[old]\n"+marked))
+}
