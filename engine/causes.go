@@ -16,7 +16,7 @@ type causes map[string]string // what was seen on a host: the step that said so 
 func (c causes) follow(step string, hosts []HostPlan) {
 	for i := range hosts {
 		h := &hosts[i]
-		if h.Error == "" {
+		if h.Error == "" || h.Follows != "" {
 			continue
 		}
 		first, all := "", true

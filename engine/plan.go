@@ -97,6 +97,9 @@ type HostPlan struct {
 	// spared is what a task would do that was skipped since the host is idle; looked says that this was found out.
 	spared []module.Change
 	looked bool
+	// args are those of a task that its module could not plan. needsAll says that no --limit spares it those that are Away.
+	args     any
+	needsAll bool
 }
 
 // GatePlan is what a gate said while planning. Later, if set, is why only the run can ask it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -54,6 +55,7 @@ type planner struct {
 	plan    *Plan
 	results results
 	told    causes
+	failed  []unplanned
 	late    lateChecks
 	crew    *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
@@ -133,7 +135,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
 		p.deferred, p.unsure = append(p.deferred, n.spec.Name), p.unsure || n.whole()
 	}
-	p.told.follow(path, tp.Hosts)
+	p.trace(n, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
 		tp.Hosts[i].hide(n, p.e.cfg.Secrets)
@@ -344,6 +346,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	defer cancel()
 	changes, err := p.changes(ctx, n, t, c)
 	if err != nil {
+		hp.args = c.args
 		setFailure(&hp, cause(ctx, err))
 		p.e.tellCrash(ctx, n, subject, err)
 		return hp, nil
@@ -384,7 +387,7 @@ func setFailure(hp *HostPlan, err error) {
 	hp.Error = transport.Explain(err)
 	hp.Refused = refusals(err)
 	away := awayOf(err)
-	hp.Unreachable = len(away) > 0
+	hp.Unreachable, hp.needsAll = len(away) > 0, depends.IsOnAll(err)
 	if slices.ContainsFunc(away, func(a Away) bool { return a.Host != hp.Host }) {
 		hp.Away = away
 	}

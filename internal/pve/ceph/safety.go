@@ -83,7 +83,7 @@ func MonAdvice(n int) string {
 		return "one monitor: when its node is down, so is all storage; three are the usual number"
 	case n == 2:
 		return "two monitors: when either node is down, so is all storage, which is worse than with one; use three"
-	case n%2 == 0:
+	case n > 0 && n%2 == 0:
 		return fmt.Sprintf("%d monitors tolerate no more failures than %d: use an odd number", n, n-1)
 	}
 	return ""

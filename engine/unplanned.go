@@ -1,0 +1,98 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// unplanned is a task that could not be planned for a host and item. step is the one whose problem is shown for it.
+type unplanned struct {
+	depends.Task
+	step string
+}
+
+// trace takes from the plans of a task the problems that follow from earlier tasks, so that one mistake gives one message.
+func (p *planner) trace(n *node, hosts []HostPlan) {
+	tasks := map[int]depends.Task{}
+	for i := range hosts {
+		if h := &hosts[i]; h.args != nil {
+			if tasks[i] = p.dependent(n, h); !h.Unreachable {
+				p.explain(tasks[i], h)
+			}
+		}
+	}
+	p.told.follow(n.task.Path, hosts)
+	for i := range hosts {
+		// A run goes on without a task that may fail, so what later tasks lack is then their own problem.
+		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue {
+			p.failed = append(p.failed, unplanned{tasks[i], cmp.Or(h.Follows, n.task.Path)})
+		}
+		hosts[i].args = nil // they may hold secrets
+	}
+}
+
+func (p *planner) dependent(n *node, h *HostPlan) depends.Task {
+	var nodes []inventory.Host
+	if c := p.b.rb.Cluster; c != nil {
+		nodes = slices.DeleteFunc(p.b.inventory(c.Nodes), func(h inventory.Host) bool { return h.Node == nil })
+	}
+	var args cty.Value
+	// After a panic the arguments are not known, and the problem is shown as the task's own.
+	_ = guard(n.spec.Name, func() error { args = n.task.Module.Args().Encode(h.args); return nil })
+	t := depends.Describe(n.spec.Name, cmp.Or(n.task.Label, n.task.Name), args, nodes)
+	if t.Unreached = h.Unreachable && !h.needsAll; !n.whole() {
+		t.Host = h.Host
+	}
+	return t
+}
+
+// explain leaves a plan the refusals that are its own. If it has none, it names the earlier task instead.
+func (p *planner) explain(t depends.Task, h *HostPlan) {
+	first := ""
+	follows := func(saw string) bool {
+		i := slices.IndexFunc(p.failed, func(u unplanned) bool { return u.Explains(t, saw) })
+		if i >= 0 {
+			first = cmp.Or(first, p.failed[i].step)
+		}
+		return i >= 0
+	}
+	own := slices.DeleteFunc(slices.Clone(h.Refused), func(r *module.Refusal) bool { return follows(r.Saw) })
+	switch {
+	case len(h.Refused) == 0 && !follows(h.Error), first == "":
+	case len(own) > 0:
+		h.Refused, h.Error = own, own.Error()
+	default:
+		h.Follows, h.Error = first, fmt.Sprintf("not planned: it depends on %s", path.Base(first))
+	}
+}
+
+// Unreached lists the hosts that could not be connected to. needy are the steps that cannot do without them, even if
+// --limit leaves them out. more says that the plan has other problems too.
+func (p *Plan) Unreached() (hosts, needy []string, more bool) {
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			if h.Error == "" || t.Continue {
+				continue
+			}
+			more = more || !h.Unreachable && h.Follows == ""
+			if h.Unreachable && len(h.Away) == 0 {
+				hosts = append(hosts, h.Host)
+			}
+			for _, a := range h.Away {
+				hosts = append(hosts, a.Host)
+			}
+			if h.needsAll {
+				needy = append(needy, t.Step)
+			}
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts), needy, more
+}

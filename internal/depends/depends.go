@@ -1,0 +1,116 @@
+// Package depends tells whether a problem of a plan may follow from an earlier task that could not be planned. Such a
+// task has no changes to forecast from, so its arguments must say what it would have made. The answer only chooses
+// which problems are shown first: a plan that has one is never applied.
+package depends
+
+import (
+	"errors"
+	"net/netip"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Task is a task, or one of its items, that could not be planned.
+type Task struct {
+	Module string
+	// Host is "" for a task that works on a whole cluster.
+	Host string
+	// Makes are the names of what it would make, and Uses is a line for each value that it is given.
+	Makes []string
+	Uses  string
+	// Unreached says that it only lacks a host which --limit can leave out. What it has made before is then still there.
+	Unreached bool
+}
+
+// Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
+func Describe(module, label string, args cty.Value, nodes []inventory.Host) Task {
+	t, m, uses := Task{Module: module}, makers[module], values(args, nil)
+	for _, h := range nodes {
+		if m.nodes {
+			t.Makes = append(t.Makes, h.Name)
+		}
+		for _, link := range h.Node.Links {
+			uses = append(uses, link.Address.String())
+		}
+	}
+	t.Uses = strings.Join(uses, "\n")
+	if m.names == nil {
+		return t
+	}
+	for _, name := range values(args, m.names) {
+		if p, err := netip.ParsePrefix(name); err == nil {
+			name = p.Addr().String()
+		} else if m.files {
+			name = path.Base(name)
+		}
+		t.Makes = append(t.Makes, name)
+	}
+	if m.noun != "" { // without one, a label such as "web" would match by chance
+		t.Makes = append(t.Makes, label)
+	}
+	return t
+}
+
+// Explains reports whether what a later task saw may follow from t. It does if the later task rests on all that t does,
+// or if it names something that t makes, and its problem is about that.
+func (t Task) Explains(later Task, saw string) bool {
+	m := makers[t.Module]
+	switch {
+	case t.Host != "" && later.Host != "" && t.Host != later.Host:
+		return false
+	case !t.Unreached && (m.all && later.Host == "" || slices.Contains(m.carries, later.Module)):
+		return true
+	}
+	return strings.Contains(saw, m.noun) &&
+		slices.ContainsFunc(t.Makes, func(name string) bool { return mentions(saw, name) && mentions(later.Uses, name) })
+}
+
+// values are the texts and numbers in the attributes of some names, at any depth. With nil they are all, and the keys
+// of maps too.
+func values(v cty.Value, attributes []string) (all []string) {
+	if v == cty.NilVal {
+		return nil
+	}
+	v, _ = v.UnmarkDeep()
+	for at, v := range cty.DeepValues(v) {
+		attribute := ""
+		for _, step := range at {
+			if a, ok := step.(cty.GetAttrStep); ok {
+				attribute = a.Name
+			}
+		}
+		switch {
+		case v.IsNull() || !v.IsKnown() || attributes != nil && !slices.Contains(attributes, attribute):
+		case v.Type() == cty.String && v.AsString() != "":
+			all = append(all, v.AsString())
+		case v.Type() == cty.Number && v.AsBigFloat().Sign() != 0:
+			all = append(all, v.AsBigFloat().Text('f', -1))
+		case attributes == nil && len(at) > 0 && (v.Type().IsMapType() || v.Type().IsObjectType()):
+			for key := range v.AsValueMap() {
+				all = append(all, key)
+			}
+		}
+	}
+	return all
+}
+
+// mentions reports whether a text has a name, and not only as a part of a longer one.
+func mentions(text, name string) bool {
+	return strings.Contains(text, name) &&
+		regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`\.?($|[^\w.-])`).MatchString(text)
+}
+
+// OnAll marks the error of unreachable hosts that a task needs even if --limit leaves them out.
+func OnAll(err error) error { return onAllError{err} }
+
+// IsOnAll reports whether an error has that mark.
+func IsOnAll(err error) bool { return errors.As(err, new(onAllError)) }
+
+type onAllError struct{ error }
+
+func (e onAllError) Unwrap() error { return e.error }

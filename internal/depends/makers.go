@@ -1,0 +1,58 @@
+package depends
+
+// maker says what later tasks can have from the tasks of a module.
+type maker struct {
+	// names are the arguments that name what it makes, and noun is what a problem with such a thing calls it.
+	names []string
+	noun  string
+	// files says that the names are paths or URLs, and nodes that they are those of the cluster's nodes.
+	files, nodes bool
+	// carries are the modules that rest on it whatever they name; with all, each that works on a whole cluster.
+	carries []string
+	all     bool
+}
+
+var (
+	byID   = []string{"id"}
+	byName = []string{"name"}
+	onCeph = []string{"ceph_mon", "ceph_mgr", "ceph_osd", "ceph_mds", "ceph_pool", "ceph_fs", "ceph_crush", "ceph_flag"}
+)
+
+var makers = map[string]maker{
+	"network":        {names: []string{"name", "address"}, carries: []string{"ceph_init", "corosync_link"}},
+	"cluster_create": {all: true},
+	"node_join": {
+		nodes: true, noun: "not a node",
+		carries: append([]string{"ceph_init", "ceph_install", "corosync_link", "qdevice", "ha_rule"}, onCeph...),
+	},
+
+	"ceph_install": {carries: onCeph},
+	"ceph_mon":     {carries: onCeph},
+	"ceph_osd":     {carries: []string{"ceph_pool", "ceph_fs"}},
+	"ceph_init":    {names: byName, noun: "storage", carries: onCeph},
+	"ceph_pool":    {names: byName, noun: "storage"},
+	"ceph_fs":      {names: byName, noun: "storage"},
+	"local_disk":   {names: []string{"pool"}, noun: "storage"},
+	"storage":      {names: byID, noun: "storage"},
+	"image":        {names: []string{"name", "url", "source"}, files: true},
+
+	"vm":          {names: byID},
+	"container":   {names: byID},
+	"ha_resource": {names: []string{"resources"}, noun: "HA"},
+	"ha_group":    {names: byName, noun: "group"},
+	"firewall":    {names: byName},
+
+	"realm":               {names: byID, noun: "realm"},
+	"user":                {names: byID, noun: "user"},
+	"user_group":          {names: byID, noun: "group"},
+	"role":                {names: byID, noun: "role"},
+	"pool":                {names: byID, noun: "pool"},
+	"api_token":           {names: byID, noun: "token"},
+	"notification_target": {names: byName, noun: "target"},
+
+	"repository": {carries: []string{"package"}},
+	"package":    {names: []string{"names"}, carries: []string{"service"}},
+	"account":    {names: byName},
+	"file":       {names: []string{"path"}, files: true},
+	"template":   {names: []string{"path"}, files: true},
+}
