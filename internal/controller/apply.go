@@ -54,7 +54,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err
 	}
-	if err := s.showPlan(plan); err != nil {
+	if err := s.showWithWay(plan); err != nil {
 		return err
 	}
 	if s.req.Saved != nil {

@@ -49,7 +49,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	if err != nil {
 		return nil, err
 	}
-	if err := s.showPlan(plan); err != nil || save == nil {
+	if err := s.showWithWay(plan); err != nil || save == nil {
 		return plan, err
 	}
 	return plan, save(s, plan)

@@ -75,7 +75,7 @@ func clusterName(t module.Target, given string) string {
 // readCluster gives the outputs of cluster_create and node_join.
 func readCluster(ctx context.Context, t module.Target, name string) (clusterOut, error) {
 	out := clusterOut{Cluster: name}
-	states, err := readAll(ctx, t, t.Cluster().Nodes)
+	states, err := readPresent(ctx, t, name)
 	if err != nil {
 		return out, err
 	}
@@ -96,11 +96,16 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 	if err := pve.CheckClusterName(name); err != nil {
 		return nil, err
 	}
-	states, err := readAll(ctx, t, t.Cluster().Nodes)
-	if err != nil {
-		return nil, err
-	}
+	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	return a.plan(t, name, func() ([]module.Change, error) { return createChanges(t, args, name, a) })
+}
+
+func createChanges(t module.Target, args clusterCreateArgs, name string, a attendance) ([]module.Change, error) {
+	states := a.present
 	first := oneHost(args.Node, t.Cluster().Nodes[0])
+	if slices.Contains(a.absent, first) {
+		first = states[0].Host // the cluster exists, and any member can tell of it
+	}
 	state, ok := stateOf(states, first)
 	if !ok {
 		return nil, fmt.Errorf("%s is not a node of cluster %q in the inventory", first, t.Cluster().Name)

@@ -55,7 +55,7 @@ func corosyncLink() module.Module {
 			if t.Cluster() == nil {
 				return out, errNoCluster
 			}
-			states, err := readAll(ctx, t, t.Cluster().Nodes)
+			states, err := readPresent(ctx, t, clusterName(t, args.Cluster))
 			if err != nil {
 				return out, err
 			}
@@ -86,11 +86,13 @@ func planLinks(ctx context.Context, t module.Target, args corosyncLinkArgs) ([]m
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
-	v, err := readLinks(ctx, t, args)
-	if err != nil {
-		return nil, err
-	}
-	gate := flows.Gate{Name: "change corosync's links", Host: firstMember(v.states, v.cluster), Allowed: args.AllowClosed}.Read(ctx, t)
+	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	v := viewLinks(t, args, a.present)
+	return a.plan(t, v.cluster, func() ([]module.Change, error) { return v.changes(ctx, t) })
+}
+
+func (v *linkView) changes(ctx context.Context, t module.Target) ([]module.Change, error) {
+	gate := flows.Gate{Name: "change corosync's links", Host: firstMember(v.states, v.cluster), Allowed: v.args.AllowClosed}.Read(ctx, t)
 	if v.conf == nil {
 		return nil, nil // cluster_create and node_join take the links from the same inventory
 	}
@@ -142,11 +144,15 @@ func readLinks(ctx context.Context, t module.Target, args corosyncLinkArgs) (*li
 	if err != nil {
 		return nil, err
 	}
+	return viewLinks(t, args, states), nil
+}
+
+func viewLinks(t module.Target, args corosyncLinkArgs, states []pve.NodeState) *linkView {
 	v := &linkView{args: args, cluster: clusterName(t, args.Cluster), wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: states}
 	v.refusals = refusedReads(states)
 	v.members = pve.MembersOf(states, v.cluster)
 	v.conf = pve.NewestConf(v.members)
-	return v, nil
+	return v
 }
 
 // change makes one piece of work the engine's.

@@ -86,10 +86,16 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 		module.Note(t, toJoin+name)
 	}
 	// A node that neither joins nor is a member may be down; which nodes are members is known only after reading.
-	j.states = members.ForeseeNetwork(t, pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn))
-	if err := j.unreachable(); err != nil {
-		return nil, err
+	j.states = readNodes(ctx, t, t.Cluster().Nodes)
+	if j.unreachable() == nil {
+		return j.changes(ctx, t)
 	}
+	a := attend(j.states)
+	j.states = a.present
+	return a.plan(t, j.cluster, func() ([]module.Change, error) { return j.changes(ctx, t) })
+}
+
+func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change, error) {
 	for _, p := range t.Planned() {
 		if p.Module == "cluster_create" {
 			j.created = p.Host
@@ -117,7 +123,7 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 			fresh = append(fresh, changes[i])
 		}
 	}
-	gate := flows.Gate{Name: "join nodes to " + j.cluster, Host: cmp.Or(j.created, firstMember(j.states, j.cluster)), Allowed: args.AllowClosed}
+	gate := flows.Gate{Name: "join nodes to " + j.cluster, Host: cmp.Or(j.created, firstMember(j.states, j.cluster)), Allowed: j.args.AllowClosed}
 	if err := gate.Read(ctx, t).Check(ctx, t, j.states, "node_join", fresh...); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -112,12 +113,19 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if t.Cluster() == nil {
 		return errNoCluster
 	}
-	names := t.Cluster().Nodes
-	states, err := readAll(ctx, t, names)
-	if err != nil {
+	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	if a.err != nil && args.For == "running" { // it is asked whether the cluster is whole
+		return depends.OnAll(a.err)
+	}
+	if err := a.excuse(t, t.Cluster().Name); err != nil {
 		return err
 	}
-	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: states}
+	names := hostsOf(a.present)
+	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent}
+	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(a.absent, n.Name) })
+	for _, name := range a.absent {
+		t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
+	}
 	site.joining = slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "node_join" })
 	for _, name := range names {
 		h, ok := t.Site().Host(name)
@@ -215,7 +223,7 @@ func readPreflight(ctx context.Context, t module.Target, _ preflightArgs) (prefl
 	if t.Cluster() == nil {
 		return out, errNoCluster
 	}
-	states, err := readAll(ctx, t, t.Cluster().Nodes)
+	states, err := readPresent(ctx, t, t.Cluster().Name)
 	if err != nil {
 		return out, err
 	}
@@ -238,7 +246,8 @@ type siteView struct {
 	wanted  pve.Wanted
 	hosts   []inventory.Host
 	states  []pve.NodeState
-	joining bool // an earlier task of the plan joins nodes
+	absent  []string // nodes that do not answer and are excused
+	joining bool     // an earlier task of the plan joins nodes
 }
 
 // clock is what a node's clock said, compared with the controller's.

@@ -276,14 +276,16 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 			add(problem{saw: fmt.Sprintf("version %d of the cluster's configuration, and %d elsewhere", m.Conf.Version, conf.Version), want: "one version everywhere", look: "grep config_version /etc/pve/corosync.conf"})
 		}
 		for _, name := range m.Unseen(members, conf) {
-			if !pending[name] {
+			if !pending[name] && !slices.Contains(v.absent, name) {
 				add(problem{saw: "does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members"})
 			}
 		}
 	}
 	drift := pve.CompareMembership(v.wanted, conf.Resolved(members...))
 	for _, name := range drift.Foreign {
-		found = append(found, problem{check: checkCluster, host: name, saw: "a member that the inventory does not have", warn: true})
+		if !slices.Contains(v.absent, name) {
+			found = append(found, problem{check: checkCluster, host: name, saw: "a member that the inventory does not have", warn: true})
+		}
 	}
 	for _, d := range drift.Differences {
 		found = append(found, problem{check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster keeps what it has", warn: true})

@@ -74,7 +74,7 @@ func readDevice(ctx context.Context, t module.Target, args qdeviceArgs) (qdevice
 	if t.Cluster() == nil {
 		return out, errNoCluster
 	}
-	states, err := readAll(ctx, t, t.Cluster().Nodes)
+	states, err := readPresent(ctx, t, clusterName(t, args.Cluster))
 	if err != nil {
 		return out, err
 	}
@@ -94,10 +94,11 @@ func planDevice(ctx context.Context, t module.Target, args qdeviceArgs) ([]modul
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
-	states, err := readAll(ctx, t, t.Cluster().Nodes)
-	if err != nil {
-		return nil, err
-	}
+	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	return a.plan(t, clusterName(t, args.Cluster), func() ([]module.Change, error) { return deviceChanges(ctx, t, args, a.present) })
+}
+
+func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, states []pve.NodeState) (_ []module.Change, err error) {
 	v := &deviceView{args: args, cluster: clusterName(t, args.Cluster), states: states}
 	v.members = pve.MembersOf(states, v.cluster)
 	v.conf = pve.NewestConf(v.members)

@@ -36,14 +36,13 @@ func firstMember(states []pve.NodeState, cluster string) string {
 
 // readAll reads nodes at once. A node that cannot be reached makes it fail: it may hide anything.
 func readAll(ctx context.Context, t module.Target, names []string) ([]pve.NodeState, error) {
-	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn))
-	var errs []error
-	for _, s := range states {
-		if s.Err != nil {
-			errs = append(errs, s.Err)
-		}
-	}
-	return states, errors.Join(errs...)
+	states := readNodes(ctx, t, names)
+	return states, attend(states).err
+}
+
+// readNodes reads nodes at once, with the network that earlier tasks will leave them.
+func readNodes(ctx context.Context, t module.Target, names []string) []pve.NodeState {
+	return members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn))
 }
 
 // networkComing is why a change is a forecast when its addresses come with an earlier task.

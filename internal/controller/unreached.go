@@ -1,0 +1,41 @@
+package controller
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+)
+
+// showWithWay shows the plan of a runbook, and the way around hosts that do not answer.
+func (s *session) showWithWay(plan *engine.Plan) error {
+	err := s.showPlan(plan)
+	if way := s.wayAround(plan); way != "" {
+		s.c.View.Info(way)
+	}
+	return err
+}
+
+// wayAround says how to go on with a plan that unreachable hosts stand against; "" if there is nothing to say.
+func (s *session) wayAround(plan *engine.Plan) string {
+	away, needy, more := plan.Unreached()
+	answers := func(host string) bool { return !slices.Contains(away, host) }
+	names := strings.Join(away, ", ")
+	switch {
+	case len(away) == 0, s.req.Cluster != "",
+		slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" }), // its gates say how
+		!slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, answers) }):
+		return ""
+	case len(needy) > 0:
+		return fmt.Sprintf("Task %s cannot do without %s, whatever --limit says.", path.Base(needy[0]), names)
+	case len(s.req.Limit) > 0 && !slices.ContainsFunc(away, func(h string) bool { return slices.Contains(s.req.Limit, h) }):
+		return ""
+	}
+	way := fmt.Sprintf("To apply what does not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
+	if more {
+		return way + ", and fix the other problems or take back the edits that cause them."
+	}
+	return way + " to the command."
+}

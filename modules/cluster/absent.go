@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// attendance is who answers of a cluster's nodes.
+type attendance struct {
+	present []pve.NodeState
+	absent  []string
+	err     error // why the absent ones could not be read
+}
+
+func attend(states []pve.NodeState) (a attendance) {
+	for _, s := range states {
+		if s.Err == nil {
+			a.present = append(a.present, s)
+		} else {
+			a.absent, a.err = append(a.absent, s.Host), errors.Join(a.err, s.Err)
+		}
+	}
+	return a
+}
+
+// formed reports whether the nodes that answer are all quorate members of the cluster.
+func (a attendance) formed(cluster string) bool {
+	members := pve.MembersOf(a.present, cluster)
+	return len(members) > 0 && len(members) == len(a.present) &&
+		!slices.ContainsFunc(members, func(s pve.NodeState) bool { return !s.Writable })
+}
+
+// excuse is nil if a task that changes nothing can do without the absent nodes: --limit leaves them out, and the others
+// are a quorate cluster.
+func (a attendance) excuse(t module.Target, cluster string) error {
+	switch {
+	case a.err != nil && !a.formed(cluster):
+		return depends.OnAll(a.err)
+	case slices.ContainsFunc(a.absent, t.Selected):
+		return a.err
+	}
+	return nil
+}
+
+// plan plans a task whose changes need every node. While one is absent, it passes only if it has nothing to do.
+func (a attendance) plan(t module.Target, cluster string, plan func() ([]module.Change, error)) ([]module.Change, error) {
+	if a.err == nil {
+		return plan()
+	}
+	if a.formed(cluster) {
+		if changes, err := plan(); err != nil || len(changes) > 0 {
+			return nil, depends.OnAll(a.err) // what it refuses may be due to the absence
+		}
+	}
+	return nil, a.excuse(t, cluster)
+}
+
+// readPresent reads the nodes for the outputs of a task.
+func readPresent(ctx context.Context, t module.Target, cluster string) ([]pve.NodeState, error) {
+	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	return a.present, a.excuse(t, cluster)
+}
