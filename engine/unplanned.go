@@ -23,6 +23,7 @@ func (p *planner) trace(n *node, hosts []HostPlan) {
 	tasks := map[int]depends.Task{}
 	for i := range hosts {
 		if h := &hosts[i]; h.args != nil {
+			h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
 			if tasks[i] = p.dependent(n, h); !h.Unreachable {
 				p.explain(tasks[i], h)
 			}

@@ -30,8 +30,6 @@ func (s *session) wayAround(plan *engine.Plan) string {
 		return ""
 	case len(needy) > 0:
 		return fmt.Sprintf("Task %s cannot do without %s, whatever --limit says.", path.Base(needy[0]), names)
-	case len(s.req.Limit) > 0 && !slices.ContainsFunc(away, func(h string) bool { return slices.Contains(s.req.Limit, h) }):
-		return ""
 	}
 	way := fmt.Sprintf("To apply what does not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
 	if more {

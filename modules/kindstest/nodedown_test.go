@@ -14,7 +14,8 @@ import (
 
 func TestScenarioWithANodeDownTheRestApplies(t *testing.T) {
 	forming := shortTask("preflight", "ready", "") + shortTask("cluster_create", "form", "") + shortTask("node_join", "members", "") +
-		shortTask("corosync_link", "links", "") + shortTask("qdevice", "arbiter", `ensure = "absent"`)
+		shortTask("corosync_link", "links", "") + shortTask("qdevice", "arbiter", `ensure = "absent"`) +
+		shortTask("network_check", "measured", `duration = "2s"`)
 	for _, dead := range []string{"pve1", "pve3"} {
 		t.Run(dead, func(t *testing.T) {
 			onThreeNodes(t, func(s *site) {

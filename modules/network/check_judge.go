@@ -16,6 +16,7 @@ type networkView struct {
 	wanted  pve.Wanted
 	states  []pve.NodeState
 	reports []report
+	absent  []string // nodes that do not answer, and that --limit leaves out
 }
 
 // question is one way that a node measures.
@@ -189,7 +190,7 @@ func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 		}
 		node := v.nodeName(strings.TrimPrefix(parts[2], "node"))
 		link := strings.TrimPrefix(parts[3], "link")
-		if n, err := strconv.Atoi(link); err != nil || !args.wants(n) {
+		if n, err := strconv.Atoi(link); err != nil || !args.wants(n) || slices.Contains(v.absent, node) {
 			continue
 		}
 		before, now := r.corosync.Before[key], r.corosync.After[key]
@@ -213,6 +214,11 @@ func (v *networkView) nodeName(id string) string {
 		for _, s := range v.states {
 			if s.Quorum != nil && s.Quorum.NodeID == number {
 				return s.Host
+			}
+			for _, name := range v.absent {
+				if n, listed := s.Conf.Node(name); listed && n.ID == number {
+					return name
+				}
 			}
 		}
 	}

@@ -142,10 +142,15 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 		return nil, errNoCluster
 	}
 	v := &networkView{wanted: pve.WantedCluster(t.Cluster(), t.Site())}
-	v.states = pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
 	var errs []error
-	for _, s := range v.states {
-		errs = append(errs, s.Err)
+	for _, s := range pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn) {
+		if s.Err != nil && !t.Selected(s.Host) {
+			t.Warn(s.Host, "not checked: it does not answer, and --limit leaves it out")
+			v.absent = append(v.absent, s.Host)
+			v.wanted.Nodes = slices.DeleteFunc(v.wanted.Nodes, func(n pve.WantedNode) bool { return n.Name == s.Host })
+			continue
+		}
+		v.states, errs = append(v.states, s), append(errs, s.Err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
