@@ -66,8 +66,9 @@ func (t Task) Explains(later Task, saw string) bool {
 	case !t.Unreached && (m.all && later.Host == "" || slices.Contains(m.carries, later.Module)):
 		return true
 	}
-	return strings.Contains(saw, m.noun) &&
-		slices.ContainsFunc(t.Makes, func(name string) bool { return mentions(saw, name) && mentions(later.Uses, name) })
+	return strings.Contains(saw, m.noun) && slices.ContainsFunc(t.Makes, func(name string) bool {
+		return (m.files || mentions(saw, name)) && mentions(later.Uses, name) // a file's problem may name only its place
+	})
 }
 
 // values are the texts and numbers in the attributes of some names, at any depth. With nil they are all, and the keys

@@ -33,6 +33,7 @@ func TestExplains(t *testing.T) {
 		"a longer name":      {nas, user(with("storage", "nas-2")), "there is no storage nas-2", false},
 		"another kind":       {nas, user(with("pool", "nas")), "there is no pool nas", false},
 		"another problem":    {nas, user(with("storage", "nas")), "too many cores", false},
+		"an image":           {Describe("image", "", with("name", "d.qcow2"), nil), user(with("image", "nas:import/d.qcow2")), "nas takes no import", true},
 		"a link":             {network, linked("10.0.0.1"), "no interface has 10.0.0.1", true},
 		"another link":       {network, linked("10.0.0.11"), "no interface has 10.0.0.11", false},
 		"the key of a map":   {join, group, `"b" is not a node of the cluster`, true},
