@@ -93,7 +93,8 @@ func ClassifyJoin(cluster string, node NodeState, members []NodeState) JoinState
 		if c != nil && c.ClusterName != cluster {
 			return JoinState{
 				Phase: PhaseOther, Saw: fmt.Sprintf("%s belongs to cluster %q", node.Host, c.ClusterName), Look: "cat /etc/pve/corosync.conf /etc/corosync/corosync.conf",
-				Remedy: "pxrun never moves a node between clusters: remove it from the other cluster and reinstall it",
+				Remedy: "if that cluster is meant, correct its name in the files. " +
+					"pxrun never moves a node between clusters: remove it from the other cluster and reinstall it",
 			}
 		}
 	}
