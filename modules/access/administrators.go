@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -29,11 +30,12 @@ func keepAdministrators[A interface{ allowed() []string }](
 	if err != nil {
 		return nil, err
 	}
-	after, now := before.after(changes), module.WallTime(s.Target).Unix()
+	own := forecast.Own(0, changes...)
+	after, now := before.after(own), module.WallTime(s.Target).Unix()
 	lost, none := lockout(before, after, now)
-	if beside := module.SituationOf(s.Target).Beside; len(lost) == 0 && len(beside) > 0 { // these may come first
-		before = before.after(changesOf(beside))
-		after = before.after(changes)
+	if beside := forecast.Beside(s.Target); len(lost) == 0 && beside.Any() { // these may come first
+		before = before.after(beside)
+		after = before.after(own)
 		lost, none = lockout(before, after, now)
 	}
 	names := strings.Join(lost, ", ")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,11 +26,7 @@ func TestLockout(t *testing.T) {
 	add := func(id string) module.Change { return module.Change{ID: id, Action: module.Create} }
 	remove := func(id string) module.Change { return module.Change{ID: id, Action: module.Delete} }
 	set := func(id, field, value string) module.Change {
-		c := module.Change{ID: id, Action: module.Update, Before: map[string]any{field: "old"}}
-		if value != "" {
-			c.After = map[string]any{field: value}
-		}
-		return c
+		return module.Change{ID: id, Action: module.Update, Intent: forecast.Fields{field: value}}
 	}
 	type changes = []module.Change
 	ann, bob, noRoot := []string{"ann@corp"}, add("acl//:user:bob@pve:Administrator"), set("user/"+root, "enable", "0")
@@ -66,8 +63,8 @@ func TestLockout(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before := site.after(c.earlier)
-			lost, none := lockout(before, before.after(changes{c.change}), now)
+			before := site.after(forecast.Own(0, c.earlier...))
+			lost, none := lockout(before, before.after(forecast.Own(0, c.change)), now)
 			require.Equal(t, c.lost, lost)
 			require.Equal(t, c.none, none)
 		})

@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -24,32 +24,25 @@ func foresee(ctx context.Context, s *reconcile.Session, collections ...*reconcil
 			return nil, err
 		}
 	}
-	return st.after(changesOf(s.Target.Planned())), nil
-}
-
-func changesOf(planned []module.Planned) []module.Change {
-	changes := make([]module.Change, len(planned))
-	for i, p := range planned {
-		changes[i] = p.Change
-	}
-	return changes
+	return st.after(forecast.Of(s.Target)), nil
 }
 
 // after returns the state that changes lead to. st stays as it is.
-func (st state) after(changes []module.Change) state {
+func (st state) after(changes forecast.Earlier) state {
 	next := state{}
 	for name, objects := range st {
 		next[name] = maps.Clone(objects)
 	}
-	for _, c := range changes {
+	for c := range changes.All() {
 		kind, key, _ := strings.Cut(c.ID, "/")
-		if added, ok := c.Intent.(guest.Guest); ok && next[pools.Name][added.Pool] != nil {
+		if added, ok := forecast.Value[guest.Guest](c); ok && next[pools.Name][added.Pool] != nil {
 			next.setMembers(added.Pool, append(elements(next[pools.Name][added.Pool]["vms"]), key))
 		}
 		if c.Action == module.Delete {
 			next.remove(kind, key)
 		} else if next[kind] != nil {
-			next[kind][key] = changed(next[kind][key], c)
+			fields, _ := forecast.Value[forecast.Fields](c)
+			next[kind][key] = fields.Over(next[kind][key])
 		}
 	}
 	return next
@@ -92,19 +85,4 @@ func (st state) grantsOfToken(id string) (keys []string) {
 	}
 	slices.Sort(keys)
 	return keys
-}
-
-// changed is an object after a change. A field that is only in Before is cleared.
-func changed(have object.Values, c module.Change) object.Values {
-	values := object.Values{}
-	maps.Copy(values, have)
-	before, _ := c.Before.(map[string]any)
-	after, _ := c.After.(map[string]any)
-	for name := range before {
-		delete(values, name)
-	}
-	for name, value := range after {
-		values[name] = fmt.Sprint(value)
-	}
-	return values
 }

@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"golang.org/x/sys/unix"
 )
@@ -80,15 +80,16 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if err != nil {
 		return nil, s.Refuse(err.Error(), "a file that can be written", "create the folder, or correct secret_file")
 	}
-	for _, earlier := range slices.Backward(slices.Concat(s.Target.Planned(), module.SituationOf(s.Target).Beside)) {
-		if other, ok := earlier.Intent.(filePath); !ok || other != pathOf(a) {
-			continue
+	var last module.Action
+	for earlier, other := range forecast.Each[filePath](forecast.Of(forecast.After(s.Target, forecast.Beside(s.Target)))) {
+		if other == pathOf(a) {
+			last = earlier.Action
 		}
-		if earlier.Action != module.Delete {
-			return nil, s.Refuse("an earlier task writes "+path+" too", "a file for each token", "correct secret_file")
-		}
+	}
+	if last == module.Delete {
 		file = secretFile{}
-		break
+	} else if last != "" {
+		return nil, s.Refuse("an earlier task writes "+path+" too", "a file for each token", "correct secret_file")
 	}
 	node := s.Node
 	c := module.Change{

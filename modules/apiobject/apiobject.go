@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -114,10 +115,10 @@ func apiObject() module.Module {
 // often does. What those open is known only when the task is planned again, at its turn.
 func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) error {
 	gate := flows.Gate{Name: c.Summary, Host: c.Host, Allowed: a.AllowClosed}
-	err := gate.Read(ctx, t).Check(ctx, t, nil, name, c)
+	err := gate.Read(ctx, t).Check(ctx, t, nil, forecast.CallsAPI, c)
 	refusals, refused := errors.AsType[module.Refusals](err)
-	if refused && slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
-		return p.Module == "command" || p.Module == "script" || p.Imperative || path.Ext(p.ID) == ".fw"
+	if refused && forecast.Of(t).Some(func(p forecast.Change) bool {
+		return p.Does(forecast.Opaque) || p.Imperative || path.Ext(p.ID) == ".fw"
 	}) {
 		t.Warn(c.Host, refusals[0].Saw+"; this task is refused unless an earlier one opens that")
 		return nil
@@ -167,8 +168,10 @@ func kindOf(a args) reconcile.Kind[args] {
 		},
 		Describe: func(a args, step reconcile.Step, c *module.Change) {
 			if after, _ := c.After.(map[string]any); step.Action == module.Create {
+				fields, _ := forecast.Last[forecast.Fields](forecast.Own(0, *c))
 				for field, p := range a.Create {
-					after[field] = strings.Join(p.values, "\n")
+					fields[field] = strings.Join(p.values, "\n")
+					after[field] = fields[field]
 				}
 			} else if step.Action == module.Delete {
 				c.Before = nil // nothing tells which of its fields are secret

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -36,7 +37,7 @@ func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Cha
 	if err != nil {
 		return err
 	}
-	set, _ := c.Intent.(object.Values)
+	set, _ := forecast.Last[object.Values](forecast.Own(0, *c))
 	switch {
 	case a.Path == "/cluster/options":
 		return moves.NoteRebalancing(ctx, s.Target, have["crs"], set["crs"], c)
@@ -57,12 +58,13 @@ func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c 
 	if err != nil {
 		return err
 	}
-	for _, p := range t.Planned() {
-		if p.Module == name && p.Action != module.Update {
-			before = edited(before, p.Change, nil, nil)
+	for p := range forecast.Of(t).All() {
+		if p.Does(forecast.CallsAPI) && p.Action != module.Update {
+			before = edited(before, p, nil, nil)
 		}
 	}
-	after := edited(before, *c, have, a.Remove)
+	own, _ := forecast.Own(0, *c).First()
+	after := edited(before, own, have, a.Remove)
 	for _, r := range after.Resources {
 		was, _ := before.Resource(r.SID)
 		if g, there := before.Guest(r.SID); there && r.Stops() && !was.Stops() {
@@ -91,7 +93,7 @@ func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.C
 }
 
 // edited is the HA state after a change of an object. have are the object's fields before it.
-func edited(s *ha.State, c module.Change, have object.Values, remove []string) *ha.State {
+func edited(s *ha.State, c forecast.Change, have object.Values, remove []string) *ha.State {
 	m := haPath.FindStringSubmatch(c.ID)
 	if m == nil {
 		return s
@@ -99,12 +101,8 @@ func edited(s *ha.State, c module.Change, have object.Values, remove []string) *
 	if c.Action == module.Delete {
 		return s.With(m[1], m[2], nil)
 	}
-	values := map[string]string{}
-	maps.Copy(values, have)
-	shown, _ := c.After.(map[string]any)
-	for field, value := range shown {
-		values[field] = fmt.Sprint(value)
-	}
+	fields, _ := forecast.Value[forecast.Fields](c)
+	values := fields.Over(have)
 	maps.DeleteFunc(values, func(field, _ string) bool { return slices.Contains(remove, field) })
 	return s.With(m[1], m[2], values)
 }

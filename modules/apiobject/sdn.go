@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -65,8 +66,8 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		refusal.Override = fmt.Sprintf(`include_pending = ["%s"]`, strings.Join(slices.Concat(a.Include, foreign), `", "`))
 		return nil, refusal
 	}
-	for _, earlier := range t.Planned() {
-		if path := strings.TrimPrefix(earlier.ID, name+"/"); earlier.Module == name && isPendingKind(path) {
+	for earlier := range forecast.Of(t).All() {
+		if path := strings.TrimPrefix(earlier.ID, name+"/"); earlier.Does(forecast.CallsAPI) && isPendingKind(path) {
 			pending[path], s.Forecast = "pending", "an earlier task changes SDN"
 		}
 	}
@@ -92,11 +93,11 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	}
 	c := module.Change{
 		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
-		Before: pending, After: applied, Intent: flows.AppliedSDN{},
+		Before: pending, After: applied,
 		Summary: "apply the pending SDN changes, which reloads the network of all nodes",
 		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
 	}
-	if err := gate.Check(ctx, t, view.States, "sdn_apply", c); err != nil {
+	if err := gate.Check(ctx, t, view.States, forecast.AppliesSDN, c); err != nil {
 		return nil, err
 	}
 	return []module.Change{c}, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_keys.md
@@ -42,7 +43,7 @@ func cephKeys() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			if len(t.Planned()) > 0 {
+			if forecast.Of(t).Any() {
 				w.coming = "earlier tasks change the cluster first"
 			}
 			return w.done(t, w.keys(args))

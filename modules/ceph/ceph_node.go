@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_node.md
@@ -46,7 +47,7 @@ func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []mo
 	if _, unread := w.Unread["conf"]; !unread && (!w.Conf.Inited() || len(w.Conf.MonHosts) == 0) {
 		return nil, nil
 	}
-	if len(t.Planned()) > 0 {
+	if forecast.Of(t).Any() {
 		w.coming = "earlier steps of the replacement come first"
 	}
 	switch {
@@ -56,7 +57,7 @@ func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []mo
 	case args.Step == "wipe":
 		changes, err = w.wipeOld(ctx, t, node, args.Wipe)
 	default:
-		changes = w.verifyNode(node, args.Within, t.Planned())
+		changes = w.verifyNode(node, args.Within, forecast.Of(t))
 	}
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func (t without) Conn(ctx context.Context, host string) (transport.Conn, error) 
 	return t.Target.Conn(ctx, host)
 }
 
-func (w *world) verifyNode(node string, within time.Duration, earlier []module.Planned) []module.Change {
+func (w *world) verifyNode(node string, within time.Duration, earlier forecast.Earlier) []module.Change {
 	missing := func(c *ceph.Cluster) string {
 		for _, o := range c.OSDsOn(node) {
 			if !o.Up {
@@ -90,7 +91,7 @@ func (w *world) verifyNode(node string, within time.Duration, earlier []module.P
 		}
 		return c.Status.Clean()
 	}
-	if !slices.ContainsFunc(earlier, func(p module.Planned) bool { return strings.HasPrefix(p.Module, "ceph_") }) {
+	if !earlier.Will(forecast.Ceph) {
 		if why := w.Lost(nil); why != "" && len(w.OSDsOn(node)) == 0 {
 			w.refuse(node, "replace "+node+" in Ceph", "it has no OSD, and "+why, "a place for every replica", "ceph osd tree",
 				"declare its disks in the site, for a ceph_init or ceph_osd task")
@@ -99,7 +100,7 @@ func (w *world) verifyNode(node string, within time.Duration, earlier []module.P
 			w.warn("", "Ceph has %s", advice)
 		}
 	}
-	if len(earlier) == 0 && missing(w.Cluster) == "" {
+	if !earlier.Any() && missing(w.Cluster) == "" {
 		return nil
 	}
 	return []module.Change{{
@@ -134,7 +135,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 		c.Summary += " and a person confirms it"
 	}
 	var groups map[string]string
-	if len(t.Planned()) == 0 { // else the new machine cannot be read yet
+	if !forecast.Of(t).Any() { // else the new machine cannot be read yet
 		r, err := output(ctx, t, node, transport.Command{
 			Argv: []string{"lvs", "--reportformat", "json", "-o", "vg_name,lv_tags,devices"}, Timeout: quickTimeout,
 		})

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // The kinds of changes, as they stand in their ids: "<host>/<kind>" or "<host>/<kind>/<name>". A later task, or a later
@@ -43,21 +44,21 @@ func newFuture() future {
 }
 
 // planned reads the changes of earlier tasks.
-func planned(earlier []module.Planned) future {
+func planned(earlier forecast.Earlier) future {
 	f := newFuture()
-	for _, p := range earlier {
-		if p.Module == "cluster_create" || p.Module == "node_join" {
+	for p := range earlier.All() {
+		if p.Does(forecast.Joins) {
 			f.members[p.Host] = true
 			continue
 		}
 		f.removed[p.ID] = p.Action == module.Delete
-		f.add(p.Change)
+		f.add(p)
 	}
 	return f
 }
 
 // add notes what a change is going to make. Changes that mend or remove make nothing new.
-func (f *future) add(c module.Change) {
+func (f *future) add(c forecast.Change) {
 	parts := strings.SplitN(c.ID, "/", 3)
 	if len(parts) < 2 {
 		return
@@ -101,7 +102,7 @@ func (f *future) anyMon() bool { return len(f.mons) > 0 }
 
 // plan notes changes of this plan and returns them.
 func (w *world) plan(changes []module.Change) []module.Change {
-	for _, c := range changes {
+	for c := range forecast.Own(0, changes...).All() {
 		w.will.add(c)
 	}
 	return changes

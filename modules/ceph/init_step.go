@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // networks are what pveceph init writes down for good.
@@ -56,9 +57,11 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	argv := []string{"pveceph", "init", "--network", n.Network.Masked().String()}
 	after := map[string]any{"network": n.Network.Masked().String()}
+	used := forecast.CephNetworks{n.Network.Masked().String()}
 	if n.ClusterNetwork != nil {
 		argv = append(argv, "--cluster-network", n.ClusterNetwork.Masked().String())
 		after["cluster_network"] = n.ClusterNetwork.Masked().String()
+		used = append(used, n.ClusterNetwork.Masked().String())
 	}
 	for _, o := range []struct {
 		name  string
@@ -71,7 +74,7 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	return w.plan([]module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("create the Ceph cluster on network %s", n.Network.Masked()), After: after,
-		Facts: []any{n.Network.Masked().String()},
+		Facts: []any{n.Network.Masked().String()}, Intent: used,
 		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})
 }

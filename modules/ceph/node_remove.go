@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 const fromSite = "; only the site brings it back"
@@ -22,7 +23,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 		return nil, err
 	}
 	own := w.OSDsOn(node)
-	if w.gateNode(node, own, mons, t.Planned()); len(w.refusals) > 0 {
+	if w.gateNode(node, own, mons, forecast.Of(t)); len(w.refusals) > 0 {
 		return nil, nil
 	}
 	var changes []module.Change
@@ -63,9 +64,9 @@ func idWords(osds []ceph.OSD) (words []string) {
 }
 
 // gateNode refuses unless Ceph can do without the node.
-func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr, earlier []module.Planned) {
+func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr, earlier forecast.Earlier) {
 	gate := "remove " + node + " from Ceph"
-	stops := slices.ContainsFunc(earlier, func(p module.Planned) bool { return p.ID == node+"/power-off" })
+	stops := earlier.Changes(node + "/power-off")
 	for _, m := range w.members {
 		if m.Members.Online(node) && !stops {
 			w.refuse(node, gate, m.Host+" sees it online", "a node that is off", "pvecm nodes", "power it off")

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // osdTimeout bounds the creation of one OSD: wiping and formatting takes up to a minute, on a slow disk some more.
@@ -52,6 +53,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
 		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
+		Intent: forecast.Disks{Names: []string{d.Device}},
 	}
 	wipe := m.Found != ceph.Free
 	if wipe {

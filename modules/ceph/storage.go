@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 var storageName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]*[A-Za-z0-9]$`)
@@ -59,12 +60,14 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 	}
 	argv := []string{"pvesm", "add", kind, id}
 	after := map[string]any{"storage": id, "type": kind}
+	options := forecast.Fields{"type": kind}
 	for _, o := range order {
 		argv = append(argv, "--"+o, want[o])
-		after[o] = want[o]
+		after[o], options[o] = want[o], want[o]
 	}
 	return w.plan([]module.Change{{
 		ID: actor + "/" + kindStorage + "/" + id, Host: actor, Action: module.Create, Summary: gate, After: after,
+		Intent: forecast.Storage{ID: id, Options: options},
 		Apply: func(ctx context.Context, t module.Target) error {
 			failed := work(ctx, t, actor, tool("ceph-storage-"+id, daemonTimeout, argv...))
 			c, err := readCluster(ctx, t, actor)

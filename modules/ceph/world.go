@@ -12,10 +12,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
 
 var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
@@ -66,7 +67,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w := &world{
 		name: t.Cluster().Name, nodes: t.Cluster().Nodes, states: map[string]pve.NodeState{}, local: map[string]*ceph.Node{},
-		Cluster: &ceph.Cluster{}, will: planned(t.Planned()), uses: map[string]func() (*inuse.Host, error){},
+		Cluster: &ceph.Cluster{}, will: planned(forecast.Of(t)), uses: map[string]func() (*inuse.Host, error){},
 	}
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
@@ -80,7 +81,9 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	if err := w.readCluster(ctx, t); err != nil {
 		return nil, err
 	}
-	w.forecast(t.Planned())
+	if first, found := forecast.Of(t).Find(func(c forecast.Change) bool { return c.Does(groundwork) }); found {
+		w.coming = "an earlier task comes first: " + first.String()
+	}
 	return w, nil
 }
 
@@ -142,17 +145,8 @@ func (w *world) isMember(host string) bool {
 	return slices.ContainsFunc(w.members, func(m pve.NodeState) bool { return m.Host == host })
 }
 
-// forecasters are the modules whose changes make what the plans of this family rest on.
-var forecasters = []string{"cluster_create", "node_join", "node_remove", "repository", "package", "network"}
-
-func (w *world) forecast(earlier []module.Planned) {
-	for _, p := range earlier {
-		if slices.Contains(forecasters, p.Module) || strings.HasPrefix(p.Module, "ceph_") {
-			w.coming = "an earlier task comes first: " + p.Summary
-			return
-		}
-	}
-}
+// groundwork are the effects that the plans of this family rest on.
+const groundwork = forecast.Joins | forecast.Leaves | forecast.Sources | forecast.Installs | forecast.Rewires | forecast.Ceph
 
 func (w *world) refuse(host, gate, saw, want, look, fix string) *module.Listed {
 	return w.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -90,7 +91,7 @@ func planAccount(ctx context.Context, s *reconcile.Session, a accountArgs) ([]mo
 	var meta object.Values
 	err = s.Get(ctx, "/cluster/acme/meta", url.Values{"directory": {a.Directory}}, &meta)
 	switch terms := meta["termsOfService"]; {
-	case err != nil && len(s.Target.Planned()) > 0:
+	case err != nil && forecast.Of(s.Target).Any():
 		changes[0].Predicted = "the CA does not answer yet, which an earlier task may change"
 		return changes, nil
 	case err != nil:

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -176,7 +177,7 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		config, planned := plannedACME(s.Target, name)
+		config, planned := forecast.Last[acmeConfig](forecast.Of(s.Target).On(name))
 		if !planned {
 			config = all[name].acme
 		}

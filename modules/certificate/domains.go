@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -162,18 +161,6 @@ func (c acmeConfig) params() url.Values {
 }
 
 func domainsID(node string) string { return "acme_domains/" + node }
-
-// plannedACME is what an earlier task of the plan configures for a node.
-func plannedACME(t module.Target, node string) (c acmeConfig, planned bool) {
-	change := earlier(t, domainsID(node))
-	if change == nil {
-		return c, false
-	}
-	after, _ := change.After.(map[string]any)
-	account, _ := after["account"].(string)
-	domains, _ := after["domains"].(string)
-	return newACME(account, strings.Fields(domains), standalone), true
-}
 
 // readCluster reads the files of all members. /etc/pve/nodes also keeps the folders of former ones.
 func readCluster(ctx context.Context, conn transport.Conn) (map[string]files, error) {

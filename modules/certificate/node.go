@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -134,28 +135,16 @@ func plannedNode(ctx context.Context, t module.Target, name string) (*node, erro
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range t.Planned() {
-		if p.Module == "node_join" && p.Host == name { // the cluster's /etc/pve replaces the node's
-			n.files, n.served, n.forecast = files{own: n.own}, n.own, name+" joins the cluster in an earlier task"
-			if n.keyFile == customKey {
-				n.key = nil
-			}
+	if forecast.Of(t).On(name).Will(forecast.Joins) { // the cluster's /etc/pve replaces the node's
+		n.files, n.served, n.forecast = files{own: n.own}, n.own, name+" joins the cluster in an earlier task"
+		if n.keyFile == customKey {
+			n.key = nil
 		}
 	}
-	if config, planned := plannedACME(t, name); planned {
+	if config, planned := forecast.Last[acmeConfig](forecast.Of(t).On(name)); planned {
 		n.acme, n.forecast = config, "an earlier task changes the ACME domains of "+name
 	}
 	return n, nil
-}
-
-// earlier is the last change with an ID that an earlier task of the plan makes; nil if there is none.
-func earlier(t module.Target, id string) *module.Change {
-	for _, p := range slices.Backward(t.Planned()) {
-		if p.ID == id {
-			return &p.Change
-		}
-	}
-	return nil
 }
 
 // writable refuses changes on a node without quorum, where Proxmox VE even reports a failed deletion as done.
@@ -170,7 +159,7 @@ func (n *node) writable(changes []module.Change) ([]module.Change, error) {
 
 // onlyTask refuses a second task for the node's certificate: each run would undo the one with the other.
 func (n *node) onlyTask(t module.Target) error {
-	if earlier(t, certificateID(n.name)) == nil && earlier(t, orderID(n.name)) == nil {
+	if earlier := forecast.Of(t); !earlier.Changes(certificateID(n.name)) && !earlier.Changes(orderID(n.name)) {
 		return nil
 	}
 	return n.refuse(flaw{"", "an earlier task changes the node's certificate too", "one task for each node",

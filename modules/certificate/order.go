@@ -47,7 +47,7 @@ func (n *node) domainsChange(want acmeConfig, newCA bool) module.Change {
 	c := module.Change{
 		ID: domainsID(n.name), Host: n.name, Action: module.Update, Predicted: n.forecast, Setting: true,
 		Summary: fmt.Sprintf("set the ACME domains of %s to %s", n.name, strings.Join(want.names(), ", ")),
-		Before:  n.acme.shown(), After: want.shown(),
+		Before:  n.acme.shown(), After: want.shown(), Intent: want,
 	}
 	if len(want.domains) == 0 {
 		c.Summary = fmt.Sprintf("remove the ACME domains of %s; its certificate stays, and is no longer renewed", n.name)

@@ -133,7 +133,7 @@ func (v *linkView) changes(ctx context.Context, t module.Target) ([]module.Chang
 	for i, w := range work {
 		changes[i] = v.change(w)
 	}
-	if err := gate.Check(ctx, t, v.states, "corosync_link", changes...); err != nil {
+	if err := gate.Check(ctx, t, v.states, 0, changes...); err != nil {
 		return nil, err
 	}
 	return changes, nil

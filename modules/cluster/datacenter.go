@@ -17,13 +17,13 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
+	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
 
 //go:embed datacenter.md
@@ -196,7 +196,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 		Facts: []any{names}, Intent: diffs,
 		Predicted: v.Coming, Apply: func(ctx context.Context, t module.Target) error { return setDatacenter(ctx, t, host, a) },
 	}
-	if err := gate.Check(ctx, t, v.States, "datacenter", c); err != nil {
+	if err := gate.Check(ctx, t, v.States, 0, c); err != nil {
 		return nil, err
 	}
 	if i := slices.Index(names, "crs"); i >= 0 {

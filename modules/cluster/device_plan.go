@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // deviceView is what planning a QDevice sees, and decides on without any I/O.
@@ -248,9 +249,9 @@ func (v *deviceView) absent() []deviceStep {
 func growth(t module.Target, conf *pve.CorosyncConf) (count int, why string) {
 	names := conf.Names()
 	creates := false
-	for _, p := range t.Planned() {
-		joins := p.Module == "node_join" && strings.HasSuffix(p.ID, "/"+string(stepJoin))
-		create := p.Module == "cluster_create"
+	for p := range forecast.Of(t).All() {
+		joins := p.Does(forecast.Joins) && strings.HasSuffix(p.ID, "/"+string(stepJoin))
+		create := p.Does(forecast.Founds)
 		if (joins || create) && !slices.Contains(names, p.Host) {
 			names = append(names, p.Host)
 		}

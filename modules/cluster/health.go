@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed health.md
@@ -44,7 +45,7 @@ func healthModule() module.Module {
 	}, module.Funcs[healthArgs, healthOut]{
 		Probes: healthProbes,
 		Plan: func(ctx context.Context, t module.Target, args healthArgs) ([]module.Change, error) {
-			if len(t.Planned()) > 0 {
+			if forecast.Of(t).Any() {
 				if err := args.preview(ctx, t); err != nil {
 					return nil, err
 				}

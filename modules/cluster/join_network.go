@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // checkOwnName refuses a node whose name pvecm cannot use. pvecm takes the first address that is not loopback, and pvecm add
@@ -36,9 +37,7 @@ func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals
 
 // preparedEarlier reports whether an earlier task of the plan changes one of the hosts, other than by making it a member.
 func preparedEarlier(t module.Target, hosts ...string) bool {
-	return slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
-		return slices.Contains(hosts, p.Host) && !p.Asks && p.Module != "cluster_create" && p.Module != "node_join"
-	})
+	return forecast.Of(t).On(hosts...).Some(func(c forecast.Change) bool { return !c.Does(forecast.Joins) })
 }
 
 // memberLinks are the addresses that the members have, or the first node is going to have, by link.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -96,8 +97,8 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 }
 
 func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change, error) {
-	for _, p := range t.Planned() {
-		if p.Module == "cluster_create" {
+	for p := range forecast.Of(t).All() {
+		if p.Does(forecast.Founds) {
 			j.created = p.Host
 		}
 	}
@@ -124,7 +125,7 @@ func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change
 		}
 	}
 	gate := flows.Gate{Name: "join nodes to " + j.cluster, Host: cmp.Or(j.created, firstMember(j.states, j.cluster)), Allowed: j.args.AllowClosed}
-	if err := gate.Read(ctx, t).Check(ctx, t, j.states, "node_join", fresh...); err != nil {
+	if err := gate.Read(ctx, t).Check(ctx, t, j.states, forecast.Joins, fresh...); err != nil {
 		return nil, err
 	}
 	return changes, nil

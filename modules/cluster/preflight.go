@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed preflight.md
@@ -126,7 +127,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	for _, name := range a.absent {
 		t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
 	}
-	site.joining = slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "node_join" })
+	site.joining = forecast.Of(t).Will(forecast.Joins)
 	for _, name := range names {
 		h, ok := t.Site().Host(name)
 		if !ok {

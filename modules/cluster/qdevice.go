@@ -130,7 +130,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 	}
 	setups := slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool { return !strings.HasSuffix(c.ID, string(stepDeviceOn)) })
 	gate := flows.Gate{Name: "set the QDevice up", Host: firstMember(states, v.cluster), Allowed: args.AllowClosed}
-	if err := gate.Read(ctx, t).Check(ctx, t, states, "qdevice", setups...); err != nil {
+	if err := gate.Read(ctx, t).Check(ctx, t, states, 0, setups...); err != nil {
 		return nil, err
 	}
 	return changes, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -108,13 +109,12 @@ func (r *replacing) sections(ctx context.Context, t module.Target, path string) 
 
 // planRestore puts back what planRemoval and drain have taken away, where the site has not.
 func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes []module.Change, err error) {
-	joins := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "node_join" && p.Host == r.node }) ||
-		!module.Performing(t) && module.Noted(t, toJoin+r.node)
-	if !r.online(r.node) && !joins && !slices.Contains(module.SituationOf(t).Deferred, "node_join") {
+	joins := forecast.Of(t).On(r.node).May(forecast.Joins) || !module.Performing(t) && module.Noted(t, toJoin+r.node)
+	if !r.online(r.node) && !joins {
 		return nil, r.refuse("it is not a member that is online, and the site's runbook does not join it", "a member", "pvecm nodes",
 			"name it in the nodes of a node_join task")
 	}
-	if r.online(r.node) && !r.leaving && len(t.Planned()) == 0 { // it may have been joined by hand, and Ceph came after the join
+	if r.online(r.node) && !r.leaving && !forecast.Of(t).Any() { // it may have been joined by hand, and Ceph came after the join
 		if err := checkVersions(ctx, t, r.node, hostsOf(r.members), r.record.AllowOlder); err != nil {
 			return nil, err
 		}

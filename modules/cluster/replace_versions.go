@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -94,10 +95,8 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 
 // checkReturning keeps the new machine of an unfinished replacement from joining too old: HA may use a member at once.
 func checkReturning(ctx context.Context, t module.Target, node string, members []string) error {
-	upgraded := func(p module.Planned) bool {
-		return p.Host == node && slices.Contains([]string{"upgrade", "reboot", "command", "script", "lua"}, p.Module)
-	}
-	if len(members) == 0 || slices.ContainsFunc(t.Planned(), upgraded) { // the join is planned again after that task
+	upgraded := forecast.Of(t).On(node).Will(forecast.Upgrades | forecast.Reboots | forecast.Opaque)
+	if len(members) == 0 || upgraded { // the join is planned again after that task
 		return nil
 	}
 	record, err := readReplaceRecord(ctx, t, members[0], node)

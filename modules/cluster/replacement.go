@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed replacement.md
@@ -252,7 +253,7 @@ func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module
 	case step == "finish" && r.record.FinishedBy == "":
 		changes = append(changes, r.noting("finished", "record that "+r.node+" is replaced", func(rec *replaceRecord) { rec.FinishedBy = t.Run() }))
 	}
-	if b := t.Block(); len(t.Planned()) > 0 || b != nil && b.Planning {
+	if b := t.Block(); forecast.Of(t).Any() || b != nil && b.Planning {
 		for i := range changes {
 			changes[i].Predicted = "earlier steps of the replacement come first"
 		}

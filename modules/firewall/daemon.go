@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -98,9 +99,7 @@ var guestRule = lazy.Compile(`in the rule -A (?:tap|veth)(\d+)i`)
 
 // blocked refuses a change that a node is sure not to load, because of the rule of another guest.
 func (w *world) blocked(t module.Target, want fw.File) (refusals module.Refusals) {
-	earlier := slices.Contains(module.SituationOf(t).Deferred, name) ||
-		slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == name })
-	if earlier || w.mends() || !w.with(want).file(clusterPlace).Enabled() {
+	if forecast.Of(t).May(forecast.Filters) || w.mends() || !w.with(want).file(clusterPlace).Enabled() {
 		return nil
 	}
 	for _, n := range w.failing() {

@@ -16,9 +16,10 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
-	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
@@ -107,18 +108,16 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 	if w.texts, err = readFiles(ctx, w.actor, conn, w.at, w.at.patterns()); err != nil {
 		return nil, err
 	}
-	for _, p := range t.Planned() {
-		if file, ok := p.Intent.(flows.Written); ok {
-			if file.Path == w.at.path() {
-				return nil, fmt.Errorf("an earlier task also declares the firewall of %s: a task owns its whole scope, so merge the two", w.at)
-			}
-			w.texts[file.Path] = file.Text
+	for _, file := range forecast.Each[flows.Written](forecast.Of(t)) {
+		if file.Path == w.at.path() {
+			return nil, fmt.Errorf("an earlier task also declares the firewall of %s: a task owns its whole scope, so merge the two", w.at)
 		}
+		w.texts[file.Path] = file.Text
 	}
 	w.reading = flows.Reading{Host: w.actor, Files: flows.Files(w.texts), Ahead: true}
 	w.readNodes(ctx, t)
 	if a.Guest != 0 {
-		w.state.SDN, err = w.reading.SDN(t.Planned())
+		w.state.SDN, err = w.reading.SDN(forecast.Of(t))
 	} else {
 		w.state, err = w.reading.Foresee(t)
 	}
@@ -206,12 +205,11 @@ func (w *world) foresee(t module.Target) (open bool, err error) {
 	if w.at.scope == fw.Node && !slices.Contains(w.view.Nodes, w.at.name) {
 		return false, w.missing("pvecm nodes")
 	}
-	if slices.Contains(module.SituationOf(t).Deferred, "network") ||
-		slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "network" }) {
+	if forecast.Of(t).May(forecast.Rewires) {
 		w.forecast = cmp.Or(w.forecast, "an earlier task changes the network")
 		return w.AllowCluster && !module.SituationOf(t).Comparing, nil
 	}
-	if w.AllowCluster && slices.Contains(module.SituationOf(t).Deferred, "api_object") {
+	if w.AllowCluster && forecast.Of(t).Awaits(forecast.CallsAPI) {
 		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change SDN")
 	}
 	return false, nil
@@ -255,7 +253,7 @@ func (w *world) checkNames(t module.Target, want fw.File) error {
 		})
 	}
 	switch {
-	case w.at != clusterPlace && slices.Contains(module.SituationOf(t).Deferred, name):
+	case w.at != clusterPlace && forecast.Of(t).Awaits(forecast.Filters):
 		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change the cluster's firewall")
 	case w.at != clusterPlace:
 		for _, fault := range want.Check(&cluster) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -159,7 +160,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if err := w.consult(ctx, t, steps, args.options()); err != nil {
 		return nil, err
 	}
-	coming := earlierMoves(t.Planned())
+	coming := earlierMoves(forecast.Of(t))
 	if refusals := refuse(steps, coming); len(refusals) > 0 {
 		return nil, refusals
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -166,15 +167,11 @@ func (s step) mover(actor string, args migrateArgs) *moves.Move {
 func changeID(id int) string { return fmt.Sprintf("guest/%d", id) }
 
 // earlierMoves are the guests that earlier tasks of the plan are going to move, with where to.
-func earlierMoves(planned []module.Planned) map[int]string {
+func earlierMoves(earlier forecast.Earlier) map[int]string {
 	out := map[int]string{}
-	for _, p := range planned {
-		var id int
-		if _, err := fmt.Sscanf(p.ID, "guest/%d", &id); p.Module != "migrate" || err != nil {
-			continue
-		}
-		if to, ok := p.After.(place); ok {
-			out[id] = to.Node
+	for c, all := range forecast.Each[[]rolling.Relocation](earlier) {
+		if c.Does(forecast.Moves) {
+			out[all[0].Guest.ID] = all[0].To
 		}
 	}
 	return out
@@ -182,7 +179,7 @@ func earlierMoves(planned []module.Planned) map[int]string {
 
 // foretold are the moves of guests that do not exist yet, while earlier tasks may make them.
 func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
-	if len(t.Planned()) == 0 {
+	if !forecast.Of(t).Any() {
 		return nil
 	}
 	var out []module.Change
@@ -193,6 +190,7 @@ func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
 		to := args.target(id)
 		out = append(out, module.Change{
 			ID: changeID(id), Host: w.actor, Action: module.Update, Summary: fmt.Sprintf("move guest %d to %s", id, to), After: place{Node: to},
+			Intent:    []rolling.Relocation{{Guest: guest.Guest{ID: id}, To: to}},
 			Predicted: "the guest does not exist yet: an earlier task may create it",
 			Apply:     func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", id) },
 		})

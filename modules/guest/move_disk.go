@@ -17,7 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/provision"
 )
@@ -96,7 +96,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		return nil, err
 	}
 	g, there := w.Guest(args.Guest)
-	if !there && len(t.Planned()) > 0 {
+	if !there && forecast.Of(t).Any() {
 		return []module.Change{{
 			ID: diskID(args), Host: w.actor, Action: module.Update, Summary: gate, After: disk{Volume: args.Storage + ":…"},
 			Predicted: "the guest does not exist yet: an earlier task may create it",
@@ -112,7 +112,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	w.ask(ctx, t, []string{g.Node})
 	if refusals := w.refuseDisk(gate, g, there, args); len(refusals) > 0 {
-		if waits := plannedStorage(t.Planned(), args.Storage); waits == "" || len(refusals) > 1 {
+		if waits := plannedStorage(t, args.Storage); waits == "" || len(refusals) > 1 {
 			return nil, refusals
 		}
 	}
@@ -127,7 +127,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	changes := w.diskChanges(g, v, args)
 	for i := range changes {
-		changes[i].Predicted = plannedStorage(t.Planned(), args.Storage)
+		changes[i].Predicted = plannedStorage(t, args.Storage)
 	}
 	return changes, nil
 }
@@ -135,11 +135,9 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 func diskID(args moveDiskArgs) string { return fmt.Sprintf("guest/%d/%s", args.Guest, args.Disk) }
 
 // plannedStorage is why a storage is there only later: an earlier task makes it.
-func plannedStorage(planned []module.Planned, name string) string {
-	for _, p := range planned {
-		if members.StorageOf(&p.Change) == name && p.Action != module.Delete {
-			return "storage " + name + " comes with an earlier task"
-		}
+func plannedStorage(t module.Target, name string) string {
+	if action := forecast.Of(t).Storage(name); action != "" && action != module.Delete {
+		return "storage " + name + " comes with an earlier task"
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -17,6 +18,7 @@ type step struct {
 	risk          module.Risk
 	stops         []module.Stop
 	before, after any
+	leaves        any // see effect
 	predicted     string
 	facts         []any
 	// shutsDown marks a step that shuts a guest down. Several of them run at once.
@@ -49,8 +51,8 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	last.then = nil
 	changes := w.changes(steps)
 	w.before.Guests = slices.Clone(w.Guests)
-	for _, c := range changes {
-		w.project(c)
+	for _, e := range forecast.Each[effect](forecast.Own(0, changes...)) {
+		w.project(e)
 	}
 	w.Guests = w.before.Guests
 	c := &changes[len(changes)-1]
@@ -73,13 +75,14 @@ func (w *world) changes(steps []step) []module.Change {
 	out := make([]module.Change, len(steps))
 	for i, s := range steps {
 		host := w.actor
-		if object, _, _ := strings.Cut(s.id, "/"); s.predicted == "" && w.projected[object] {
+		object, _, _ := strings.Cut(s.id, "/")
+		if s.predicted == "" && w.projected[object] {
 			s.predicted = "an earlier task changes it first"
 		}
 		out[i] = module.Change{
 			ID: "ha/" + s.id, Host: host, Summary: s.summary, Action: s.action, Risk: s.risk, Before: s.before, After: s.after, Predicted: s.predicted,
 			Impact: module.Impact{Stops: s.stops},
-			Facts:  s.facts,
+			Facts:  s.facts, Intent: effect{object, s.leaves, s.action == module.Delete},
 			Apply: func(ctx context.Context, t module.Target) error {
 				if s.first != nil {
 					if err := s.first(ctx, t, host); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -113,7 +114,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 			Fix: "name it in --limit and hosts, too",
 		}}
 	}
-	if len(t.Planned()) > 0 {
+	if forecast.Of(t).Any() {
 		return []module.Change{drillChange(args, nil, "earlier tasks change the cluster first", turns)}, nil
 	}
 	w, err := look(ctx, t)

@@ -256,7 +256,7 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 		steps = slices.Insert(steps, at, step{
 			id: "failback:" + sid, action: module.Update, summary: fmt.Sprintf("set failback of %s to %t", sid, failback),
 			before: map[string]any{"failback": !failback}, after: map[string]any{"failback": failback},
-			commands: [][]string{{"set", sid, "--failback", flag(failback)}},
+			commands: [][]string{{"set", sid, "--failback", flag(failback)}}, leaves: edit{sid, func(r *ha.Resource) { r.Failback = failback }},
 		})
 	}
 	return steps, nil
@@ -290,7 +290,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 	have, there := w.Group(args.Name)
 	want := ha.Group{Name: args.Name, Nodes: nodesOf(args.Nodes), Restricted: or(args.Restricted, have.Restricted), NoFailback: !or(args.Failback, !have.NoFailback), Comment: said(args.Comment, have.Comment)}
 	var steps []step
-	s := step{id: "group:" + args.Name, after: shownGroup(want)}
+	s := step{id: "group:" + args.Name, after: shownGroup(want), leaves: want}
 	switch {
 	case !there:
 		s.action, s.summary = module.Create, "create HA group "+args.Name
@@ -315,6 +315,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 		s := step{
 			id: "group:" + args.Name + "/" + sid, action: module.Update, summary: fmt.Sprintf("put %s into HA group %s", sid, args.Name),
 			before: groupName(r.Group), after: groupName(args.Name), commands: [][]string{{"set", sid, "--group", args.Name}},
+			leaves: edit{sid, func(r *ha.Resource) { r.Group = args.Name }},
 		}
 		if (!managed || w.projected[sid]) && w.coming != "" {
 			s.predicted = w.comingFor([]string{sid})
@@ -356,7 +357,8 @@ func groupName(name string) map[string]any { return map[string]any{"group": name
 
 func (w *world) leaveGroup(group, sid string) step {
 	return step{
-		id: "group:" + group + "/" + sid, action: module.Update, summary: fmt.Sprintf("remove %s from HA group %s", sid, group),
+		leaves: edit{sid, func(r *ha.Resource) { r.Group = "" }},
+		id:     "group:" + group + "/" + sid, action: module.Update, summary: fmt.Sprintf("remove %s from HA group %s", sid, group),
 		before: groupName(group), after: groupName(""), commands: [][]string{{"set", sid, "--delete", "group"}},
 	}
 }
@@ -381,6 +383,7 @@ func (w *world) removeGroup(name string) []step {
 		}
 		steps = append(steps, step{
 			id: "group:" + name, action: module.Delete, summary: "remove HA group " + name, before: shownGroup(g), commands: [][]string{{"groupremove", name}},
+			leaves: g,
 		})
 	}
 	if r, there := w.groupRule(name); there && r.Type == ha.NodeAffinity {
@@ -390,7 +393,10 @@ func (w *world) removeGroup(name string) []step {
 }
 
 func removeRule(r ha.Rule) step {
-	return step{id: "rule:" + r.ID, action: module.Delete, summary: "remove HA rule " + r.ID, before: shownRule(r), commands: [][]string{{"rules", "remove", r.ID}}}
+	return step{
+		id: "rule:" + r.ID, action: module.Delete, summary: "remove HA rule " + r.ID, before: shownRule(r), leaves: r,
+		commands: [][]string{{"rules", "remove", r.ID}},
+	}
 }
 
 func sameGroup(a, b ha.Group) bool {

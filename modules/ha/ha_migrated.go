@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ha_migrated.md
@@ -49,7 +50,7 @@ func planMigrated(ctx context.Context, t module.Target, args migratedArgs) ([]mo
 	if err != nil || len(saved) == 0 && len(w.Groups) == 0 {
 		return nil, err
 	}
-	if old := w.stayingOnEight(t.Planned()); len(old) > 0 {
+	if old := w.stayingOnEight(forecast.Of(t)); len(old) > 0 {
 		t.Warn("", "the HA groups remain until Proxmox VE 9 runs on "+strings.Join(old, ", "))
 		return nil, nil
 	}
@@ -80,10 +81,9 @@ func planMigrated(ctx context.Context, t module.Target, args migratedArgs) ([]mo
 }
 
 // stayingOnEight are the nodes of Proxmox VE 8 that no earlier task upgrades.
-func (w *world) stayingOnEight(planned []module.Planned) []string {
+func (w *world) stayingOnEight(earlier forecast.Earlier) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.packages)), func(node string) bool {
-		return pve.Major(w.packages[node]["pve-manager"]) >= 9 ||
-			slices.ContainsFunc(planned, func(p module.Planned) bool { return p.Host == node && p.Module == "major_install" })
+		return pve.Major(w.packages[node]["pve-manager"]) >= 9 || earlier.On(node).Will(forecast.NextRelease)
 	})
 }
 

@@ -138,7 +138,7 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 		effects := append([]string{"remove " + sid + " from HA", "it keeps running"}, purged...)
 		return []step{{
 			id: sid, action: module.Delete, summary: strings.Join(effects, "; "), before: shownResource(have),
-			facts:    []any{purged},
+			facts: []any{purged}, leaves: have,
 			commands: [][]string{{"remove", sid}}, goal: goal{sid, removed},
 		}}, nil
 	}
@@ -234,7 +234,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 		}
 	}
 	overlay(&want, args)
-	s := step{id: sid, action: module.Create, summary: "put " + sid + " under HA", after: shownResource(want), predicted: predicted}
+	s := step{id: sid, action: module.Create, summary: "put " + sid + " under HA", after: shownResource(want), leaves: want, predicted: predicted}
 	if w.mode != ha.ByGroups {
 		want.Group = ""
 	}
@@ -257,7 +257,7 @@ func (w *world) setResource(have ha.Resource, args haResourceArgs) (step, bool) 
 		return step{}, false
 	}
 	sid := have.SID
-	s := step{id: sid, action: module.Update, summary: "change the HA settings of " + sid, before: shownResource(have), after: shownResource(want)}
+	s := step{id: sid, action: module.Update, summary: "change the HA settings of " + sid, before: shownResource(have), after: shownResource(want), leaves: want}
 	command := []string{"set", sid}
 	if want.State != have.State {
 		command = append(command, "--state", want.State)

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -21,11 +22,11 @@ func lookAhead(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w.projected = map[string]bool{}
 	w.projectGuests(members.ForeseeGuests(t))
-	for _, p := range t.Planned() {
-		if p.Module == "ha_resource" || p.Module == "ha_group" || p.Module == "ha_rule" {
-			w.project(p.Change)
+	for p := range forecast.Of(t).All() {
+		if s, ok := forecast.Value[effect](p); ok {
+			w.project(s)
 		}
-		moves, _ := p.Intent.([]rolling.Relocation)
+		moves, _ := forecast.Value[[]rolling.Relocation](p)
 		for _, r := range moves {
 			if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == r.Guest.SID() }); i >= 0 {
 				w.Guests[i].Node = r.To
@@ -43,7 +44,7 @@ func (w *world) projectGuests(earlier members.Guests) {
 		gone := earlier.Gone(guestID(g.SID))
 		if gone {
 			w.projected[g.SID] = true
-			w.projectResource(g.SID, nil)
+			w.dropResource(g.SID)
 		}
 		return gone
 	})
@@ -69,68 +70,56 @@ func (w *world) stays(gate, sid string) *module.Refusal {
 	return w.earlier.Refuse(gate, guestID(sid))
 }
 
-// project applies a planned change of this family to the state. It is the inverse of shownResource, shownGroup and shownRule.
-func (w *world) project(c module.Change) {
-	object, member, _ := strings.Cut(strings.TrimPrefix(c.ID, "ha/"), "/")
-	kind, name, _ := strings.Cut(object, ":")
-	after, _ := c.After.(map[string]any)
-	if after == nil && c.Action != module.Delete {
-		return // a wait
-	}
-	w.projected[object] = true
-	switch {
-	case kind == "rule":
-		if have, there := w.groupRule(name); there && c.Action != module.Create {
-			name = have.ID
-		}
-		w.projectRule(name, after)
-	case kind == "group" && member != "":
-		w.editResource(member, func(r *ha.Resource) { r.Group = field[string](after, "group") })
-	case kind == "group":
-		w.projectGroup(name, after)
-	case kind == "failback":
-		w.editResource(name, func(r *ha.Resource) { r.Failback = field[bool](after, "failback") })
-	default:
-		w.projectResource(object, after)
-	}
+// effect is what a change of this family does to the state.
+type effect struct {
+	object string
+	// leaves is the object afterwards: an ha.Rule, ha.Group or ha.Resource, or an edit. It is nil for a wait.
+	leaves  any
+	removes bool
 }
 
-func (w *world) projectRule(id string, after map[string]any) {
-	w.Rules = slices.DeleteFunc(w.Rules, func(r ha.Rule) bool { return r.ID == id })
-	if after != nil {
-		w.Rules = append(w.Rules, ha.Rule{
-			ID: id, Type: field[string](after, "type"), Resources: field[[]string](after, "resources"), Nodes: ha.ParseNodes(field[string](after, "nodes")),
-			Strict: field[bool](after, "strict"), Affinity: field[string](after, "affinity"), Disabled: field[bool](after, "disabled"), Comment: field[string](after, "comment"),
-		})
-	}
+// edit changes single settings of a resource.
+type edit struct {
+	sid   string
+	apply func(*ha.Resource)
 }
 
-func (w *world) projectGroup(name string, after map[string]any) {
-	w.Groups = slices.DeleteFunc(w.Groups, func(g ha.Group) bool { return g.Name == name })
-	if after != nil {
-		w.Groups = append(w.Groups, ha.Group{
-			Name: name, Nodes: ha.ParseNodes(field[string](after, "nodes")), Restricted: field[bool](after, "restricted"),
-			NoFailback: !field[bool](after, "failback"), Comment: field[string](after, "comment"),
-		})
-	}
-}
-
-func (w *world) projectResource(sid string, after map[string]any) {
-	w.Resources = slices.DeleteFunc(w.Resources, func(r ha.Resource) bool { return r.SID == sid })
-	if after == nil {
-		w.purge(sid)
+func (w *world) project(e effect) {
+	switch then := e.leaves.(type) {
+	case nil:
 		return
+	case ha.Rule:
+		if w.Rules = slices.DeleteFunc(w.Rules, func(r ha.Rule) bool { return r.ID == then.ID }); !e.removes {
+			w.Rules = append(w.Rules, then)
+		}
+	case ha.Group:
+		if w.Groups = slices.DeleteFunc(w.Groups, func(g ha.Group) bool { return g.Name == then.Name }); !e.removes {
+			w.Groups = append(w.Groups, then)
+		}
+	case ha.Resource:
+		if e.removes {
+			w.dropResource(then.SID)
+		} else {
+			w.putResource(then)
+		}
+	case edit:
+		w.editResource(then.sid, then.apply)
 	}
-	r := ha.Resource{
-		SID: sid, State: field[string](after, "state"), MaxRestart: field[int](after, "max_restart"), MaxRelocate: field[int](after, "max_relocate"),
-		Failback: field[bool](after, "failback"), Comment: field[string](after, "comment"),
+	w.projected[e.object] = true
+}
+
+func (w *world) dropResource(sid string) {
+	w.Resources = slices.DeleteFunc(w.Resources, func(r ha.Resource) bool { return r.SID == sid })
+	w.purge(sid)
+}
+
+func (w *world) putResource(r ha.Resource) {
+	if w.mode == ha.ByRules {
+		r.Group = ""
 	}
-	if w.mode != ha.ByRules {
-		r.Group = field[string](after, "group")
-	}
-	w.Resources = append(w.Resources, r)
+	w.Resources = append(slices.DeleteFunc(w.Resources, func(old ha.Resource) bool { return old.SID == r.SID }), r)
 	status := map[string]string{"started": "running", "stopped": "stopped", "disabled": "stopped"}[r.State]
-	if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == sid }); i >= 0 && status != "" {
+	if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == r.SID }); i >= 0 && status != "" {
 		w.Guests[i].Running = status
 	}
 }
@@ -164,10 +153,4 @@ func (w *world) purge(sid string) (effects []string) {
 	}
 	w.Rules = kept
 	return effects
-}
-
-// field is a value that a change shows, or the zero value if it is left out.
-func field[T any](shown map[string]any, key string) T {
-	value, _ := shown[key].(T)
-	return value
 }

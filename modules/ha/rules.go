@@ -101,7 +101,7 @@ func otherAffinity(gate string, have ha.Rule) *module.Refusal {
 
 // ruleStep makes or changes a rule. Empty have.ID means that there is none.
 func (w *world) ruleStep(id string, have, want ha.Rule) step {
-	s := step{id: id, action: module.Update, summary: fmt.Sprintf("change HA rule %s", want.ID), before: shownRule(have), after: shownRule(want)}
+	s := step{id: id, action: module.Update, summary: fmt.Sprintf("change HA rule %s", want.ID), before: shownRule(have), after: shownRule(want), leaves: want}
 	verb := "set"
 	if have.ID == "" {
 		s.action, s.summary, s.before, verb = module.Create, "create HA rule "+want.ID, nil, "add"

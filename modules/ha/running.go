@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // ask has the guests' own nodes say whether they run: what the cluster has heard is up to ten seconds old, and HA starts or
@@ -37,12 +38,11 @@ func (w *world) ask(ctx context.Context, t module.Target, sids []string, state s
 // refuseHalfMade refuses to start the guests whose creation was cut off, unless an earlier task finishes it.
 func (w *world) refuseHalfMade(ctx context.Context, t module.Target, args haResourceArgs) (refusals module.Refusals, err error) {
 	var ids []int
-	planned := t.Planned()
+	earlier := forecast.Of(t)
 	for _, sid := range args.Resources {
 		r, _ := w.Resource(sid)
 		finish := fmt.Sprintf("guest/%d/finish", guestID(sid))
-		if g, there := w.Guest(sid); there && g.Running != "running" && r.State != "started" &&
-			!slices.ContainsFunc(planned, func(p module.Planned) bool { return p.ID == finish }) {
+		if g, there := w.Guest(sid); there && g.Running != "running" && r.State != "started" && !earlier.Changes(finish) {
 			ids = append(ids, guestID(sid))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	family "github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -66,7 +67,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	w := &world{cluster: t.Cluster().Name, State: &ha.State{}, packages: map[string]map[string]string{}}
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
 	members := pve.MembersOf(states, w.cluster)
-	planned := plannedNodes(t.Planned())
+	planned := forecast.Of(t).Members()
 	versions := map[string]string{}
 	var unreachable []error
 	for _, s := range states {
@@ -95,7 +96,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 			w.coming = name + " becomes a member in an earlier task"
 		}
 	}
-	if len(t.Planned()) > 0 && w.coming == "" {
+	if forecast.Of(t).Any() && w.coming == "" {
 		w.coming = "earlier tasks change the cluster first"
 	}
 	quorate := slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable })
@@ -148,17 +149,6 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 		Gate: "high availability of cluster " + w.cluster, Saw: saw, Want: "a quorate member whose /etc/pve answers",
 		Look: "pvecm status", Fix: "bring offline nodes back",
 	}}
-}
-
-// plannedNodes are the nodes that earlier tasks of the plan are going to make members.
-func plannedNodes(earlier []module.Planned) []string {
-	var names []string
-	for _, p := range earlier {
-		if (p.Module == "cluster_create" || p.Module == "node_join") && p.Host != "" && !slices.Contains(names, p.Host) {
-			names = append(names, p.Host)
-		}
-	}
-	return names
 }
 
 var (

@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -12,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -38,7 +38,7 @@ func bootReady() module.Module {
 func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]module.Change, error) {
 	host := t.Host().Name
 	change := module.Change{ID: host + "/boot", Host: host, Action: module.Update, Apply: args.repair}
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Host == host && !p.CacheOnly }) {
+	if forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return !c.CacheOnly }) {
 		change.Summary, change.Predicted = "check boot loader, kernel, drivers and NIC names", "earlier tasks change the node first"
 		change.Facts = []any{args.Repair}
 		if args.Repair {

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -78,7 +79,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 		return nil, err
 	}
 	c := w.change()
-	if err := gate.Check(ctx, t, w.states, "network", c); err != nil {
+	if err := gate.Check(ctx, t, w.states, forecast.Rewires, c); err != nil {
 		return nil, err
 	}
 	return []module.Change{c}, nil

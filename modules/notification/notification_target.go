@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -145,17 +146,15 @@ func sendTest(ctx context.Context, s *reconcile.Session, a targetArgs, step reco
 }
 
 // usedBy names the matchers that send to a target when the earlier tasks of the plan are done.
-func usedBy(target string, existing object.Objects, earlier []module.Planned) (names []string) {
+func usedBy(target string, existing object.Objects, earlier forecast.Earlier) (names []string) {
 	sendsTo := map[string]string{}
 	for name, values := range existing {
 		sendsTo[name] = values["target"]
 	}
-	for _, c := range earlier {
+	for c, fields := range forecast.Each[forecast.Fields](earlier) {
 		name, isMatcher := strings.CutPrefix(c.ID, matchers.ID("", ""))
-		before, _ := c.Before.(map[string]any)
-		after, _ := c.After.(map[string]any)
-		if isMatcher && (before["target"] != nil || after["target"] != nil) {
-			sendsTo[name], _ = after["target"].(string)
+		if list, set := fields["target"]; isMatcher && (set || c.Action == module.Delete) {
+			sendsTo[name] = list
 		}
 	}
 	for name, list := range sendsTo {

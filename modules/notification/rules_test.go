@@ -6,6 +6,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/stretchr/testify/require"
 )
@@ -69,16 +70,15 @@ func TestNewTargetsThatCannotWork(t *testing.T) {
 }
 
 func TestEarlierTasksDecideWhoUsesATarget(t *testing.T) {
-	type fields = map[string]any
-	change := func(name string, before, after fields) module.Planned {
-		return module.Planned{Change: module.Change{ID: matchers.ID("", name), Before: before, After: after}}
+	change := func(name string, action module.Action, set forecast.Fields) module.Change {
+		return module.Change{ID: matchers.ID("", name), Action: action, Intent: set}
 	}
 	existing := object.Objects{"kept": {"target": "a\nops"}, "removed": {"target": "ops"}, "other": {"target": "ops2"}}
-	require.Equal(t, []string{"kept", "new"}, usedBy("ops", existing, []module.Planned{
-		change("kept", fields{}, fields{"comment": "x"}),
-		change("removed", fields{"target": "ops"}, nil),
-		change("new", nil, fields{"target": "a,ops"}),
-	}))
+	require.Equal(t, []string{"kept", "new"}, usedBy("ops", existing, forecast.Own(0,
+		change("kept", module.Update, forecast.Fields{"comment": "x"}),
+		change("removed", module.Delete, nil),
+		change("new", module.Create, forecast.Fields{"target": "a,ops"}),
+	)))
 }
 
 func TestMetricServersThatCannotWork(t *testing.T) {

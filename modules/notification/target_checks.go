@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -82,7 +83,7 @@ func checkTarget(ctx context.Context, s *reconcile.Session, a targetArgs, step r
 	}
 	if step.Action == module.Delete {
 		existing, err := s.List(ctx, matchers)
-		if names := usedBy(step.Want.Key, existing, s.Target.Planned()); names != nil {
+		if names := usedBy(step.Want.Key, existing, forecast.Of(s.Target)); names != nil {
 			return s.Refuse("matchers still send to it: "+strings.Join(names, ", "), "a target that no matcher uses",
 				"change or remove these matchers in a task before this one")
 		}

@@ -180,7 +180,7 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	if !there || p.earlier.removes(guestID(p.Clone)) {
 		return src, false, p.require("", lack{
 			saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), look: "pvesh get /cluster/resources --type vm",
-			fix: "correct clone, or put the task of the template before this one", coming: p.anything(),
+			fix: "correct clone, or put the task of the template before this one", coming: p.mayProvide(0),
 		})
 	}
 	src = blueprint{g, guestconf.Parse(g.Kind, p.texts[g.ID])}

@@ -1,17 +1,14 @@
 package provision
 
 import (
-	"fmt"
-	"slices"
-	"strings"
+	"maps"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// earlier is an index of what the earlier tasks of a plan do. Target.Planned grows from task to task, so each task adds only
+// earlier is an index of what the earlier tasks of a plan do. The forecast grows from task to task, so each task adds only
 // what is new.
 type earlier struct {
 	// held is its lock. Nodes are asked under it, and simulated time stands still for whoever waits for a mutex.
@@ -33,16 +30,12 @@ type foreseen struct {
 	actions  map[string]module.Action // by change ID
 	guests   map[int]guest.Guest      // that are created
 	placed   map[string]int64         // their memory, by node
-	storages map[string]config.Section
+	storages map[string]forecast.Fields
 	joins    int
-	// opaque is a module whose changes could provide anything, networking one that could provide a bridge, system
-	// one that could provide a folder or device.
-	opaque, networking, system string
 }
 
-var opaqueModules = []string{"command", "script", "lua", "file", "template", "api_object"}
-
-var systemModules = []string{"mount", "local_disk", "multipath", "package", "kernel", "service", "line", "reboot"}
+// system are the effects that may provide a folder or a device.
+const system = forecast.Devices | forecast.Installs | forecast.Storages
 
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {
@@ -57,50 +50,37 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 		e, _ = module.Remember(t, "earlier guests "+t.Cluster().Name, module.AcrossSettings, fresh)
 	}
 	e.held <- struct{}{}
-	planned := t.Planned()
-	if e.seen == 0 || e.seen > len(planned) || planned[e.seen-1].ID != e.last {
+	all := forecast.Of(t)
+	if last, _ := all.From(max(e.seen-1, 0)).First(); e.seen == 0 || last.ID != e.last {
 		e.foreseen = foreseen{
 			actions: map[string]module.Action{}, guests: map[int]guest.Guest{}, placed: map[string]int64{},
-			storages: map[string]config.Section{},
+			storages: map[string]forecast.Fields{},
 		}
 	}
-	for ; e.seen < len(planned); e.seen++ {
-		e.add(&planned[e.seen])
+	for c := range all.From(e.seen).All() {
+		e.add(c)
 	}
 	return e, func() { <-e.held }
 }
 
-func (f *foreseen) add(p *module.Planned) {
-	f.last, f.actions[p.ID] = p.ID, p.Action
-	name := members.StorageOf(&p.Change)
-	switch g, isGuest := p.Intent.(guest.Guest); {
+func (f *foreseen) add(c forecast.Change) {
+	f.seen++
+	f.last, f.actions[c.ID] = c.ID, c.Action
+	s, isStorage := forecast.Value[forecast.Storage](c)
+	switch g, isGuest := forecast.Value[guest.Guest](c); {
 	case isGuest:
 		f.guests[g.ID] = g
 		if !g.Template {
 			f.placed[g.Node] += g.Memory
 		}
-	case p.Module == "cluster_create" || p.Module == "node_join":
+	case c.Does(forecast.Joins):
 		f.joins++
-	case name != "" && p.Action != module.Delete:
-		f.storages[name], f.system = plannedStorage(name, p.After), p.Module
-	case slices.Contains(opaqueModules, p.Module):
-		f.opaque = p.Module
-	case strings.HasPrefix(p.Module, "sdn") || strings.HasPrefix(p.Module, "network"):
-		f.networking = p.Module
-	case slices.Contains(systemModules, p.Module):
-		f.system = p.Module
+	case isStorage && c.Action != module.Delete:
+		options := forecast.Fields{}
+		maps.Copy(options, f.storages[s.ID])
+		maps.Copy(options, s.Options)
+		f.storages[s.ID] = options
 	}
-}
-
-// plannedStorage is a storage as far as its change shows it.
-func plannedStorage(name string, after any) config.Section {
-	s := config.Section{ID: name, Values: map[string]string{}}
-	shown, _ := after.(map[string]any)
-	for option, value := range shown {
-		s.Values[option] = fmt.Sprint(value)
-	}
-	s.Type = s.Values["type"]
-	return s
 }
 
 // makes reports whether an earlier task creates or changes the object of a change ID.

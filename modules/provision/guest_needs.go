@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // needs are what a node must have for a guest, or for a change of it.
@@ -71,7 +72,7 @@ type lack struct{ saw, look, fix, override, coming string }
 func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
 	ends := func(l lack) bool {
 		if l.saw != "" && l.coming == "" {
-			l.coming = p.anything()
+			l.coming = p.mayProvide(0)
 		}
 		if l.saw != "" && (found.saw == "" || l.coming == "") {
 			found = l
@@ -98,21 +99,19 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
 		l.saw = cmp.Or(l.saw, fit.Lacks)
 	}
-	if l.saw != "" && p.earlier.system != "" {
-		l.coming = "an earlier " + p.earlier.system + " task may provide what it needs"
+	if l.saw != "" {
+		l.coming = p.mayProvide(system)
 	}
 	return l
 }
 
-// anything is why the plan cannot tell what earlier tasks provide; "" if it can.
-func (p *planning) anything() string {
-	if p.earlier.opaque != "" {
-		return "an earlier " + p.earlier.opaque + " task may provide what it needs"
+// mayProvide is the reason for a forecast if earlier tasks may provide what the guest lacks; "" if they cannot.
+func (p *planning) mayProvide(effects forecast.Effect) string {
+	earlier := forecast.Of(p.t)
+	if earlier.Awaits(forecast.Storages|forecast.Guests|forecast.Ceph) || earlier.AwaitsKind("image") || earlier.AwaitsKind("pool") {
+		return "an earlier task is planned later, and may provide what it needs"
 	}
-	if deferred := module.SituationOf(p.t).Deferred; len(deferred) > 0 {
-		return "an earlier " + deferred[0] + " task is planned later, and may provide what it needs"
-	}
-	return ""
+	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs")
 }
 
 // storage is a storage as it is after the earlier tasks. planned says that one of them adds or changes it.
@@ -120,10 +119,7 @@ func (p *planning) storage(name string) (s config.Section, there, planned bool) 
 	s, there = config.FindSection(p.Storages, name)
 	next, planned := p.earlier.storages[name]
 	if planned {
-		values := map[string]string{}
-		maps.Copy(values, s.Values)
-		maps.Copy(values, next.Values)
-		s = config.Section{ID: name, Type: cmp.Or(s.Type, next.Type), Values: values}
+		s = config.Section{ID: name, Type: cmp.Or(s.Type, next["type"]), Values: next.Over(s.Values)}
 	}
 	return s, planned || there && !p.earlier.removes("storage/"+name), planned
 }
@@ -156,9 +152,7 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 		return lack{}
 	}
 	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
-	if p.earlier.networking != "" {
-		l.coming = "an earlier " + p.earlier.networking + " task may add the bridge " + name
-	}
+	l.coming = forecast.Of(p.t).MayBring(forecast.Rewires|forecast.AppliesSDN, "the bridge "+name)
 	return l
 }
 
@@ -215,6 +209,6 @@ func (p *planning) lacksPool(name string) lack {
 	}
 	return lack{
 		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a pool task before this one",
-		coming: p.anything(),
+		coming: p.mayProvide(0),
 	}
 }

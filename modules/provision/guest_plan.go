@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
-	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
 
 var macAddress = lazy.Compile(`(?i)(?:[0-9a-f]{2}:){5}[0-9a-f]{2}`)

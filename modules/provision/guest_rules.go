@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // The words of the argument allow that let a flaw pass.
@@ -115,13 +116,11 @@ func (p *planning) mends(f guestconf.Flaw) string {
 	if !f.OfSetup {
 		return ""
 	}
-	for _, c := range p.t.Planned() {
-		frees := c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") || c.Module == "move_disk" || c.Module == "migrate"
-		if frees || c.Module == p.earlier.system || c.Module == p.earlier.networking {
-			return "an earlier " + c.Module + " task may provide what it needs"
-		}
+	destroys := func(c forecast.Change) bool { return c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") }
+	if forecast.Of(p.t).Some(destroys) {
+		return "an earlier task may free what it needs"
 	}
-	return p.anything()
+	return p.mayProvide(system | forecast.Moves | forecast.Rewires | forecast.AppliesSDN)
 }
 
 // judge sorts the flaws of a proposal. A flaw that the guest already has counts only if the task starts it, or wants it stopped.

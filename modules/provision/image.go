@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -62,7 +63,7 @@ func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Chan
 		return nil, nil
 	}
 	if refusal := store.refuse(f); refusal != nil && !absent {
-		if slices.Contains(module.SituationOf(t).Deferred, "storage") {
+		if forecast.Of(t).Awaits(forecast.Storages) {
 			return []module.Change{{
 				ID: "image/" + f.volume(), Host: view.Actors[0], Action: module.Create, Summary: "add " + f.volume(),
 				Intent: f.volume(), Predicted: "an earlier task may set up storage " + f.storage,

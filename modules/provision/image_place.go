@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -47,29 +47,20 @@ func readImageStore(ctx context.Context, t module.Target, view *members.View, id
 	}
 	s := imageStore{forecast: view.Coming}
 	s.Section, s.exists = site.Storage(id)
-	values := map[string]string{}
-	maps.Copy(values, s.Values)
-	s.ID, s.Values = id, values
-	for _, p := range t.Planned() {
-		if members.StorageOf(&p.Change) == id {
-			s.follow(p.Change)
+	s.ID = id
+	for c, changed := range forecast.Each[forecast.Storage](forecast.Of(t)) {
+		if changed.ID == id {
+			s.follow(c, changed.Options)
 		}
 	}
 	return s, nil
 }
 
 // follow applies an earlier task's change of the storage.
-func (s *imageStore) follow(c module.Change) {
+func (s *imageStore) follow(c forecast.Change, options forecast.Fields) {
 	s.exists, s.fresh = c.Action != module.Delete, s.fresh || c.Action == module.Create
 	s.forecast = "an earlier task sets up storage " + s.ID
-	before, _ := c.Before.(map[string]any)
-	after, _ := c.After.(map[string]any)
-	for option := range before {
-		delete(s.Values, option)
-	}
-	for option, value := range after {
-		s.Values[option] = fmt.Sprint(value)
-	}
+	s.Values = options.Over(s.Values)
 	s.Type = cmp.Or(s.Values["type"], s.Type)
 }
 
@@ -192,7 +183,7 @@ func (p imagePlace) look(ctx context.Context, t module.Target) (imageCopy, error
 	add := func(name string, argv ...string) {
 		reads = append(reads, frame.Read{Name: name, Seconds: imageReadSeconds, Command: shellescape.QuoteCommand(argv)})
 	}
-	if slices.ContainsFunc(t.Planned(), func(c module.Planned) bool { return c.Module == "mount" && c.Host == p.node }) {
+	if forecast.Of(t).On(p.node).May(forecast.Mounts) {
 		add("mount", "mountpoint", "-q", cmp.Or(p.mount, "/"))
 	} else {
 		add("mount", "sh", "-c", safefile.Unmounted+`mountpoint -q "$1" && ! unmounted "$2"`, "sh", cmp.Or(p.mount, "/"), p.dir)

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // imageUser is an option of a guest, or of one of its snapshots, that names a file.
@@ -49,7 +50,7 @@ func readImageUsers(ctx context.Context, t module.Target, node, volume string) (
 
 func (u imageUser) plannedFor(t module.Target, action module.Action) bool {
 	id := fmt.Sprint("guest/", u.id)
-	return slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id && p.Action == action })
+	return forecast.Of(t).Some(func(c forecast.Change) bool { return c.ID == id && c.Action == action })
 }
 
 var optionLine = lazy.Compile(`(?m)^/etc/pve/nodes/([^/]+)/[a-z-]+/(\d+)\.conf:([a-z0-9_]+):\s*(.*)$`)

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed restore_drill.md
@@ -83,7 +84,7 @@ func restoreDrill() module.Module {
 
 func (all *drills) plan(ctx context.Context, t module.Target, a drillArgs) ([]module.Change, error) {
 	predicted := ""
-	if len(t.Planned()) > 0 {
+	if forecast.Of(t).Any() {
 		predicted = "earlier tasks change the cluster first"
 	}
 	d, err := planDrill(ctx, t, a)

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed gate.md
@@ -62,7 +63,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	if module.Performing(t) {
 		return nil, g.wait(ctx, t)
 	}
-	early := len(t.Planned()) > 0
+	early := forecast.Of(t).Any()
 	if early && (a.Guests == nil || a.Anywhere) {
 		return g.later("earlier tasks change what it checks"), nil
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // declaring are the limits of a file that says what it declares. That is little work, and done whenever a site is read.
@@ -88,17 +89,19 @@ func waits(t module.Target, err error) string {
 	_, careless := errors.AsType[*transport.ReadOnlyError](err)
 	_, away := errors.AsType[*transport.UnreachableError](err)
 	_, runaway := errors.AsType[*lua.LimitError](err)
-	if earlier := planned(t); len(earlier) > 0 && !careless && !away && !runaway {
-		return fmt.Sprintf("an earlier task will %s; as it is now: %s", earlier[0].Summary, err)
+	if earlier, found := planned(t).First(); found && !careless && !away && !runaway {
+		return fmt.Sprintf("an earlier task will %s; as it is now: %s", earlier, err)
 	}
 	return ""
 }
 
 // planned are the changes that earlier tasks are going to make on the hosts of this one.
-func planned(t module.Target) []module.Planned {
-	return slices.DeleteFunc(slices.Clone(t.Planned()), func(p module.Planned) bool {
-		return !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == p.Host })
-	})
+func planned(t module.Target) forecast.Earlier {
+	var hosts []string
+	for _, h := range t.Hosts() {
+		hosts = append(hosts, h.Name)
+	}
+	return forecast.Of(t).On(hosts...)
 }
 
 // Read asks the file's read for the outputs.
@@ -165,8 +168,8 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	}
 	if function == "plan" {
 		earlier := []lua.Value{}
-		for _, p := range planned(t) {
-			earlier = append(earlier, map[string]lua.Value{"module": p.Module, "host": p.Host, "summary": p.Summary, "action": string(p.Action)})
+		for p := range planned(t).All() {
+			earlier = append(earlier, p.ForLua())
 		}
 		given = append(given, earlier)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // ages is what is known of the backups of a job's guests.
@@ -87,7 +87,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 	}
 	found, err := w.readAges(ctx, t, a, job)
 	if err != nil {
-		if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return members.StorageOf(&p.Change) == a.Storage }) {
+		if forecast.Of(t).Storage(a.Storage) != "" {
 			return nil // that change may be the repair, such as a new password; the run checks again after it
 		}
 		unread := gate(err.Error())

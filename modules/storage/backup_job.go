@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -251,8 +252,7 @@ func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Se
 			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
 		}
 	}
-	coming := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == "pool/"+a.Pool }) ||
-		slices.Contains(module.SituationOf(t).Deferred, "pool")
+	coming := forecast.Of(t).Changes("pool/"+a.Pool) || forecast.Of(t).AwaitsKind("pool")
 	if _, known := w.Pools[a.Pool]; a.Pool != "" && !known && !coming {
 		t.Warn(w.Actors[0], fmt.Sprintf("backup job %s backs up pool %s, which does not exist", a.ID, a.Pool))
 	}

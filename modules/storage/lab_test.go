@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
@@ -311,7 +312,7 @@ func TestReplication(t *testing.T) {
 		target, m := labTarget(t, 3), replication()
 		job := "guest = 100\ntarget = \"pve2\"\n"
 		refuses(t, target, m, job, "zfs, which does not exist")
-		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/zfs", Action: module.Create}}}
+		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/zfs", Action: module.Create, Intent: forecast.Storage{ID: "zfs"}}}}
 		changes, err := target.Plan(m, job)
 		require.NoError(t, err)
 		require.Equal(t, "storage zfs is created by an earlier task", changes[0].Predicted)
@@ -423,7 +424,7 @@ func TestBackupJobs(t *testing.T) {
 		// Backups that cannot be listed count as none.
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		refuses(t, target, m, aged, "storage nas does not respond")
-		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/nas", Action: module.Update}}}
+		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/nas", Action: module.Update, Intent: forecast.Storage{ID: "nas"}}}}
 		_, err = target.Plan(m, aged)
 		require.NoError(t, err, "the change of the storage must not wait for its own effect")
 		target.Earlier = nil

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
@@ -173,17 +174,11 @@ func reserved(t module.Target) map[string]string {
 			out[o.Device], out[o.DBDevice], out[o.WALDevice] = "an OSD", "an OSD", "an OSD"
 		}
 	}
-	for _, p := range t.Planned() {
-		if p.Host != t.Host().Name {
-			continue
-		}
-		made, _ := p.Intent.(newPool)
-		for _, disk := range made.disks {
-			out[disk] = "the pool " + made.name
-		}
-		after, _ := p.After.(map[string]any)
-		if disk, ok := after["device"].(string); ok && (p.Module == "ceph_osd" || p.Module == "ceph_init") {
-			out[disk] = "an OSD"
+	for _, disks := range forecast.Each[forecast.Disks](forecast.Of(t).On(t.Host().Name)) {
+		for _, disk := range disks.Names {
+			if out[disk] = "an OSD"; disks.Pool != "" {
+				out[disk] = "the pool " + disks.Pool
+			}
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 const (
@@ -20,12 +21,6 @@ const (
 	// settleTimeout is how long udev may take to show what a job has done.
 	settleTimeout = 30 * time.Second
 )
-
-// newPool is the Intent of a change that creates a pool.
-type newPool struct {
-	name  string
-	disks []string
-}
 
 // wipeScript wipes the disk that was planned. Proxmox VE checks once more that it is neither mounted nor held.
 // Parameters: the disk, its serial number and size, and the node.
@@ -70,7 +65,7 @@ func (v *verdict) changes() []module.Change {
 	}
 	c := module.Change{
 		ID: v.host + "/pool/" + a.Pool, Host: v.host, Action: module.Create, Summary: "create " + what, After: shown,
-		Facts: []any{a.Pool, a.Type == zfsPool, a.RAID, a.Disks}, Intent: newPool{name: a.Pool, disks: a.Disks}, Apply: v.create,
+		Facts: []any{a.Pool, a.Type == zfsPool, a.RAID, a.Disks}, Intent: forecast.Disks{Pool: a.Pool, Names: a.Disks}, Apply: v.create,
 	}
 	if v.unfinished {
 		c.Summary += " in its empty volume group"

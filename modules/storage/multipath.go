@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -82,7 +83,7 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 		return nil, err
 	}
 	// A login by an earlier task shows its LUNs only after a moment: while applying, the wait for the paths decides.
-	login := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "storage" || p.Host == host })
+	login := forecast.Of(t).May(forecast.Storages) || forecast.Of(t).On(host).Any()
 	if refusals := n.multipathRefusals(a, login || module.Performing(t)); len(refusals) > 0 {
 		return nil, refusals
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/pve/precheck"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -74,7 +75,7 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if refusal := w.checkNodes(a); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
-	w.forecast = cmp.Or(w.Coming, awaited(t.Planned(), a))
+	w.forecast = cmp.Or(w.Coming, awaited(forecast.Of(t), a))
 	actor := w.Actor(a.Nodes)
 	diffs := storage.Compare(have, a.wanted(), a.Remove)
 	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
@@ -105,12 +106,11 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 }
 
 // awaited says which earlier task makes what a storage lies on; "" if none does.
-func awaited(earlier []module.Planned, a storageArgs) string {
+func awaited(earlier forecast.Earlier, a storageArgs) string {
 	pool, _, _ := strings.Cut(a.Pool, "/")
-	for _, p := range earlier {
-		made, ok := p.Intent.(newPool)
-		if ok && (a.Type == "zfspool" && made.name == pool || a.Type == "lvmthin" && made.name == a.VGName) {
-			return "an earlier task creates the pool " + made.name
+	for _, disks := range forecast.Each[forecast.Disks](earlier) {
+		if disks.Pool != "" && (a.Type == "zfspool" && disks.Pool == pool || a.Type == "lvmthin" && disks.Pool == a.VGName) {
+			return "an earlier task creates the pool " + disks.Pool
 		}
 	}
 	return ""
@@ -139,7 +139,7 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.forecast,
-		Facts: []any{describe(a)},
+		Facts: []any{describe(a)}, Intent: forecast.Storage{ID: a.ID, Options: forecast.Fields{"type": a.Type}.Over(a.wanted())},
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
 	}}
 }
@@ -167,13 +167,17 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 	if len(diffs)+len(stale) == 0 {
 		return nil, nil
 	}
+	options := forecast.Fields{}
+	for _, d := range diffs {
+		options[d.Option] = d.Want
+	}
 	before, after := shownDifferences(diffs)
 	for _, option := range stale {
 		before[option], after[option] = "(another secret)", "(secret)"
 	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
-		Facts:  []any{stale},
+		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
 		Before: before, After: after, Predicted: w.forecast,
 		Apply: func(ctx context.Context, t module.Target) error { return update(ctx, t, actor, a, diffs, stale) },
 	}}, nil
@@ -259,7 +263,7 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 	actor := w.Actor(storage.NodesOf(have, w.Nodes))
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Delete, Summary: fmt.Sprintf("remove the entry of storage %s (%s); what is on it stays", a.ID, have.Type),
-		Facts:  []any{have.Type},
+		Facts: []any{have.Type}, Intent: forecast.Storage{ID: a.ID},
 		Before: have.Values, Risk: module.RiskDisruptive, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a.ID) },
 	}}, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -43,9 +44,9 @@ func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
 	if site != nil && len(w.earlier.Added)+len(w.earlier.Removed) > 0 {
 		w.Site = withGuests(*site, w.earlier)
 	}
-	for _, p := range t.Planned() {
-		if id := members.StorageOf(&p.Change); id != "" && p.Action == module.Create {
-			w.coming = append(w.coming, id)
+	for c, s := range forecast.Each[forecast.Storage](forecast.Of(t)) {
+		if c.Action == module.Create {
+			w.coming = append(w.coming, s.ID)
 		}
 	}
 	return w

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
@@ -41,6 +42,9 @@ type accountArgs struct {
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the home directory that do not keep it from being deleted, as the refusal names them." example:"[\"guest 100\"]"`
 }
+
+// account is the Intent of a change that creates or removes a user, with the group of the same name.
+type account string
 
 var accountName = lazy.Compile(`^[a-z_][a-z0-9_.-]{0,31}$`)
 
@@ -103,7 +107,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	}
 	if a.Ensure == "absent" {
 		coming, err := a.checkHome(ctx, t, s)
-		return append(sudo, forecast(a.removal(host, s), coming)...), err
+		return append(sudo, predict(a.removal(host, s), coming)...), err
 	}
 	groups, coming, err := a.planNeeds(t, s)
 	if err != nil {
@@ -122,7 +126,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	keys, err := a.planKeys(ctx, t, s)
-	return slices.Concat(groups, forecast(user, cmp.Or(coming, mounting)), password, keys, sudo), err
+	return slices.Concat(groups, predict(user, cmp.Or(coming, mounting)), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
@@ -131,7 +135,7 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 	for group := range strings.FieldsSeq(s.facts["missing_groups"]) {
 		id := host + "/group " + group
 		switch {
-		case slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id }):
+		case forecast.Of(t).Changes(id):
 		case a.CreateGroups:
 			changes = append(changes, module.Change{
 				ID: id, Host: host, Summary: "create the group " + group, Action: module.Create,
@@ -174,7 +178,7 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 		return nil
 	}
 	if c.Before, c.After = before, after; !s.exists {
-		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, nil
+		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, account(a.Name)
 	}
 	c.Facts = []any{a.Name}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
@@ -198,7 +202,7 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 	}
 	c := module.Change{
 		ID: host + "/account", Host: host, Summary: fmt.Sprintf("remove the account %s, and keep %s", a.Name, s.home),
-		Action: module.Delete, Risk: module.RiskDisruptive, Facts: []any{a.Name, s.home, a.RemoveHome},
+		Action: module.Delete, Risk: module.RiskDisruptive, Facts: []any{a.Name, s.home, a.RemoveHome}, Intent: account(a.Name),
 	}
 	argv := []string{"userdel", a.Name}
 	if a.RemoveHome {
@@ -228,8 +232,10 @@ func (a accountArgs) planSudo(ctx context.Context, t module.Target, s accountSta
 	}
 	rule, e.summary = a.Name+" ALL=(ALL:ALL) NOPASSWD: ALL\n", "write "+a.sudoFile()
 	changes, err := e.plan(t, s.sudo)
-	installing := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
-		return p.Module == "account" && p.ID == t.Host().Name+"/install"
+	installing := forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
+		packages, _ := forecast.Value[forecast.Packages](c)
+		_, sudo := packages["sudo"]
+		return sudo
 	})
 	if err != nil || s.facts["visudo"] != "" || installing {
 		return changes, err

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // edit changes a part of a text file. It is kept as a function of the text, so that it can be made on whatever earlier
@@ -171,16 +172,16 @@ func alter(ctx context.Context, t module.Target, c transport.Command) error {
 
 // mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
 func mayBring(t module.Target, missing string) string {
-	for _, p := range t.Planned() {
-		if _, known := p.Intent.(edit); p.Host == t.Host().Name && !known {
-			return "an earlier task may create " + missing
-		}
+	earlier := forecast.Of(t).On(t.Host().Name)
+	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) ||
+		earlier.Some(func(c forecast.Change) bool { _, known := forecast.Value[edit](c); return !known }) {
+		return "an earlier task may create " + missing
 	}
 	return ""
 }
 
-// forecast marks changes as predicted, if there is a reason.
-func forecast(changes []module.Change, why string) []module.Change {
+// predict marks changes as predicted, if there is a reason.
+func predict(changes []module.Change, why string) []module.Change {
 	for i := range changes {
 		if why != "" {
 			changes[i].Predicted = why

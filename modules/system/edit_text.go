@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/textdiff"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // textFile is a file as an edit finds it.
@@ -63,9 +64,8 @@ func parseText(path string, r transport.Result) (textFile, error) {
 // afterPlanned is the file as the earlier tasks of the plan will leave it, and their edits of it.
 func (f textFile) afterPlanned(t module.Target) (textFile, []edit) {
 	var earlier []edit
-	for _, p := range t.Planned() {
-		e, ok := p.Intent.(edit)
-		if !ok || e.path != f.path || p.Host != t.Host().Name && !onPmxcfs(f.path) {
+	for p, e := range forecast.Each[edit](forecast.Of(t)) {
+		if e.path != f.path || p.Host != t.Host().Name && !onPmxcfs(f.path) {
 			continue
 		}
 		if text, err := e.change(f.text); err == nil { // else that task fails, and this one does not run

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // guards say when there is nothing to run. They are read before, and again after: what ran and left its guard open has
@@ -76,8 +77,11 @@ func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted s
 	for i, one := range g.list() {
 		r := results[i]
 		if r.Exit >= 126 {
-			if earlier := plannedHere(t); earlier != "" {
-				predicted = fmt.Sprintf("the guard %s cannot be run yet; an earlier task may fix that: %s", one.name, earlier)
+			earlier := forecast.Of(t).On(t.Host().Name)
+			if first, found := earlier.First(); found || earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files) {
+				if predicted = "the guard " + one.name + " cannot be run yet; an earlier task may fix that"; found {
+					predicted += ": " + first.String()
+				}
 				continue
 			}
 			return false, "", fmt.Errorf("the guard %s could not be run: %w", one.name, r.Err(one.read))
@@ -90,14 +94,4 @@ func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted s
 		predicted = ""
 	}
 	return due, predicted, nil
-}
-
-// plannedHere is what an earlier task of the plan will do to the host, and "" if none will do anything.
-func plannedHere(t module.Target) string {
-	for _, p := range t.Planned() {
-		if p.Host == t.Host().Name {
-			return p.Summary
-		}
-	}
-	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
@@ -32,7 +33,7 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 	for _, u := range k.users(h, k.path) {
 		switch {
 		case u.Kind != k.firm && slices.Contains(k.allowed, u.Name):
-		case slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return mayEnd(p, host, u) }):
+		case forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
 			coming = "an earlier task may end its use by " + u.Name
 		default:
 			uses, names = append(uses, u), append(names, fmt.Sprintf("%q", u.Name))
@@ -50,15 +51,15 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 }
 
 // mayEnd reports whether an earlier change may end a use on a host.
-func mayEnd(p module.Planned, host string, u inuse.Use) bool {
-	switch p.Module {
-	case "storage":
+func mayEnd(p forecast.Change, host string, u inuse.Use) bool {
+	switch name, isAccount := forecast.Value[account](p); {
+	case p.Does(forecast.Storages):
 		return u.Kind == "storage" && p.Action != module.Create
-	case "vm", "container":
+	case p.Does(forecast.Guests):
 		return u.Kind == "guest" && p.Action != module.Create
-	case "account":
-		return p.Host == host && p.ID == host+"/account" && p.Action == module.Delete && u.Name == fmt.Sprint("account ", p.Facts[0])
-	case "command", "script", "lua":
+	case isAccount:
+		return p.Host == host && p.Action == module.Delete && u.Name == "account "+string(name)
+	case p.Does(forecast.Opaque):
 		return p.Host == host
 	}
 	return p.Host == host && changesMounts(p) && !slices.Contains([]string{"storage", "guest", "account"}, u.Kind)

@@ -95,7 +95,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
-	return guardPath(ctx, logins, forecast(changes, coming), login.File{Edit: login.Edit{Names: []string{a.Path, have.path}}})
+	return guardPath(ctx, logins, predict(changes, coming), login.File{Edit: login.Edit{Names: []string{a.Path, have.path}}})
 }
 
 var placeholder = strings.NewReplacer(`'%s'`, `"$1"`, `"%s"`, `"$1"`, `%s`, `"$1"`)

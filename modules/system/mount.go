@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
@@ -74,10 +75,8 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		return nil, err
 	}
 	host := t.Host().Name
-	for _, p := range t.Planned() {
-		if p.Module == "mount" && p.ID == host+"/unmount "+a.Path {
-			s.source, s.kind = "", ""
-		}
+	if forecast.Of(t).Changes(host + "/unmount " + a.Path) {
+		s.source, s.kind = "", ""
 	}
 	if r := a.refuse(s); r != nil {
 		r.Host, r.Look = host, "findmnt"
@@ -94,7 +93,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		return nil, err
 	}
 	changes, err := a.changes(t, s)
-	return forecast(changes, coming), err
+	return predict(changes, coming), err
 }
 
 func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, error) {
@@ -172,8 +171,8 @@ func daemonReload() transport.Command {
 func planReload(t module.Target, s mountState) []module.Change {
 	host := t.Host().Name
 	id := host + "/daemon-reload"
-	reloads := func(p module.Planned) bool { return p.Module == "mount" && (p.ID == id || p.ID == host+"/"+fstab) }
-	if s.facts["unloaded"] == "" || slices.ContainsFunc(t.Planned(), reloads) {
+	reloads := func(p forecast.Change) bool { return p.Does(forecast.Mounts) && (p.ID == id || p.ID == host+"/"+fstab) }
+	if s.facts["unloaded"] == "" || forecast.Of(t).Some(reloads) {
 		return nil
 	}
 	return []module.Change{{

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -163,7 +164,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		if !a.needsUnit() {
 			return nil, nil // what does not exist neither runs nor starts
 		}
-		if predicted = a.mayAppear(t); predicted == "" {
+		if predicted = forecast.Of(t).On(t.Host().Name).MayBring(forecast.Installs|forecast.Files|forecast.Mounts, "the unit "+a.unit()); predicted == "" {
 			return nil, fmt.Errorf("there is no unit %s; does its package have to be installed first?", a.unit())
 		}
 	}
@@ -186,16 +187,6 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	return changes, nil
-}
-
-// mayAppear says which earlier change could bring the unit.
-func (a serviceArgs) mayAppear(t module.Target) string {
-	for _, p := range t.Planned() {
-		if p.Host == t.Host().Name && slices.Contains([]string{"package", "file", "template", "command", "script", "repository", "syslog"}, p.Module) {
-			return "the unit does not exist yet; an earlier task may create it: " + p.Summary
-		}
-	}
-	return ""
 }
 
 // decide is what has to be done to a unit, in the order in which it is done.

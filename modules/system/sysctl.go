@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed sysctl.md
@@ -105,6 +106,9 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 	return append(running, lasting...), err // a value that the kernel rejects never reaches the file
 }
 
+// runningValue is what a change makes of a setting of the running kernel.
+type runningValue string
+
 // planRunning compares the running values, which are in the order of the keys.
 func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]module.Change, error) {
 	var changes []module.Change
@@ -123,9 +127,10 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]m
 				Look: "sysctl " + key, Fix: "correct the name, or load the kernel module that has the setting",
 			}
 		}
-		for _, p := range t.Planned() {
-			if value, ok := p.After.(string); ok && p.Module == "sysctl" && p.ID == c.ID {
-				now, c.Before = value, value
+		forecast.Add(&c, runningValue(want))
+		for p, value := range forecast.Each[runningValue](forecast.Of(t)) {
+			if p.ID == c.ID {
+				now, c.Before = string(value), string(value)
 			}
 		}
 		if now != want {

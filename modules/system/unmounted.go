@@ -1,11 +1,11 @@
 package system
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/safefile"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // noteUnmounted begins a read. It defines `note DIR`, which prints the note "unmounted" if DIR is below a mount point
@@ -29,10 +29,9 @@ func needMount(t module.Target, gate, point string) (coming string, err error) {
 	if point == "" {
 		return "", nil
 	}
-	for _, p := range t.Planned() {
-		if p.Module == "storage" || p.Host == t.Host().Name && changesMounts(p) {
-			return "an earlier task may mount " + point, nil
-		}
+	earlier := forecast.Of(t)
+	if earlier.May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque) || earlier.On(t.Host().Name).Some(changesMounts) {
+		return "an earlier task may mount " + point, nil
 	}
 	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages"
 	if onPmxcfs(point) {
@@ -45,9 +44,9 @@ func needMount(t module.Target, gate, point string) (coming string, err error) {
 }
 
 // changesMounts reports whether a change may mount or unmount something, or alter what is declared to be mounted.
-func changesMounts(p module.Planned) bool {
-	if e, ok := p.Intent.(edit); ok {
+func changesMounts(p forecast.Change) bool {
+	if e, ok := forecast.Value[edit](p); ok {
 		return e.path == fstab || e.path == "/etc/crypttab" || strings.HasPrefix(e.path, "/etc/systemd/system/")
 	}
-	return slices.Contains([]string{"mount", "local_disk", "service", "command", "script", "lua"}, p.Module)
+	return p.Does(forecast.Mounts | forecast.Opaque)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -223,32 +224,22 @@ func workOf(h module.RollHost) rolling.Work {
 		w.Reboot, w.Unsure = rolling.Perhaps, !h.CleanUp
 		w.Why, _, _ = strings.Cut(h.Unknown, "\n") // it goes into a table
 	}
-	for _, c := range h.Work {
+	for c := range forecast.Work(h).All() {
 		switch {
-		case c.Module == "major_install" && c.ID != c.Host+"/"+Job: // sources and clean-up are no packages
-		case installsPackages(c) && c.ID != c.Host+"/"+Job: // holds and repairs bring no versions
+		case c.Does(forecast.NextRelease) && c.ID != c.Host+"/"+Job: // sources and clean-up are no packages
+		case c.Does(forecast.Upgrades) && c.ID != c.Host+"/"+Job: // holds and repairs bring no versions
 			w.Packages = max(w.Packages, 1)
-		case installsPackages(c):
-			after, _ := c.After.(map[string]any)
-			for name, version := range after {
-				switch to, _ := version.(string); name {
-				case "effects", "restart":
-				case "pve-qemu-kvm":
-					w.Packages, w.QEMU = w.Packages+1, to
-				case "pve-manager":
-					w.Packages, w.Manager = w.Packages+1, to
-				default:
-					w.Packages++
-				}
-			}
-			w.Packages = max(w.Packages, 1)
+		case c.Does(forecast.Upgrades):
+			versions, _ := forecast.Value[forecast.Packages](c)
+			w.QEMU, w.Manager = cmp.Or(versions["pve-qemu-kvm"], w.QEMU), cmp.Or(versions["pve-manager"], w.Manager)
+			w.Packages = max(w.Packages+len(versions), 1)
 			w.Unsure = w.Unsure || c.Predicted != "" && c.Predicted != afterDownload
-		case c.Module == handoverModule, c.Module == "replacement":
+		case c.Does(forecast.HandsOver | forecast.Replaces):
 			w.Reboot, w.Manual = rolling.Yes, true
 		case c.Action == module.Reboot && c.Predicted != "":
 			w.Reboot = rolling.Perhaps // when it is known is said once, below the tables
 		case c.Action == module.Reboot:
-			w.Reboot, w.Why = rolling.Yes, c.Summary
+			w.Reboot, w.Why = rolling.Yes, c.String()
 		}
 	}
 	return withMajorUpgrade(w, h)

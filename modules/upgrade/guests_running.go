@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -38,7 +39,7 @@ func guestsRunning() module.Module {
 		Purpose:       module.Check,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
 		Plan: func(ctx context.Context, t module.Target, args guestsRunningArgs) ([]module.Change, error) {
-			if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "drain" }) {
+			if forecast.Of(t).Will(forecast.Drains) {
 				return []module.Change{guestsLater()}, nil
 			}
 			if t.Run() == "" {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // confirmedFile names the last run in which the work was confirmed as done. It outlives the hold, so that resuming that run does not
@@ -73,10 +74,9 @@ func (w *world) heldBy(node string) string {
 }
 
 // refuseHeld refuses a node that another run has reserved, unless the planned changes ask a person about it again.
-func (w *world) refuseHeld(node, run string, planned []module.Planned) module.Refusals {
+func (w *world) refuseHeld(node, run string, earlier forecast.Earlier) module.Refusals {
 	holder := w.heldBy(node)
-	asks := slices.ContainsFunc(planned, func(p module.Planned) bool { return p.Module == handoverModule && p.Host == node })
-	if holder == "" || holder == run || asks {
+	if holder == "" || holder == run || earlier.On(node).Will(forecast.HandsOver) {
 		return nil
 	}
 	return module.Refusals{{
@@ -90,7 +90,7 @@ func (w *world) refuseAnyHeld(run string, r module.Roll) module.Refusals {
 	var all module.Refusals
 	for _, s := range w.states {
 		h, _ := r.Find(s.Host)
-		all = append(all, w.refuseHeld(s.Host, run, h.Work)...)
+		all = append(all, w.refuseHeld(s.Host, run, forecast.Work(h))...)
 	}
 	return all
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed major_download.md
@@ -116,7 +117,7 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 
 // preview derives the sources of a node of 8, and judges the staged upgrade unless it says why that is not known yet.
 func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptState) (sources major.Sources, predicted string, err error) {
-	if plannedBy(t, "repository") != "" {
+	if planned(t, forecast.Sources) {
 		return sources, "the repositories change first", nil
 	}
 	if sources, err = a.sources(t.Host().Name, s.Live); err != nil {
@@ -125,7 +126,7 @@ func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptStat
 	switch {
 	case !a.fetched(s, sources), !s.Staged.Stocked():
 		return sources, "the packages are known once the lists of 9 are fetched", nil
-	case plannedBy(t, "major_prepare") != "":
+	case planned(t, forecast.Stages):
 		return sources, "the node is prepared first", nil
 	}
 	_, err = judgeMajor(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))

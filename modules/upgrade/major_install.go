@@ -67,7 +67,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
 			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged})
-			install.Varies, install.Impact.Packages = true, packageVersions(s.Staged.Upgrade)
+			install.Varies, install.Impact.Packages, install.Intent = true, packageVersions(s.Staged.Upgrade), arriving(s.Staged.Upgrade)
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
 	// apt may have stopped between two runs of dpkg, after the packages that the stage is read from.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -81,7 +82,7 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		Apply:  func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
 		Impact: module.Impact{Routine: true},
 	}
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Host == host }) {
+	if forecast.Of(t).On(host).Any() {
 		change.Predicted = "earlier tasks change it first"
 		return []module.Change{change}, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // lock is how long apt waits for dpkg's lock.
@@ -64,14 +65,9 @@ func asError(rs module.Refusals) error {
 	return rs
 }
 
-// plannedBy finds a module among the earlier tasks of the plan that would change the host.
-func plannedBy(t module.Target, modules ...string) string {
-	for _, p := range t.Planned() {
-		if p.Host == t.Host().Name && slices.Contains(modules, p.Module) {
-			return p.Module
-		}
-	}
-	return ""
+// planned reports whether an earlier task has one of the effects on the task's host.
+func planned(t module.Target, effects forecast.Effect) bool {
+	return forecast.Of(t).On(t.Host().Name).Will(effects)
 }
 
 // old says how old package lists are, for people.
@@ -184,6 +180,15 @@ func versions(s packages.Simulation) (before, after map[string]any) {
 		before[c.Name], after[c.Name] = orNone(c.From), orNone(c.To)
 	}
 	return before, after
+}
+
+// arriving are the versions that later tasks can count on.
+func arriving(s packages.Simulation) forecast.Packages {
+	all := forecast.Packages{}
+	for _, c := range slices.Concat(s.Installs, s.Removes) {
+		all[c.Name] = c.To
+	}
+	return all
 }
 
 func orNone(version string) any {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed packages_download.md
@@ -63,7 +64,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		return nil, err
 	}
 	const gate = "download packages"
-	if !s.Interrupted && plannedBy(t, "repository") == "" {
+	if !s.Interrupted && !planned(t, forecast.Sources) {
 		if rs := refused(host, gate, s.Objections(args.limits()).Only("sources")); len(rs) > 0 {
 			return nil, rs
 		}
@@ -72,7 +73,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		return module.Untouched(args.download(ctx, t, host, gate)) // it only fills apt's cache
 	}}
 	switch {
-	case plannedBy(t, "repository") != "":
+	case planned(t, forecast.Sources):
 		c.Summary, c.Predicted = "refresh the package lists and download updates", "the repositories change first"
 	case s.ListAge > args.MaxAge:
 		c.Summary, c.Predicted = "refresh the package lists and download updates", "the package lists are "+old(s.ListAge)+": updates are known after the refresh"

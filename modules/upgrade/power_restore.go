@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed power_restore.md
@@ -44,7 +45,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "power_on" || p.Module == "fence_device" }) {
+	if forecast.Of(t).Will(forecast.PowersOn) {
 		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that the stop has recorded, and revert its settings",
 			func(context.Context, module.Target) error { return errors.New("a forecast cannot be applied") })
 		c.Predicted = "the record is read when the nodes are on"

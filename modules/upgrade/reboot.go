@@ -12,11 +12,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
 )
@@ -210,12 +212,11 @@ const comingSettings = "an earlier task changes kernel settings"
 
 // coming is why the packages or kernel settings of a host are going to be others than now; "" if they are not.
 func coming(t module.Target, host string) string {
-	for _, p := range t.Planned() {
-		if installsPackages(p) && p.Host == host {
-			return "an earlier task installs packages; whether they require a restart is decided afterwards"
-		}
+	earlier := forecast.Of(t).On(host)
+	if earlier.Will(forecast.Upgrades) {
+		return "an earlier task installs packages; whether they require a restart is decided afterwards"
 	}
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return changesKernel(p) && p.Host == host }) {
+	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
 		return comingSettings
 	}
 	return ""

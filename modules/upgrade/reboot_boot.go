@@ -2,33 +2,32 @@ package upgrade
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 // planNextBoot refuses, in the plan, a node that would not come back as it is. While a block is carried out, the
 // check is left to the moment before the node goes down.
 func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string) module.Refusals {
-	repaired := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "boot_ready" && p.Host == host })
-	if repaired || module.Performing(t) && t.Block() != nil {
+	earlier := forecast.Of(t).On(host)
+	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
 		return nil
 	}
-	return gates.NextBoot(ctx, t, host, decided, aheadOf(t.Planned(), host))
+	return gates.NextBoot(ctx, t, host, decided, aheadOf(earlier))
 }
 
 // aheadOf is what planned changes will install on a host.
-func aheadOf(planned []module.Planned, host string) (ahead boot.Ahead) {
-	for _, p := range planned {
-		if !installsPackages(p) || p.Host != host {
+func aheadOf(earlier forecast.Earlier) (ahead boot.Ahead) {
+	ahead.Packages = earlier.Will(forecast.Upgrades)
+	for c, versions := range forecast.Each[forecast.Packages](earlier) {
+		if !c.Does(forecast.Upgrades) {
 			continue
 		}
-		ahead.Packages = true
-		versions, _ := p.After.(map[string]any)
 		for name := range versions {
 			ahead.Grub = ahead.Grub || strings.HasPrefix(name, "grub-")
 			ahead.Kernel = ahead.Kernel || kernelPackage.MatchString(name)

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // rebootMajor is the mode that restarts a node exactly once, between the installation of Proxmox VE 9 and its first boot.
@@ -30,7 +31,7 @@ func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs
 	if err != nil {
 		return decision{}, fmt.Errorf("%s: %w", host, err)
 	}
-	return decideMajor(s, stage, args, t.Run(), !module.Performing(t) || len(t.Planned()) > 0)
+	return decideMajor(s, stage, args, t.Run(), !module.Performing(t) || forecast.Of(t).Any())
 }
 
 // decideMajor decides by the node's stage. ahead says that earlier tasks have not had their turn yet.

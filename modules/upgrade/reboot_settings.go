@@ -28,9 +28,3 @@ func refuseMissed(s start) error {
 		Override: `decided = { "` + missedSettings + `" = "your reason" }`,
 	}
 }
-
-// changesKernel reports whether a planned change makes a reboot due.
-func changesKernel(p module.Planned) bool {
-	_, due := p.Intent.(kernel.NeedsReboot)
-	return due
-}

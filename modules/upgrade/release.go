@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -50,7 +51,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 		return nil, err
 	}
 	b := t.Block()
-	drained := slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "drain" && p.Host == node })
+	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	switch {
 	case l == nil && (b != nil && b.Planning || drained):
 		return []module.Change{{
@@ -74,7 +75,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 			Fix:  "bring it back; then pxrun resume. After a reboot task, add node_healthy before release: it waits for the node",
 		}}
 	}
-	if refusals := w.refuseHeld(node, t.Run(), t.Planned()); len(refusals) > 0 {
+	if refusals := w.refuseHeld(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
 		return nil, refusals
 	}
 	if refusals := f.unknown(); len(refusals) > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,12 +48,12 @@ func TestTimesAreReckonedFromTheLinksThatGuestsGoOver(t *testing.T) {
 }
 
 func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
-	upgrade := func(id, predicted string, after map[string]any) rolling.Work {
-		return workOf(module.RollHost{Work: []module.Planned{{Module: "upgrade", Change: module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, After: after}}}})
+	upgrade := func(id, predicted string, versions forecast.Packages) rolling.Work {
+		return workOf(module.RollHost{Work: []module.Planned{{Module: "upgrade", Change: module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions}}}})
 	}
 	nodes := []rolling.Node{
-		{Name: "pve1", Work: upgrade(Job, afterDownload, map[string]any{"libc6": "2"})},
-		{Name: "pve1", Work: upgrade("configure", "", map[string]any{"pve-qemu-kvm": "installed"})},
+		{Name: "pve1", Work: upgrade(Job, afterDownload, forecast.Packages{"libc6": "2"})},
+		{Name: "pve1", Work: upgrade("configure", "", forecast.Packages{"pve-qemu-kvm": "installed"})},
 		{Name: "pve2", Work: workOf(module.RollHost{Unknown: "refused\n  saw: no kernel"})},
 	}
 	w := &world{Site: &guest.Site{Nodes: map[string]*guest.Node{"pve1": {QEMU: "10.0.2-1"}}}}

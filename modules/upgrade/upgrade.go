@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed upgrade.md
@@ -118,7 +119,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 	}
 	// The versions are pinned when they are first shown, unless the nodes are still to be compared.
 	pin := func() {
-		if (c.Predicted == "" || c.Predicted == afterDownload) && plannedBy(t, checkModule) == "" {
+		if (c.Predicted == "" || c.Predicted == afterDownload) && !planned(t, forecast.Compares) {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		}
 	}
@@ -128,11 +129,11 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]modu
 		return nil, nil
 	}
 	objections := s.Objections(args.limits())
-	if plannedBy(t, "repository") != "" {
+	if planned(t, forecast.Sources) {
 		objections = objections.Except("sources", "release")
 	}
 	rs := append(together(t, host), refused(host, "upgrade "+host, objections)...)
-	if s.ListAge > args.MaxAge && plannedBy(t, "repository", "packages_download") == "" {
+	if s.ListAge > args.MaxAge && !planned(t, forecast.Sources|forecast.Downloads) {
 		rs = append(rs, unsubscribed(host, "upgrade "+host, s, args.limits())...)
 	}
 	if len(rs) > 0 {
@@ -186,7 +187,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	if reasons := packages.Texts(s.Expect()); len(reasons) > 0 && !s.Upgrade.Nothing() {
 		after["restart"] = strings.Join(reasons, "; ")
 	}
-	c.Before, c.After, c.Varies = before, after, true
+	c.Before, c.After, c.Varies, c.Intent = before, after, true, arriving(s.Upgrade)
 	c.Prose = []string{"effects", "restart"}
 	c.Impact = module.Impact{Packages: packageVersions(s.Upgrade), Effects: effects, Permanent: noDowngrade}
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
@@ -200,13 +201,13 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		return c
 	}
 	switch {
-	case plannedBy(t, "repository") != "" || refreshPlanned(t, host):
+	case planned(t, forecast.Sources) || refreshPlanned(t, host):
 		c.Predicted = "the package lists will be newer by then"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
-	case plannedBy(t, "packages_download") != "":
+	case planned(t, forecast.Downloads):
 		c.Predicted = afterDownload
 	}
 	if c.Predicted != "" && s.Upgrade.Nothing() {
@@ -228,13 +229,13 @@ func configureChange(host string, s packages.State) module.Change {
 	if len(list) > 0 {
 		what = "not finished: " + strings.Join(list, ", ")
 	}
-	after := map[string]any{}
+	after, completed := map[string]any{}, forecast.Packages{}
 	for _, name := range list {
-		after[name] = "installed"
+		after[name], completed[name] = "installed", ""
 	}
 	return module.Change{
 		ID: host + "/configure", Host: host, Summary: "complete the interrupted installation with dpkg --configure -a (" + what + ")", Action: module.Update, Risk: module.RiskDisruptive,
-		Before: names, After: after, Varies: true, Apply: configure,
+		Before: names, After: after, Varies: true, Intent: completed, Apply: configure,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -146,8 +147,8 @@ const upgradedAlready = "it is upgraded already: only if the other nodes find st
 
 // refreshPlanned reports whether an earlier task of the plan is expected to fetch the package lists of a host.
 func refreshPlanned(t module.Target, host string) bool {
-	return slices.ContainsFunc(t.Planned(), func(p module.Planned) bool {
-		return p.Host == host && (p.Module == "packages_download" && p.Predicted != "" || p.Module == checkModule && p.ID == host+"/lists" && p.Predicted != upgradedAlready)
+	return forecast.Of(t).On(host).Some(func(p forecast.Change) bool {
+		return p.Does(forecast.Downloads) && p.Predicted != "" || p.Does(forecast.Compares) && p.ID == host+"/lists" && p.Predicted != upgradedAlready
 	})
 }
 

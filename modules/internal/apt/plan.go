@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // The states that a request may want.
@@ -59,14 +60,24 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}
+	if r.State != Absent {
+		names := forecast.Packages{}
+		for _, name := range todo.names {
+			names[name] = have.Candidate[name]
+		}
+		c.Intent = names
+		forecast.Add(&c, forecast.Installs)
+	}
 	effects, err := simulate(ctx, t, host, todo)
+	earlier := forecast.Of(t)
 	switch {
 	case err == nil:
 		if err := r.refuse(ctx, t, host, c.Summary, effects); err != nil {
 			return nil, err
 		}
 		c.After, c.Risk = effects.Shown(todo.wanted), effects.Risk()
-	case todo.refresh || plannedOn(t, host): // the lists may know more once they are fresh, or an earlier task has added to them
+	case todo.refresh || earlier.On(host).Any() || earlier.Awaits(forecast.Sources|forecast.Files|forecast.Opaque):
+		// The lists may know more once they are fresh, or an earlier task has added to them.
 		c.Predicted = "the package lists do not know all of it yet"
 	default:
 		return nil, err
@@ -75,15 +86,6 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		c.Risk = module.RiskDestructive
 	}
 	return []module.Change{c}, nil
-}
-
-func plannedOn(t module.Target, host string) bool {
-	for _, p := range t.Planned() {
-		if p.Host == host {
-			return true
-		}
-	}
-	return false
 }
 
 // work is what apt has to do.

@@ -3,7 +3,6 @@ package flows
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // ClosedByEdit lists the flows that an edit of a file of the firewall closes, where the rules can be followed. earlier and edit
@@ -56,14 +56,15 @@ func (r Reading) lostByEdit(before, after fw.State) []fw.Loss {
 	return slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool { return l.Flow.Name == fw.ControllerWeb })
 }
 
-const apiObject = "api_object"
+// apiObject starts the ID of any object of the API. Its path follows.
+const apiObject = "api_object/"
 
 // APIPath matches the paths at which the API changes what nodes admit, apart from the rules.
 var APIPath = lazy.Compile(`^/(?:cluster|nodes/([^/]+))/firewall/(?:options$|aliases/([^/]+)$|ipset/([^/]+)/(.+))`)
 
 // editByAPI makes the change of an object that APIPath matches.
-func editByAPI(files Files, c module.Change) {
-	m := APIPath.FindStringSubmatch(strings.TrimPrefix(c.ID, apiObject+"/"))
+func editByAPI(files Files, c forecast.Change) {
+	m := APIPath.FindStringSubmatch(strings.TrimPrefix(c.ID, apiObject))
 	if m == nil {
 		return
 	}
@@ -75,7 +76,8 @@ func editByAPI(files Files, c module.Change) {
 	if node != "" {
 		scope, path = fw.Node, NodeFile(node)
 	}
-	f, values := fw.Parse(scope, files[path]), fieldsOf(c)
+	f := fw.Parse(scope, files[path])
+	values, _ := forecast.Value[forecast.Fields](c)
 	switch i := slices.IndexFunc(f.Sets, func(s fw.Set) bool { return s.Name == set }); {
 	case alias != "" && (values["cidr"] != "" || c.Action == module.Delete):
 		f.Aliases = slices.DeleteFunc(f.Aliases, func(a fw.Alias) bool { return strings.EqualFold(a.Name, alias) })
@@ -91,18 +93,4 @@ func editByAPI(files Files, c module.Change) {
 		maps.Copy(f.Options, values) // Parse skips an option without a value
 	}
 	files[path] = f.String()
-}
-
-// fieldsOf are the fields of an object that a change sets. Those that it removes are empty.
-func fieldsOf(c module.Change) map[string]string {
-	fields := map[string]string{}
-	before, _ := c.Before.(map[string]any)
-	for name := range before {
-		fields[name] = ""
-	}
-	after, _ := c.After.(map[string]any)
-	for name, value := range after {
-		fields[name] = fmt.Sprint(value)
-	}
-	return fields
 }

@@ -7,11 +7,16 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
 func TestWhatTheAPIMakesOfAFile(t *testing.T) {
-	type fields = map[string]any
+	type fields = forecast.Fields
+	edit := func(files Files, c module.Change) {
+		own, _ := forecast.Own(0, c).First()
+		editByAPI(files, own)
+	}
 	const (
 		options = "[OPTIONS]\nenable: 1\n"
 		alias   = "[ALIASES]\nOffice 10.1.0.0/24\n"
@@ -23,18 +28,18 @@ func TestWhatTheAPIMakesOfAFile(t *testing.T) {
 		change module.Change
 		want   string
 	}{
-		{"options", module.Change{Before: fields{"enable": "1"}}, alias + set},
-		{"options", module.Change{After: fields{"policy_out": "DROP"}}, options + "policy_out: DROP\n" + alias + set},
+		{"options", module.Change{Intent: fields{"enable": ""}}, alias + set},
+		{"options", module.Change{Intent: fields{"policy_out": "DROP"}}, options + "policy_out: DROP\n" + alias + set},
 		{"aliases/office", module.Change{Action: module.Delete}, options + set},
-		{"aliases/office", module.Change{After: fields{"comment": "x"}}, all},
-		{"aliases/office", module.Change{After: fields{"cidr": "10.9.0.1"}}, options + "[ALIASES]\noffice 10.9.0.1\n" + set},
+		{"aliases/office", module.Change{Intent: fields{"comment": "x"}}, all},
+		{"aliases/office", module.Change{Intent: fields{"cidr": "10.9.0.1"}}, options + "[ALIASES]\noffice 10.9.0.1\n" + set},
 		{"ipset/management/10.2.0.0/24", module.Change{Action: module.Delete}, options + alias + "[IPSET management]\n"},
-		{"ipset/management/10.2.0.7", module.Change{After: fields{"nomatch": "1"}}, all + "!10.2.0.7\n"},
+		{"ipset/management/10.2.0.7", module.Change{Intent: fields{"nomatch": "1"}}, all + "!10.2.0.7\n"},
 		{"ipset/missing/10.2.0.7", module.Change{Action: module.Create}, all},
 	} {
 		files := Files{ClusterFile: all}
 		c.change.ID = "api_object//cluster/firewall/" + c.path
-		editByAPI(files, c.change)
+		edit(files, c.change)
 		got := fw.Parse(fw.Cluster, files[ClusterFile])
 		got.Skipped = nil
 		require.Equal(t, fw.Parse(fw.Cluster, c.want).String(), got.String(), c.path)
@@ -42,7 +47,7 @@ func TestWhatTheAPIMakesOfAFile(t *testing.T) {
 
 	files := Files{}
 	for _, path := range strings.Fields("/nodes/localhost /nodes/pve2/qemu/100 /cluster/sdn/vnets/cluster") {
-		editByAPI(files, module.Change{ID: "api_object/" + path + "/firewall/options", Host: "pve2", After: fields{"enable": "0"}})
+		edit(files, module.Change{ID: "api_object/" + path + "/firewall/options", Host: "pve2", Intent: fields{"enable": "0"}})
 	}
 	require.Equal(t, Files{NodeFile("pve2"): "[OPTIONS]\n\nenable: 0\n\n"}, files)
 }
@@ -50,7 +55,7 @@ func TestWhatTheAPIMakesOfAFile(t *testing.T) {
 func TestCephsOwnPortsAreProvedAndOpened(t *testing.T) {
 	conf := "[global]\npublic_network = 10.0.3.0/24\nms bind port min = 9000\n[osd]\nms_bind_port_max = 9100\n"
 	s := fw.State{Cluster: fw.Parse(fw.Cluster, "[OPTIONS]\nenable: 1\n[RULES]\nIN Ceph(ACCEPT)\n"), Nodes: map[string]fw.File{}}
-	s.Uses = uses(Files{cephFile: conf}, nil)
+	s.Uses = uses(Files{cephFile: conf}, forecast.Earlier{})
 	for _, own := range []string{"10.0.3.1", "10.0.3.2"} {
 		network := netip.PrefixFrom(address(own), 24)
 		s.Hosts = append(s.Hosts, fw.Host{Name: own, Address: address(own), Addresses: []fw.Address{{Prefix: network}}})

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // unproved is the name that allows a change whose flows cannot be followed at all.
@@ -120,24 +121,13 @@ func (r Reading) Losses(before, after fw.State) []fw.Loss {
 }
 
 // ahead is a target whose plan already has the task's own changes.
-type ahead struct {
-	module.Target
-	planned []module.Planned
-}
-
-func (a ahead) Planned() []module.Planned { return a.planned }
-
 // Check refuses the changes of a module if they create, move or close a flow that the firewall then does not admit. It
 // follows Read. states are the nodes that the plan has read; the others are read only if the changes matter.
-func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState, of string, changes ...module.Change) error {
-	situation := module.SituationOf(t)
-	if t.Cluster() == nil || len(changes) == 0 || situation.Comparing || slices.Contains(situation.Deferred, "firewall") {
+func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState, of forecast.Effect, changes ...module.Change) error {
+	if t.Cluster() == nil || len(changes) == 0 || module.SituationOf(t).Comparing || forecast.Of(t).Awaits(forecast.Filters) {
 		return nil // with a deferred firewall task, this is planned again after it
 	}
-	then := ahead{t, slices.Clone(t.Planned())}
-	for _, c := range changes {
-		then.planned = append(then.planned, module.Planned{Module: of, Change: c})
-	}
+	then := forecast.After(t, forecast.Own(of, changes...))
 	if g.lost != nil {
 		return g.lost
 	}
@@ -157,22 +147,22 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	}
 	r.Logins = map[string]*fw.Login{g.Host: LoginOf(g.answers)}
 	changed := func(node string) bool {
-		return of == apiObject || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Host == node })
+		return of == forecast.CallsAPI || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Host == node })
 	}
 	if err := r.complete(ctx, t, t.Cluster().Nodes, changed); err != nil {
 		return err
 	}
 	before, _ = r.Foresee(t) // neither has failed above
 	after, _ = r.Foresee(then)
-	before.Spreading, after.Spreading = of == "network", of == "network" // the nodes are planned at once
+	before.Spreading, after.Spreading = of == forecast.Rewires, of == forecast.Rewires // the nodes are planned at once
 	lost := r.Losses
 	fix := "accept it in a firewall task before this one; allow_cluster = true does, for the addresses that the nodes have then"
-	switch of {
-	case apiObject:
+	switch of { //nolint:exhaustive // the other effects need no advice of their own
+	case forecast.CallsAPI:
 		lost, fix = r.lostByEdit, "use the module firewall, whose allow_cluster = true opens it"
-	case "sdn_apply":
+	case forecast.AppliesSDN:
 		fix = "accept it in a firewall task before this one; allow_cluster = true does, after the tasks that declare SDN"
-	case "node_join":
+	case forecast.Joins:
 		lost = r.lostByJoin
 	}
 	losses := slices.DeleteFunc(lost(before, after), func(l fw.Loss) bool { return l.Old })

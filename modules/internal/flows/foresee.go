@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -23,8 +24,6 @@ type (
 	Written struct{ Path, Text string }
 	// Arbiter is the address of a new QDevice.
 	Arbiter string
-	// AppliedSDN puts the pending configuration of SDN into effect.
-	AppliedSDN struct{}
 )
 
 // Reading is what has been read of a cluster.
@@ -42,24 +41,25 @@ type Reading struct {
 func (r Reading) Foresee(t module.Target) (s fw.State, err error) {
 	files := Files{}
 	maps.Copy(files, r.Files)
-	for _, p := range t.Planned() {
-		if file, ok := p.Intent.(Written); ok {
+	earlier := forecast.Of(t)
+	for p := range earlier.All() {
+		if file, ok := forecast.Value[Written](p); ok {
 			files[file.Path] = file.Text
-		} else if p.Module == apiObject {
-			editByAPI(files, p.Change)
+		} else if p.Does(forecast.CallsAPI) {
+			editByAPI(files, p)
 		}
 	}
-	s.Cluster, s.Nodes, s.Uses = fw.Parse(fw.Cluster, files[ClusterFile]), map[string]fw.File{}, uses(files, t.Planned())
+	s.Cluster, s.Nodes, s.Uses = fw.Parse(fw.Cluster, files[ClusterFile]), map[string]fw.File{}, uses(files, earlier)
 	conf := r.conf()
-	names := r.members(conf, t.Planned())
+	names := r.members(conf, earlier)
 	for _, state := range members.ForeseeNetwork(t, slices.Clone(r.States)) {
 		if r.Ahead || slices.Contains(names, state.Host) {
 			s.Hosts = append(s.Hosts, r.host(t, state, conf))
 			s.Nodes[state.Host] = fw.Parse(fw.Node, files[NodeFile(state.Host)])
 		}
 	}
-	addCorosync(&s.Topology, conf, t.Planned())
-	s.SDN, err = r.SDN(t.Planned())
+	addCorosync(&s.Topology, conf, earlier)
+	s.SDN, err = r.SDN(earlier)
 	return s, err
 }
 
@@ -74,8 +74,8 @@ func (r Reading) conf() *pve.CorosyncConf {
 }
 
 // members are the nodes that share the host's files.
-func (r Reading) members(conf *pve.CorosyncConf, earlier []module.Planned) []string {
-	joining := members.PlannedNodes(earlier)
+func (r Reading) members(conf *pve.CorosyncConf, earlier forecast.Earlier) []string {
+	joining := earlier.Members()
 	switch {
 	case conf != nil:
 		return append(joining, conf.Names()...)
@@ -119,7 +119,7 @@ func (r Reading) host(t module.Target, s pve.NodeState, conf *pve.CorosyncConf) 
 	return h
 }
 
-func addCorosync(t *fw.Topology, conf *pve.CorosyncConf, earlier []module.Planned) {
+func addCorosync(t *fw.Topology, conf *pve.CorosyncConf, earlier forecast.Earlier) {
 	t.LinkPorts = map[int]int{}
 	if conf != nil && conf.Root.Sub("totem") != nil {
 		for _, s := range conf.Root.Sub("totem").Sections {
@@ -132,34 +132,31 @@ func addCorosync(t *fw.Topology, conf *pve.CorosyncConf, earlier []module.Planne
 		own := port(conf.Root.Sub("quorum").Sub("device").Sub("net").Get("port"))
 		t.QDevice = netip.AddrPortFrom(address(conf.Device.Host), cmp.Or(own, fw.QDevicePort))
 	}
-	for _, p := range earlier {
-		switch intent := p.Intent.(type) {
-		case Arbiter:
-			t.QDevice = netip.AddrPortFrom(address(string(intent)), fw.QDevicePort)
-		case pve.LinkEdit:
-			for _, h := range t.Hosts {
-				if text, has := intent.Addrs[h.Name]; has {
-					h.Links[intent.Link] = address(text)
-				} else if len(intent.Addrs) == 0 {
-					delete(h.Links, intent.Link)
-				}
+	if host, ok := forecast.Last[Arbiter](earlier); ok {
+		t.QDevice = netip.AddrPortFrom(address(string(host)), fw.QDevicePort)
+	}
+	for _, intent := range forecast.Each[pve.LinkEdit](earlier) {
+		for _, h := range t.Hosts {
+			if text, has := intent.Addrs[h.Name]; has {
+				h.Links[intent.Link] = address(text)
+			} else if len(intent.Addrs) == 0 {
+				delete(h.Links, intent.Link)
 			}
 		}
 	}
 }
 
 // uses are the settings of Ceph, migration and replication. Replication without settings follows migration.
-func uses(files Files, earlier []module.Planned) map[string]fw.Use {
+func uses(files Files, earlier forecast.Earlier) map[string]fw.Use {
 	conf, datacenter := ceph.ParseConf([]byte(files[cephFile])), pve.ParseDatacenter([]byte(files[datacenterFile]))
 	cephs := conf.PublicNetwork + " " + conf.ClusterNetwork
-	for _, p := range earlier {
-		diffs, _ := p.Intent.([]pve.DatacenterDiff)
+	for _, diffs := range forecast.Each[[]pve.DatacenterDiff](earlier) {
 		for _, d := range diffs {
 			datacenter[d.Option] = d.Want
 		}
-		if after, _ := p.After.(map[string]any); p.Module == "ceph_init" {
-			cephs += fmt.Sprint(" ", after["network"], " ", after["cluster_network"])
-		}
+	}
+	for _, networks := range forecast.Each[forecast.CephNetworks](earlier) {
+		cephs += " " + strings.Join(networks, " ")
 	}
 	if datacenter["migration"] == "" && config.Bool(cmp.Or(datacenter["migration_unsecure"], "0")) {
 		datacenter["migration"] = "insecure"
@@ -175,7 +172,7 @@ func uses(files Files, earlier []module.Planned) map[string]fw.Use {
 }
 
 // SDN is the running configuration after the earlier tasks, and with Ahead also the pending one.
-func (r Reading) SDN(earlier []module.Planned) ([]fw.SDN, error) {
+func (r Reading) SDN(earlier forecast.Earlier) ([]fw.SDN, error) {
 	running, err := fw.ParseRunningSDN(r.Files[runningSDN])
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", runningSDN, err)
@@ -184,12 +181,12 @@ func (r Reading) SDN(earlier []module.Planned) ([]fw.SDN, error) {
 	for _, kind := range fw.SDNKinds {
 		pending.ReadSections(kind, r.Files["/etc/pve/sdn/"+kind+".cfg"])
 	}
-	for _, p := range earlier {
-		if _, applies := p.Intent.(AppliedSDN); applies {
+	for p := range earlier.All() {
+		if p.Does(forecast.AppliesSDN) {
 			running = maps.Clone(pending)
 		}
-		if path, isSDN := strings.CutPrefix(p.ID, "api_object//cluster/sdn/"); isSDN {
-			editSDN(pending, path, p.Change)
+		if path, isSDN := strings.CutPrefix(p.ID, apiObject+"/cluster/sdn/"); isSDN {
+			editSDN(pending, path, p)
 		}
 	}
 	if r.Ahead {
@@ -199,7 +196,7 @@ func (r Reading) SDN(earlier []module.Planned) ([]fw.SDN, error) {
 }
 
 // editSDN makes the change of an object, whose path is below /cluster/sdn.
-func editSDN(s fw.SDN, path string, c module.Change) {
+func editSDN(s fw.SDN, path string, c forecast.Change) {
 	var key string
 	switch parts := strings.Split(path, "/"); {
 	case len(parts) == 2:
@@ -209,7 +206,8 @@ func editSDN(s fw.SDN, path string, c module.Change) {
 	default:
 		return
 	}
-	for name, value := range fieldsOf(c) {
+	fields, _ := forecast.Value[forecast.Fields](c)
+	for name, value := range fields {
 		s.Set(key, map[string]any{name: value})
 	}
 	if c.Action == module.Delete {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/reach"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // A monitor's port, and the first of those that the other daemons take. Where nothing listens, a refused connection
@@ -27,7 +28,7 @@ type CephNode struct {
 // TryCephPorts refuses if the nodes cannot open new connections to each other in Ceph's networks. Proxmox's firewall
 // drops them by default, and spares those that exist: a healthy Ceph then fails only when a daemon starts.
 func TryCephPorts(ctx context.Context, t module.Target, nodes []CephNode, public, private []netip.Prefix) (module.Refusals, error) {
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "firewall" || p.Module == "network" }) {
+	if forecast.Of(t).Will(forecast.Filters | forecast.Rewires) {
 		return nil, nil // this is planned again after that task
 	}
 	results, err := reach.Run(ctx, t.Conn, cephProbes(nodes, public, private), reach.Pace{})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Edit is a planned change of a file's text. The text of a file that does not exist is "".
@@ -24,9 +25,9 @@ type Editor interface {
 
 // earlier returns what earlier tasks of the plan will edit. others says that they change more than that.
 func (g *Guard) earlier() (edits []Edit, others bool) {
-	for _, p := range g.t.Planned() {
+	for p := range forecast.Of(g.t).All() {
 		e, is := Edit{}, false
-		if editor, ok := p.Intent.(Editor); ok {
+		if editor, ok := forecast.Value[Editor](p); ok {
 			e, is = editor.Edit()
 		}
 		if is && (p.Host == g.host() || strings.HasPrefix(e.Names[0], "/etc/pve/")) {

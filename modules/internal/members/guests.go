@@ -2,12 +2,12 @@ package members
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Guests is what the earlier tasks of a plan do to guests, for tasks that refer to one.
@@ -25,17 +25,16 @@ type Guests struct {
 // ForeseeGuests reads the changes guest/ID, guest/ID/start and guest/ID/stop of earlier tasks.
 func ForeseeGuests(t module.Target) Guests {
 	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
-	g.deferred = slices.ContainsFunc(module.SituationOf(t).Deferred, func(m string) bool { return m == "vm" || m == "container" })
-	planned := t.Planned()
-	for i := range planned {
-		c := &planned[i].Change
+	earlier := forecast.Of(t)
+	g.deferred = earlier.Awaits(forecast.Guests)
+	for c := range earlier.All() {
 		rest, ok := strings.CutPrefix(c.ID, "guest/")
 		if !ok {
 			continue
 		}
 		number, what, _ := strings.Cut(rest, "/")
 		id, _ := strconv.Atoi(number) // no guest has the ID 0
-		switch added, creates := c.Intent.(guest.Guest); {
+		switch added, creates := forecast.Value[guest.Guest](c); {
 		case what == "start":
 			g.Status[id] = "running"
 		case what == "stop":

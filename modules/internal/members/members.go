@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // ErrNoCluster says that the runbook names no cluster.
@@ -55,7 +56,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 		}
 	}
 	members := pve.MembersOf(v.States, v.Cluster)
-	planned := PlannedNodes(t.Planned())
+	planned := forecast.Of(t).Members()
 	switch {
 	case len(failed) == len(v.States):
 		return nil, errors.Join(failed...)
@@ -107,7 +108,7 @@ func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
 	if t.Cluster() == nil {
 		return nil, ErrNoCluster
 	}
-	key := fmt.Sprint("members ", t.Cluster().Name, PlannedNodes(t.Planned()))
+	key := fmt.Sprint("members ", t.Cluster().Name, forecast.Of(t).Members())
 	return module.Remember(t, key, module.AcrossSettings, func() (*View, error) { return Look(ctx, t, gate) })
 }
 
@@ -127,17 +128,6 @@ func writable(states []pve.NodeState) []string {
 		}
 	}
 	return out
-}
-
-// PlannedNodes are the nodes that earlier tasks of the plan are going to make members, the one that makes the cluster first.
-func PlannedNodes(earlier []module.Planned) []string {
-	var names []string
-	for _, p := range earlier {
-		if (p.Module == "cluster_create" || p.Module == "node_join") && p.Host != "" && !slices.Contains(names, p.Host) {
-			names = append(names, p.Host)
-		}
-	}
-	return names
 }
 
 // Online reports whether a node is one of the cluster and can be reached.

@@ -2,11 +2,11 @@ package members
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Network is the intent of a change of the module network: what its node has afterwards.
@@ -19,21 +19,14 @@ type Network struct {
 
 // PlannedNetwork is the network that earlier tasks of the plan give a node, if they change it.
 func PlannedNetwork(t module.Target, host string) (Network, bool) {
-	for _, p := range slices.Backward(t.Planned()) {
-		if n, ok := p.Intent.(Network); ok && p.Host == host {
-			return n, true
-		}
-	}
-	return Network{}, false
+	return forecast.Last[Network](forecast.Of(t).On(host))
 }
 
 // NetworkComing says why a plan is a forecast if an earlier task changes a node's network; "" if none does. What the network
 // carries cannot be measured until then.
 func NetworkComing(t module.Target) string {
-	for _, p := range t.Planned() {
-		if _, ok := p.Intent.(Network); ok {
-			return "an earlier task changes the network"
-		}
+	if forecast.Of(t).Will(forecast.Rewires) {
+		return "an earlier task changes the network"
 	}
 	return ""
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Edit is a change of what the HA manager is told.
@@ -62,9 +63,7 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 			return err
 		}
 	}
-	if c.Intent == nil {
-		c.Intent = moves
-	}
+	forecast.Add(c, moves)
 	if e.After.Manager != nil && e.After.Manager.Disarmed != "" {
 		c.Impact.Warnings = append(c.Impact.Warnings, "HA is disarmed: it moves the guests once it is armed again")
 		return nil
@@ -103,8 +102,7 @@ func (e Edit) read(ctx context.Context, t module.Target, host string, manager *r
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range t.Planned() {
-		diffs, _ := p.Intent.([]pve.DatacenterDiff)
+	for _, diffs := range forecast.Each[[]pve.DatacenterDiff](forecast.Of(t)) {
 		for _, d := range diffs {
 			options[d.Option] = d.Want
 		}
@@ -137,7 +135,7 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 		return nil
 	}
 	g.Managed = guest.Managed{} // the manager's own state is no obstacle to it
-	sure := len(t.Planned()) == 0 && !module.SituationOf(t).Comparing
+	sure := !forecast.Of(t).Any() && !module.SituationOf(t).Comparing
 	for _, why := range guest.CanMove(site, g, r.To, guest.Options{LocalDisks: true, Restart: true, Mine: true}).Reasons {
 		if sure && slices.Contains(hopeless, why.Code) {
 			return &module.Refusal{

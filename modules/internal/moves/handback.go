@@ -3,13 +3,13 @@ package moves
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // HandBack plans the end of a ShutDown that has left a guest ignored by HA. state is its requested HA state afterwards.
@@ -26,7 +26,7 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 		return nil, g.Managed.State
 	}
 	id := "ha/hand-back/" + g.SID()
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.ID == id }) {
+	if forecast.Of(t).Changes(id) {
 		return nil, state
 	}
 	return []module.Change{{

@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Route is a way that a guest is to take.
@@ -28,7 +30,7 @@ const insecurePort = 60000
 // hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
 // override names the argument that skips this.
 func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []Route, override string) (module.Refusals, error) {
-	if slices.ContainsFunc(t.Planned(), func(p module.Planned) bool { return p.Module == "datacenter" }) {
+	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
 	}
 	probes, refusals := routeProbes(site, routes)

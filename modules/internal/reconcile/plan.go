@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Planner plans the objects of one kind. A module with several kinds has one for each; others use Define.
@@ -134,8 +135,8 @@ func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
 // for a while, so it is a warning.
 func (p *Planner[A]) overriding(s *Session, step Step) Step {
 	id, set := p.ID(s.Node, step.Want.Key), object.Values{}
-	for _, earlier := range s.Target.Planned() {
-		if values, ok := earlier.Intent.(object.Values); ok && earlier.ID == id {
+	for earlier, values := range forecast.Each[object.Values](forecast.Of(s.Target)) {
+		if earlier.ID == id {
 			maps.Copy(set, values)
 		}
 	}
@@ -183,8 +184,11 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 		Intent: step.Want.Values,
 		Apply:  func(ctx context.Context, t module.Target) error { return p.write(ctx, t, node, a, step) },
 	}
+	fields := forecast.Fields{}
+	forecast.Add(&c, fields)
 	switch step.Action {
 	case module.Create:
+		maps.Copy(fields, step.Want.Values)
 		after := p.shown(step.Want.Values)
 		for field := range step.Want.Secrets {
 			after[field] = secret.Masked
@@ -197,15 +201,15 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 		}
 	default:
 		before, after := object.Values{}, object.Values{}
-		var fields []string
+		var names []string
 		for _, d := range step.Diffs {
-			before[d.Name], after[d.Name], fields = d.Have, d.Want, append(fields, d.Name)
+			before[d.Name], after[d.Name], fields[d.Name], names = d.Have, d.Want, d.Want, append(names, d.Name)
 		}
 		shown := p.shown(after)
 		for _, field := range step.Secrets {
 			shown[field] = secret.Masked
 		}
-		c.Summary = fmt.Sprintf("change %s of %s", strings.Join(append(fields, step.Secrets...), ", "), name)
+		c.Summary = fmt.Sprintf("change %s of %s", strings.Join(append(names, step.Secrets...), ", "), name)
 		c.Before, c.After = p.shown(before), shown
 	}
 	if p.Describe != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -118,14 +119,14 @@ func (s *Session) complete(ctx context.Context, c *Collection, key string, liste
 }
 
 // Planned is the last change that an earlier task of the plan makes to an object; nil if there is none.
-func (s *Session) Planned(c *Collection, key string) *module.Change {
-	id, earlier := c.ID(s.Node, key), s.Target.Planned()
-	for i := len(earlier) - 1; i >= 0; i-- {
-		if earlier[i].ID == id || "storage/"+members.StorageOf(&earlier[i].Change) == id {
-			return &earlier[i].Change
+func (s *Session) Planned(c *Collection, key string) (last *forecast.Change) {
+	id := c.ID(s.Node, key)
+	for earlier := range forecast.Of(s.Target).All() {
+		if storage, _ := forecast.Value[forecast.Storage](earlier); earlier.ID == id || storage.ID == key && id == "storage/"+key {
+			last = new(earlier)
 		}
 	}
-	return nil
+	return last
 }
 
 // Needs refuses unless objects exist when the earlier tasks of the plan are done. If one of these is deferred and
@@ -153,7 +154,7 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep it, or name another")
 		case action == module.Create:
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
-		case !exists && slices.Contains(module.SituationOf(s.Target).Deferred, c.Name):
+		case !exists && forecast.Of(s.Target).AwaitsKind(c.Name):
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that is planned later adds %s %s", c.Noun, key))
 		case !exists:
 			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))

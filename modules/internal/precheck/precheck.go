@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Write is what a task will send for one object, by the API or by a tool that has the same parameters.
@@ -96,7 +97,7 @@ func (b *batch) verdict(ctx context.Context, q *question) error {
 	}
 	var sure []fault
 	for _, f := range q.faults {
-		switch why := mayPass(f, q.t.Planned(), module.SituationOf(q.t).Deferred); {
+		switch why := mayPass(f, forecast.Of(q.t)); {
 		case f.harmless(q.Partial):
 		case why != "":
 			q.t.Warn(q.Host, fmt.Sprintf("%s: %s would be refused now. That may change: %s", q.Gate, f.subject(), why))

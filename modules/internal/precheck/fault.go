@@ -3,12 +3,14 @@ package precheck
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // fault is what a node has against a parameter, or without a name against the whole call.
@@ -38,15 +40,15 @@ func (f fault) harmless(partial bool) bool {
 }
 
 // mayPass is why the node may judge otherwise when the task's turn comes; "" if it will not.
-func mayPass(f fault, earlier []module.Planned, deferred []string) string {
-	upgrades := func(name string) bool { return name == "upgrade" || name == "major_install" }
-	if slices.ContainsFunc(deferred, upgrades) || slices.ContainsFunc(earlier, func(p module.Planned) bool {
-		return upgrades(p.Module) || p.Module == "package" && proxmoxPackage.MatchString(p.Summary)
+func mayPass(f fault, earlier forecast.Earlier) string {
+	if earlier.May(forecast.Upgrades) || earlier.Some(func(c forecast.Change) bool {
+		packages, _ := forecast.Value[forecast.Packages](c)
+		return slices.ContainsFunc(slices.Collect(maps.Keys(packages)), proxmoxPackage.MatchString)
 	}) {
 		return "an earlier task installs packages of Proxmox VE"
 	}
-	if strings.Contains(f.text, "Custom cputype") && (len(deferred) > 0 || slices.ContainsFunc(earlier,
-		func(p module.Planned) bool { return p.Imperative || strings.Contains(p.ID, "cpu-models") })) {
+	if strings.Contains(f.text, "Custom cputype") && (earlier.Awaits(forecast.Opaque|forecast.Files|forecast.CallsAPI) ||
+		earlier.Some(func(p forecast.Change) bool { return p.Imperative || strings.Contains(p.ID, "cpu-models") })) {
 		return "an earlier task may add the CPU model"
 	}
 	return ""

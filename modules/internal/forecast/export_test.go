@@ -1,0 +1,4 @@
+package forecast
+
+// Declared are the effects of the modules that have a row.
+var Declared = byModule

@@ -1,0 +1,40 @@
+package forecast_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/stretchr/testify/require"
+)
+
+func TestEveryBuiltInModuleDeclaresItsEffects(t *testing.T) {
+	names := []string{"", "guest", "run"} // a task's own changes, and what only a Lua script performs
+	for _, m := range modules.All() {
+		names = append(names, m.Spec().Name)
+	}
+	require.ElementsMatch(t, names, slices.Collect(maps.Keys(forecast.Declared())))
+}
+
+func TestAModuleOfTheSiteMayBringAnythingToItsHost(t *testing.T) {
+	earlier := forecast.Of(&testkit.Target{Earlier: []module.Planned{
+		{Module: "repository", Change: module.Change{Host: "pve1"}}, {Module: "tunable", Change: module.Change{Host: "pve2"}},
+	}})
+	require.Empty(t, earlier.On("pve1").MayBring(forecast.Installs, "it"))
+	require.NotEmpty(t, earlier.On("pve2").MayBring(forecast.Installs, "it"))
+}
+
+func TestAChangeCarriesSeveralValues(t *testing.T) {
+	c := module.Change{Intent: forecast.Storage{ID: "nas"}, Action: module.Update}
+	forecast.Add(&c, forecast.Installs)
+	forecast.Add(&c, forecast.Fields{"a": "", "b": "2"})
+	own := forecast.Own(forecast.Joins, c)
+	require.Equal(t, module.Update, own.Storage("nas"))
+	require.True(t, own.Will(forecast.Installs) && own.Will(forecast.Joins) && !own.Will(forecast.Opaque))
+	fields, _ := forecast.Last[forecast.Fields](own)
+	require.Equal(t, map[string]string{"b": "2", "c": "3"}, fields.Over(map[string]string{"a": "1", "b": "1", "c": "3"}))
+}
