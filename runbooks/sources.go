@@ -212,6 +212,9 @@ func parse(src []byte, name string) (*hcl.File, diag.List) {
 		return &hcl.File{Bytes: src, Body: hcl.EmptyBody()}, diags
 	}
 	file, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
+	if body, ok := file.Body.(*hclsyntax.Body); ok && !diags.HasErrors() {
+		return file, append(diags, budget.CheckKeys(body, src)...)
+	}
 	return file, explainSyntax(diags, src)
 }
 

@@ -50,7 +50,7 @@ func (m *meter) instrument(expr hclsyntax.Expression) hclsyntax.Expression {
 		for i, item := range e.Items {
 			c.Items[i] = hclsyntax.ObjectConsItem{KeyExpr: m.instrument(item.KeyExpr), ValueExpr: m.element(item.ValueExpr)}
 		}
-		return m.measure(&c)
+		return m.measure(&mapping{around(&c), c.Items})
 	case *hclsyntax.ForExpr:
 		c := *e
 		c.CollExpr, c.KeyExpr, c.ValExpr, c.CondExpr = m.instrument(e.CollExpr), m.element(e.KeyExpr), m.element(e.ValExpr), m.element(e.CondExpr)
