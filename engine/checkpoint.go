@@ -79,6 +79,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	}
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
 	p.checkLate(ctx)
+	p.nameTwins(ctx)
 	if p.problems.HasErrors() {
 		return p.problems
 	}

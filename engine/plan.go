@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/finding"
 )
 
@@ -92,6 +93,8 @@ type HostPlan struct {
 	Gates []GatePlan `json:"gates,omitempty"`
 	// Declares are the IDs of the objects that the task declares, with Config.Compare; nil if they are not known.
 	Declares []string `json:"-"`
+	// sheet has the claims of the task until they are judged.
+	sheet *claim.Sheet
 	// hiddenFields are the fields that the changes of a sensitive task would show, by change ID.
 	hiddenFields map[string][]string
 	// spared is what a task would do that was skipped since the host is idle; looked says that this was found out.

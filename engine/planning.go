@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -38,6 +39,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	p.steps(ctx, rb.Steps, nil, nil)
 	p.checkLate(ctx)
 	p.plan.Findings = b.findings.list()
+	p.nameTwins(ctx)
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -57,6 +59,7 @@ type planner struct {
 	told    causes
 	failed  []unplanned
 	late    lateChecks
+	owners  owners
 	crew    *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
 	idle map[string]string
@@ -128,6 +131,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.results.put(n.task.Name, outcomes)
 	case tp.Deferred == "" && len(hosts) > 0:
 		tp.Hosts = p.hosts(ctx, n, hosts, planned, outcomes)
+		p.own(ctx, n, tp.Hosts, outcomes)
 		if len(outcomes) > 0 && (len(outcomes) == len(hosts) || n.block != nil) {
 			p.results.put(n.task.Name, outcomes) // later tasks can rely on it; in a block each host for itself
 		}
@@ -309,6 +313,8 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
 	t.key, t.late = approvedKey{n.task.Path, subject, hp.Item}, &p.late
 	defer func() { hp.Gates = t.gates.said() }()
+	t.sheet = &claim.Sheet{}
+	hp.sheet = t.sheet
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}

@@ -77,10 +77,10 @@ func (w *slotPlan) leave(i int) {
 // slotQueue hands out the slots of a whole run, in the order of asking as far as they are free.
 type slotQueue struct {
 	mu     sync.Mutex
-	claims []*claim
+	claims []*waiter
 }
 
-type claim struct {
+type waiter struct {
 	slots   map[string]int
 	holds   bool
 	granted chan struct{}
@@ -88,7 +88,7 @@ type claim struct {
 
 // ask queues for slots. leave gives them back, or gives up waiting.
 func (q *slotQueue) ask(slots map[string]int) (granted <-chan struct{}, leave func()) {
-	mine := &claim{slots: slots, granted: make(chan struct{})}
+	mine := &waiter{slots: slots, granted: make(chan struct{})}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.claims = append(q.claims, mine)
@@ -96,7 +96,7 @@ func (q *slotQueue) ask(slots map[string]int) (granted <-chan struct{}, leave fu
 	return mine.granted, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.claims = slices.DeleteFunc(q.claims, func(c *claim) bool { return c == mine })
+		q.claims = slices.DeleteFunc(q.claims, func(c *waiter) bool { return c == mine })
 		q.grant()
 	}
 }
@@ -104,7 +104,7 @@ func (q *slotQueue) ask(slots map[string]int) (granted <-chan struct{}, leave fu
 // grant lets in the claims that fit beside those that hold. Call it with mu held.
 func (q *slotQueue) grant() {
 	held := map[string]int{}
-	count := func(c *claim) {
+	count := func(c *waiter) {
 		for name := range c.slots {
 			held[name]++
 		}

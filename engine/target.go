@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -34,6 +35,7 @@ type target struct {
 
 	gates *gateLog // of a task that is being planned
 	late  *lateChecks
+	sheet *claim.Sheet
 	// beside and deferred are those of module.Situation.
 	beside   []module.Planned
 	deferred []string

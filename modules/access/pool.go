@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -55,6 +56,14 @@ func (a *poolArgs) ValidateTask(name string) error { return checkTaskName(a.ID, 
 func pool() module.Module {
 	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{
 		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls,
+		Claim: func(t module.Target, o claim.Object, want object.Object) claim.Object {
+			for _, id := range (object.Field{}).Elements(want.Values["vms"]) {
+				if !want.Absent {
+					claim.Guest(t, id).Set("pool", want.Key)
+				}
+			}
+			return o
+		},
 		Describe: func(_ poolArgs, step reconcile.Step, c *module.Change) {
 			if step.Action == module.Delete && strings.Contains(step.Want.Key, "/") {
 				c.Final = "the removal of pool " + step.Want.Key // Proxmox VE keeps the ACL entries of a nested one

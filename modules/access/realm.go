@@ -82,6 +82,7 @@ const (
 func realm() module.Module {
 	spec := module.Spec{Summary: "Declare sign-in by LDAP, Active Directory or OpenID", Doc: realmDoc}
 	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
+		Natural:    reconcile.KeyOf("directory", "server1", "base_dn", "domain", "issuer-url", "client-id"),
 		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",
 		Known:     []string{"case-sensitive,flag,unset=1", "query-userinfo,flag,unset=1"},
 		Protected: func(id string, _ object.Values) bool { return id == "pam" || id == "pve" },

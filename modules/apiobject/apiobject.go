@@ -150,7 +150,7 @@ func kindOf(a args) reconcile.Kind[args] {
 			Name: name, Noun: "object", Path: a.Path,
 			List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) { return read(ctx, s, a) },
 		},
-		Known: known, CreateAtItem: true, Lost: "its settings",
+		Known: known, CreateAtItem: true, Lost: "its settings", Claim: claimed,
 		Wants: func(a args, o object.Object) []object.Object {
 			o.Key = a.Path
 			for field, p := range a.Values {

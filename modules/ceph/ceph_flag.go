@@ -9,10 +9,12 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
 //go:embed ceph_flag.md
@@ -52,7 +54,16 @@ func cephFlag() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			return w.done(t, w.flag(args))
+			node := strings.Join(args.Node, "")
+			name := strings.TrimSpace("Ceph's flag " + args.Flag + " " + node)
+			claim.Of(t, name, name).Ensure(args.Ensure)
+			changes := w.flag(args)
+			if len(changes) > 0 && args.Ensure == "absent" {
+				if yes, err := held.Back(ctx, t, changes[0].Summary, held.Flag(args.Flag, node)); yes || err != nil {
+					return nil, err
+				}
+			}
+			return w.done(t, changes)
 		},
 		Read: func(ctx context.Context, t module.Target, _ flagArgs) (cephOut, error) { return outputs(ctx, t) },
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -119,6 +120,10 @@ func cephPool() module.Module {
 				if err := checkPoolName(name); err != nil {
 					return nil, err
 				}
+			}
+			if o := claim.Of(t, "/ceph/pool/"+name, "Ceph pool "+name); o.Ensure(args.Ensure) {
+				o.Arguments(args, "size", "min_size", "autoscale", "pg_num", "pg_num_min", "target_size", "target_size_ratio",
+					"crush_rule", "device_class", "failure_domain", "application")
 			}
 			w, err := look(ctx, t)
 			if err != nil {

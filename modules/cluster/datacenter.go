@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -163,6 +164,7 @@ func readDatacenter(ctx context.Context, t module.Target, host string) (pve.Data
 }
 
 func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]module.Change, error) {
+	a.claim(t)
 	v, err := members.Look(ctx, t, datacenterGate)
 	if err != nil {
 		return nil, err
@@ -286,4 +288,22 @@ func optionsCall(diffs []pve.DatacenterDiff) api.Call {
 		c.Params.Set("delete", strings.Join(gone, ","))
 	}
 	return c
+}
+
+func (a *datacenterArgs) claim(t module.Target) {
+	o := claim.Of(t, "/cluster/options", "datacenter options")
+	parse := func(whole string) map[string]string { return config.ParseProperties(whole, "type") }
+	o.SetAll(a.plain())
+	for option, values := range a.partsByName() {
+		for part, value := range values {
+			o.Property(option, part, value, parse)
+		}
+	}
+	for _, name := range a.Remove {
+		if option, part, ofPart := strings.Cut(name, "."); ofPart {
+			o.Property(option, part, "", parse)
+		} else {
+			o.Set(option, "")
+		}
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
 //go:embed replacement.md
@@ -58,6 +59,7 @@ func replacement(readOwn func(name string) ([]byte, error)) module.Module {
 		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[replacementArgs, replacementOut]{
 		Plan: func(ctx context.Context, t module.Target, args replacementArgs) ([]module.Change, error) {
+			held.Ends(t)
 			r, err := survey(ctx, t, args)
 			if err != nil {
 				return nil, err

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -125,6 +126,9 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 }
 
 func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
+	scope := claim.Of(t, "/firewall/"+a.place().name, "firewall of "+a.place().String())
+	scope.Hidden, scope.Sole = true, true
+	scope.Set("firewall", a.declared().Normal().String()+fmt.Sprintln("allow_cluster", a.AllowCluster))
 	w, err := look(ctx, t, a)
 	if err != nil {
 		return nil, err

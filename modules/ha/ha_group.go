@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -96,6 +97,7 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 		return nil, err
 	}
 	args.named(t)
+	args.claim(t)
 	if err := checkID(args.Name); err != nil {
 		return nil, err
 	}
@@ -105,6 +107,11 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	}
 	w.ask(ctx, t, args.Resources, "keep")
 	steps, warnings, refusals := w.group(args)
+	if len(steps)+len(refusals) > 0 {
+		if yes, err := held.Back(ctx, t, "the change of HA group "+args.Name, held.HANodes(args.Name)); yes || err != nil {
+			return nil, err
+		}
+	}
 	for _, text := range warnings {
 		t.Warn(w.actor, text)
 	}

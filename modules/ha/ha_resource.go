@@ -60,6 +60,7 @@ func haResource() module.Module {
 	}, module.Funcs[haResourceArgs, haResourceOut]{
 		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haResourceArgs) ([]module.Change, error) {
+			args.claim(t)
 			if err := checkComment(t, args.Comment); err != nil {
 				return nil, err
 			}
@@ -71,6 +72,9 @@ func haResource() module.Module {
 			w.ask(ctx, t, args.Resources, args.State)
 			halfMade, err := w.refuseHalfMade(ctx, t, args)
 			if err != nil {
+				return nil, err
+			}
+			if w.held, err = w.heldStates(ctx, t, args); err != nil {
 				return nil, err
 			}
 			steps, refusals := w.resources(args)
@@ -119,7 +123,11 @@ func (w *world) resources(args haResourceArgs) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
 	for _, sid := range slices.Sorted(slices.Values(args.Resources)) {
-		s, refusal := w.resource(sid, args)
+		own := args
+		if w.held[sid] {
+			own.State = "keep"
+		}
+		s, refusal := w.resource(sid, own)
 		if refusal != nil {
 			refusals = append(refusals, refusal)
 		}

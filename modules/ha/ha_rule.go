@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -76,6 +77,7 @@ func haRule() module.Module {
 				return nil, err
 			}
 			args.named(t)
+			args.claim(t)
 			if err := checkID(args.Name); err != nil {
 				return nil, err
 			}
@@ -84,6 +86,11 @@ func haRule() module.Module {
 				return nil, err
 			}
 			steps, refusal := w.rule(args, w.unmanaged(args.Resources))
+			if len(steps) > 0 || refusal != nil {
+				if yes, err := held.Back(ctx, t, "the change of HA rule "+args.Name, held.HANodes(args.Name)); yes || err != nil {
+					return nil, err
+				}
+			}
 			if refusal == nil && len(steps) > 0 {
 				refusal = w.releaseKnown("HA rule " + args.Name)
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -49,6 +50,7 @@ func watchdog() module.Module {
 			return []module.Probe{{Host: t.Host().Name, Command: watchdogProbe}}
 		},
 		Plan: func(ctx context.Context, t module.Target, args watchdogArgs) ([]module.Change, error) {
+			claim.OnHost(t, "watchdog").Arguments(args, "module")
 			w, err := readWatchdog(ctx, t)
 			if err != nil {
 				return nil, err

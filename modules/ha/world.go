@@ -19,6 +19,9 @@ var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cl
 
 // world is what a module of this family decides on: the nodes and the HA side of their cluster.
 type world struct {
+	// held are the guests whose state a procedure in progress holds.
+	held map[string]bool
+
 	cluster string
 	nodes   []string // of the cluster, those that an earlier task is going to add included
 	mode    ha.Mode

@@ -31,11 +31,11 @@ task "user" "on" {
 		}
 		for range 2 { // the user is new, then it exists
 			out := apply(true)
-			require.Contains(t, out, "gives enable of user ann@pve another value")
-			require.NotContains(t, out, "gives comment")
+			require.Contains(t, out, `user ann@pve: enable = "1" overrides enable = "0"`)
+			require.NotContains(t, out, "overrides comment")
 			s.shell("grep -q '^user:ann@pve:1:' /etc/pve/user.cfg")
 		}
-		require.NotContains(t, apply(false), "another value")
+		require.NotContains(t, apply(false), "overrides")
 	})
 }
 

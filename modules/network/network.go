@@ -59,6 +59,10 @@ type rewiring struct {
 }
 
 func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]module.Change, error) {
+	claimBlocks(t, args.NICs)
+	claimBlocks(t, args.Bonds)
+	claimBlocks(t, args.Bridges)
+	claimBlocks(t, args.VLANs)
 	w := &rewiring{t: t, args: args, host: t.Host().Name}
 	if err := w.read(ctx); err != nil {
 		return nil, err

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -213,4 +215,15 @@ func (a *networkArgs) Validate() error {
 		return errors.New("it declares nothing: add a block interface, bond, bridge or vlan")
 	}
 	return nil
+}
+
+func (b Block) block() Block { return b }
+
+func claimBlocks[B interface{ block() Block }](t module.Target, blocks []B) {
+	for _, b := range blocks {
+		if o := claim.OnHost(t, "interface "+b.block().Name); o.Ensure(b.block().Ensure) {
+			o.Arguments(b, "address", "gateway", "address6", "gateway6", "mtu", "comment", "options", "members", "mode",
+				"hash_policy", "primary", "ports", "vlan_aware", "vlans", "parent", "tag")
+		}
+	}
 }

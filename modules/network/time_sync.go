@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/safefile"
+	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -179,6 +180,9 @@ func (a timeSyncArgs) missing(s timeState) []string {
 }
 
 func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Change, error) {
+	claim.OnHost(t, "time synchronization").Arguments(a, "servers")
+	claim.OnHost(t, "package chrony").Ensure("present")
+	claim.OnHost(t, "unit chrony.service").Set("state", "started")
 	s, err := readTime(ctx, t)
 	if err != nil {
 		return nil, err

@@ -159,6 +159,7 @@ func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (ker
 }
 
 func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Change, error) {
+	a.claim(t)
 	host := t.Host().Name
 	want, err := a.want()
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -93,6 +94,10 @@ func nodeOptions() module.Module {
 				o.Values["description"] = trailingBlanks.ReplaceAllString(text, "")
 			}
 			return []object.Object{o}
+		},
+		Claim: func(t module.Target, o claim.Object, _ object.Object) claim.Object {
+			o.ID, o.Name = "/node_options/"+t.Host().Name, "node options"
+			return o
 		},
 		Check: checkOptions, Calls: optionCalls, Omit: omitDNS,
 		Import: func(_ *reconcile.Session, _ object.Objects, usual []object.Declared) []object.Declared {

@@ -93,6 +93,7 @@ func (a *metricArgs) Validate() error {
 func metricServer() module.Module {
 	spec := module.Spec{Summary: "Declare a server that gets the cluster's metrics", Doc: metricServerDoc}
 	return reconcile.Define(spec, reconcile.Kind[metricArgs]{
+		Natural: reconcile.KeyOf("destination", "server", "port", "bucket", "path"),
 		Collection: &reconcile.Collection{
 			Name: "metric_server", Noun: "metric server", Path: "/cluster/metrics/server", Key: "id", Items: true,
 		},

@@ -97,6 +97,8 @@ func checkRegex(pattern string) error {
 func matcher() module.Module {
 	spec := module.Spec{Summary: "Declare which notifications go to which targets", Doc: matcherDoc}
 	return reconcile.Define(spec, reconcile.Kind[matcherArgs]{
+		Natural: reconcile.KeyOf("conditions and targets",
+			"target", "match-severity", "match-field", "match-calendar"),
 		Collection: matchers, Protected: builtin, ReadOnly: []string{"origin"}, Known: []string{"delete,array"},
 		Wants: wantedMatcher, Diff: diffMatcher, Check: checkMatcher,
 		Omit: func(key string, have object.Values) []string {

@@ -56,6 +56,7 @@ var targets = &reconcile.Collection{
 func target() module.Module {
 	spec := module.Spec{Summary: "Declare where notifications are sent: mail, Gotify or a webhook", Doc: targetDoc}
 	return reconcile.Define(spec, reconcile.Kind[targetArgs]{
+		Natural:    reconcile.KeyOf("destination", "mailto", "mailto-user", "server", "url"),
 		Collection: targets, Protected: builtin, ReadOnly: []string{"origin"},
 		Known: []string{"delete,array", "header,array,set", "secret,array,secret"},
 		Wants: func(a targetArgs, o object.Object) []object.Object { return []object.Object{a.complete(o)} },

@@ -99,6 +99,7 @@ func (p *planning) foresee(c guestconf.Config, node string, template bool) guest
 	g := c.Guest(p.ID, node)
 	g.Template = template
 	p.earlier.blueprints[p.ID] = blueprint{g, c}
+	p.naturalKeys(c, template)
 	return g
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -131,6 +132,11 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 		return lack{saw: "it is left out by --limit", fix: "add it to --limit"}
 	case choosing && ranks[node.Name] < 0:
 		return lack{saw: "HA rules or maintenance keep the guest off it", look: "ha-manager status", fix: "name a node"}
+	}
+	if choosing {
+		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {
+			return lack{saw: cmp.Or(by, fmt.Sprint(err)), look: "pxrun status", fix: "end that, or name a node"}
+		}
 	}
 	l := p.lacks(node, n)
 	if l.saw != "" && l.coming == "" {

@@ -51,6 +51,7 @@ func (l *lifecycle) ids() []int {
 }
 
 func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
+	l.claim(t)
 	e, done := earlierOf(t)
 	defer done()
 	s := module.SituationOf(t)
@@ -110,6 +111,9 @@ func (p *planning) decide() ([]module.Change, error) {
 	}
 	if p.Ensure == "absent" {
 		return p.planRemoval(g, config.Bool(have.Current["protection"]))
+	}
+	if err := p.leaveHeld(g); err != nil {
+		return nil, err
 	}
 	changes, err := p.planUpdate(g, have, marked)
 	if err == nil && marked {

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -49,6 +50,9 @@ func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Chan
 	f, err := a.file()
 	if err != nil {
 		return nil, err
+	}
+	if o := claim.Of(t, "image "+f.volume(), "image "+f.volume()); o.Ensure(a.Ensure) {
+		o.Arguments(a, "checksum", "source")
 	}
 	view, err := members.Recent(ctx, t, "image "+f.volume())
 	if err != nil {

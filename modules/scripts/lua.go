@@ -95,3 +95,6 @@ func newCall(t module.Target, may access, args map[string]string, limit time.Dur
 	}
 	return c
 }
+
+// Works implements claim.Work.
+func (luaArgs) Works() {}

@@ -134,8 +134,9 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 		}
 		return []object.Object{o}
 	},
-	Diff:  storage.DiffBackup,
-	Check: checkBackupJob,
+	Diff:    storage.DiffBackup,
+	Check:   checkBackupJob,
+	Natural: jobKeys,
 	Describe: func(a backupJobArgs, step reconcile.Step, c *module.Change) {
 		switch step.Action {
 		case module.Create:

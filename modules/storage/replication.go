@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -19,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -207,6 +209,9 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 }
 
 func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([]module.Change, error) {
+	if o := claim.Of(t, a.gate(), fmt.Sprintf("replication of guest %d to %s", a.Guest, a.Target)); o.Ensure(a.Ensure) {
+		o.SetAll(a.wanted(), a.Remove...)
+	}
 	w, err := look(ctx, t, a.gate())
 	if err != nil {
 		return nil, err
@@ -258,6 +263,9 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that stays", Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
 		}}
 	case len(d.diffs) > 0:
+		if yes, err := held.Back(ctx, t, "the change of replication job "+id, held.Replication(id)); yes || err != nil {
+			return nil, err
+		}
 		set, gone := split(d.diffs)
 		a.precheck(t, w.Actors[0], id, set, gone)
 		change.Action = module.Update

@@ -68,6 +68,7 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
+	w.claim(t, a)
 	have, there := w.Storage(a.ID)
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -87,6 +88,9 @@ func newAccount() module.Module {
 }
 
 func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
+	if o := claim.OnHost(t, "account "+a.Name); o.Ensure(a.Ensure) {
+		o.Arguments(a, "groups", "shell", "sudo")
+	}
 	logins, err := login.New(ctx, t, a.AllowLost)
 	if err != nil {
 		return nil, err

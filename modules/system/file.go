@@ -128,6 +128,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if r := refuseFile(t.Host().Name, fileArgs{Path: have.path, State: a.State}); r != nil {
 		return nil, r
 	}
+	a.claim(t, have.path, want)
 	todo, coming, err := a.decide(ctx, t, have, want)
 	if err != nil {
 		return nil, err

@@ -75,6 +75,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	if err := cmp.Or(refuseFile(host, fileArgs{Path: a.Path}), refuseFile(host, fileArgs{Path: have.path})); err != nil {
 		return nil, err
 	}
+	a.claim(t, have.path)
 	e := a.edit(host)
 	coming := ""
 	if then, _ := have.afterPlanned(t); !then.exists {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -70,6 +71,9 @@ func newMount() module.Module {
 }
 
 func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Change, error) {
+	if o := claim.OnHost(t, "mount "+a.Path); o.Ensure(a.Ensure) {
+		o.Arguments(a, "source", "type", "options")
+	}
 	s, err := readMount(ctx, t, a)
 	if err != nil {
 		return nil, err

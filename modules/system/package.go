@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -59,6 +60,9 @@ func newPackage() module.Module {
 }
 
 func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
+	for _, name := range a.Names {
+		claim.OnHost(t, "package "+name).Ensure(a.State)
+	}
 	r := a.request()
 	r.Judge = func(ctx context.Context, t module.Target, gate string, e apt.Effects) error {
 		return login.Packages(ctx, t, a.AllowLost, gate, e.Removes, slices.Collect(maps.Keys(e.Installs)))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -198,6 +199,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 }
 
 func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]module.Change, error) {
+	claim.OnHost(t, "repositories").Arguments(a, "pve", "ceph", "ceph_release")
 	s, err := readRepositories(ctx, t)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -151,6 +152,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 	}
 	var logins *login.Guard
 	unit := cmp.Or(u.id, a.unit())
+	a.claim(t, unit)
 	if login.Concerns(unit) {
 		if logins, err = login.New(ctx, t, a.AllowLost); err != nil {
 			return nil, err
@@ -171,6 +173,11 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 	changes, err := a.decide(t.Host().Name, u)
 	if err != nil {
 		return nil, err
+	}
+	if len(changes) > 0 && a.State != "stopped" && strings.HasPrefix(unit, "pve-ha-") {
+		if yes, err := held.Back(ctx, t, "the change of "+unit, held.HAServices(t.Host().Name)); yes || err != nil {
+			return nil, err
+		}
 	}
 	for i := range changes {
 		changes[i].Predicted = predicted

@@ -80,6 +80,7 @@ func (a sysctlArgs) reads() []transport.Command {
 }
 
 func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Change, error) {
+	a.claim(t)
 	reads := a.reads()
 	results, err := lookAll(ctx, t, reads)
 	if err != nil {

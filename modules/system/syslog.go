@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -73,6 +74,11 @@ func (a syslogArgs) config(string) (string, error) {
 }
 
 func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Change, error) {
+	if o := claim.OnHost(t, "log forwarding"); o.Ensure(a.Ensure) {
+		o.Arguments(a, "server", "port", "protocol", "severity")
+		claim.OnHost(t, "package rsyslog").Ensure("present")
+		claim.OnHost(t, "unit rsyslog.service").Set("state", "started")
+	}
 	have, err := readText(ctx, t, syslogFile, textProbe(syslogFile))
 	if err != nil {
 		return nil, err

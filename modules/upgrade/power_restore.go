@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
 //go:embed power_restore.md
@@ -41,6 +42,7 @@ type restoring struct {
 }
 
 func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
+	held.Ends(t)
 	nodes, err := living(t, args.Dead)
 	if err != nil {
 		return nil, err

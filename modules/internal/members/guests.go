@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -83,4 +84,13 @@ func (g Guests) Refuse(gate string, ids ...int) *module.Refusal {
 		}
 	}
 	return nil
+}
+
+// ClaimPower claims what a requested HA state makes of its guest.
+func ClaimPower(t module.Target, sid, state string) {
+	_, id, _ := strings.Cut(sid, ":")
+	powers := map[string]string{"started": "running", "enabled": "running", "stopped": "stopped", "disabled": "stopped"}
+	if power := powers[state]; power != "" {
+		claim.Guest(t, id).Set("state", power)
+	}
 }

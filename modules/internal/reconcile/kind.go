@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -65,6 +66,10 @@ type Kind[A any] struct {
 	// Wants corrects the object that the tags make of the arguments, or makes several of it. Without a key argument, the
 	// key is the name of the task.
 	Wants func(a A, o object.Object) []object.Object
+	// Claim corrects the identity under which a task claims an object's fields. It may claim more.
+	Claim func(t module.Target, usual claim.Object, want object.Object) claim.Object
+	// Natural gives the natural keys of an object: see KeyOf.
+	Natural func(object.Values) []claim.Key
 	// Diff replaces the comparison by tags.
 	Diff func(have, want object.Values) []object.Difference
 	// Holds reports whether an existing object has a secret. Without it, secrets are only sent at creation.

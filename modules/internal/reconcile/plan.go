@@ -50,6 +50,7 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 	}
 	for _, want := range wanted {
 		s.gate = p.Noun + " " + want.Key
+		p.claim(s, want)
 		step, err := p.step(ctx, s, want)
 		if err != nil {
 			return nil, err
@@ -62,6 +63,9 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 			return nil, err
 		}
 		if step.Action != "" {
+			if err := p.naturalKeys(ctx, s, step); err != nil {
+				return nil, err
+			}
 			p.precheck(s, step)
 			changes = append(changes, p.change(s, a, step))
 		}
@@ -132,7 +136,7 @@ func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
 }
 
 // overriding adds the fields to which earlier tasks give other values. That may be meant, as for a job that is disabled
-// for a while, so it is a warning.
+// for a while.
 func (p *Planner[A]) overriding(s *Session, step Step) Step {
 	id, set := p.ID(s.Node, step.Want.Key), object.Values{}
 	for earlier, values := range forecast.Each[object.Values](forecast.Of(s.Target)) {
@@ -147,7 +151,6 @@ func (p *Planner[A]) overriding(s *Session, step Step) Step {
 		if value, ok := set[d.Name]; !ok || value == step.Want.Values[d.Name] {
 			continue
 		}
-		s.Target.Warn(s.Node, fmt.Sprintf("an earlier task gives %s of %s another value: each run changes it twice", d.Name, s.gate))
 		if step.Have != nil {
 			step.Diffs = append(slices.DeleteFunc(step.Diffs, func(was object.Difference) bool { return was.Name == d.Name }), d)
 			step.Action = module.Update

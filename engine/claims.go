@@ -1,0 +1,189 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
+)
+
+// Sheet implements claim.Keeper.
+func (t *target) Sheet() *claim.Sheet { return t.sheet }
+
+// owner is a task for one host and item.
+type owner struct {
+	n          *node
+	host, item string
+}
+
+func (o owner) String() string {
+	name := o.n.task.Path
+	if o.item != "" {
+		name += "[" + o.item + "]"
+	}
+	if at := o.n.task.Range; at.Filename != "" {
+		name += fmt.Sprintf(" (%s:%d)", at.Filename, at.Start.Line)
+	}
+	return name
+}
+
+type owned struct {
+	by owner
+	claim.Claim
+}
+
+// owners are the claims of a plan that no later task has overridden, by object.
+type owners struct {
+	claims   map[string][]owned
+	changing map[owner]bool
+	naturals []claim.Natural
+	makers   []owner // of the naturals
+}
+
+// own compares the claims of a task with those before it. It fails the plans that contradict one, unless the two tasks
+// are a procedure.
+func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes map[string]HostResult) {
+	if p.owners.claims == nil {
+		p.owners.claims, p.owners.changing = map[string][]owned{}, map[owner]bool{}
+	}
+	for i := range plans {
+		h := &plans[i]
+		sheet := h.sheet
+		if h.sheet = nil; sheet == nil || n.works() { // a script may plan other modules, and set a thing back
+			continue
+		}
+		by := owner{n, h.Host, h.Item}
+		var refused module.Refusals
+		for _, pair := range p.owners.enter(by, sheet) {
+			was, now := pair[0], pair[1]
+			if fix := p.b.contest(was, now); fix != "" {
+				refused = append(refused, &module.Refusal{Gate: now.Name, Saw: wishes(was, now), Want: "one value", Fix: fix})
+			} else if h.Error == "" {
+				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
+				if p.owners.changing[was.by] && !p.e.cfg.Compare {
+					h.restOn("it sets back what "+was.by.n.task.Path+" changes", outcomes, n.whole() || n.once())
+				}
+			}
+		}
+		if len(refused) > 0 {
+			h.Changes = nil
+			setFailure(h, refused)
+		}
+		p.owners.changing[by] = len(h.Changes) > 0 || h.Deferred != ""
+	}
+}
+
+// restOn makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
+// changes it is deferred, and has no outcome yet. forAll says that it stands for all hosts of its task.
+func (h *HostPlan) restOn(why string, outcomes map[string]HostResult, forAll bool) {
+	for i := range h.Changes {
+		h.Changes[i].Predicted = cmp.Or(h.Changes[i].Predicted, why)
+	}
+	if len(h.Changes) == 0 {
+		h.Deferred = why
+		maps.DeleteFunc(outcomes, func(host string, _ HostResult) bool { return forAll || host == h.Host })
+	}
+}
+
+// enter adds claims, and drops those that they contradict. It returns one such pair for each object and earlier owner.
+func (o *owners) enter(by owner, sheet *claim.Sheet) (pairs [][2]owned) {
+	slices.SortFunc(sheet.Claims, claim.Compare)
+	for _, c := range sheet.Claims {
+		c.Hidden = c.Hidden || by.n.task.Sensitive
+		now := owned{by, c}
+		o.claims[c.ID] = append(slices.DeleteFunc(o.claims[c.ID], func(was owned) bool {
+			inTurn := by.n.block != nil && was.by.n.block == by.n.block && was.by.host != by.host
+			if was.by == by || was.by.n.index > by.n.index || inTurn {
+				return false
+			}
+			if !c.Contradicts(was.Claim) {
+				return c.Removes() // its fields go with it
+			}
+			if !slices.ContainsFunc(pairs, func(p [2]owned) bool { return p[0].by == was.by && p[0].ID == c.ID }) {
+				pairs = append(pairs, [2]owned{was, now})
+			}
+			return true
+		}), now)
+	}
+	for _, natural := range sheet.Naturals {
+		o.naturals, o.makers = append(o.naturals, natural), append(o.makers, by)
+	}
+	return pairs
+}
+
+// wishes shows two claims with their places.
+func wishes(was, now owned) string {
+	wish := func(o owned) string {
+		if was.by.n == now.by.n && was.by.host != now.by.host {
+			return fmt.Sprintf("task %s wants %s for %s", o.by, o.Claim, o.by.host)
+		}
+		return fmt.Sprintf("task %s wants %s", o.by, o.Claim)
+	}
+	return wish(was) + "\n" + wish(now)
+}
+
+// contest says how to end the contradiction of two claims; "" if the later one may override the earlier.
+func (b *book) contest(was, now owned) string {
+	first, second := was.by.n, now.by.n
+	switch {
+	case first == second && was.by.host != now.by.host:
+		return "the hosts share it: give all the same value, or set run_once = true"
+	case first == second:
+		return "give each item its own object, or declare all of it in one task without for_each"
+	case atOnce(b.rb.Steps, first.task, second.task):
+		return "the tasks run at the same time: keep the value in one of them"
+	case first.spec.Name == second.spec.Name && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], (*node).works):
+		return ""
+	}
+	return "keep it in one of the tasks. If the first value is meant for a while, put the command, pause or other work " +
+		"that needs it between them"
+}
+
+// works reports whether a task does something else than to declare a state.
+func (n *node) works() bool {
+	_, works := n.task.Module.NewArgs().(claim.Work)
+	return works || n.spec.Purpose != module.State
+}
+
+// atOnce reports whether two tasks are in different branches of a parallel block.
+func atOnce(steps []Step, a, b *Task) bool {
+	holdsBoth := func(s Step) bool {
+		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
+		return slices.Contains(tasks, a) && slices.Contains(tasks, b)
+	}
+	if i := slices.IndexFunc(steps, holdsBoth); i >= 0 {
+		switch s := steps[i].(type) {
+		case *Rolling:
+			return atOnce(slices.Concat(s.Steps, s.Between), a, b)
+		case *Parallel:
+			return !slices.ContainsFunc(s.Steps, holdsBoth) || atOnce(s.Steps, a, b)
+		}
+	}
+	return false
+}
+
+// nameTwins warns of the objects that get a natural key of another.
+func (p *planner) nameTwins(ctx context.Context) {
+	o := &p.owners
+	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], owned.Removes) }
+	for _, twin := range claim.Twins(o.naturals, removed) {
+		original := twin.Original.Name + ", which exists and stays"
+		if claims := o.claims[twin.Original.ID]; len(claims) > 0 {
+			original = twin.Original.Name + " of task " + claims[0].by.String()
+		}
+		p.warn(ctx, o.makers[twin.At], fmt.Sprintf("%s gets the same %s as %s",
+			o.naturals[twin.At].Name, strings.Join(twin.Shared, " and "), original))
+	}
+}
+
+func (p *planner) warn(ctx context.Context, by owner, text string) {
+	if !p.weighs && !by.n.warned(by.host+"\n"+text) {
+		p.e.tell(ctx, by.n.task.Path, by.host, event.Warning{Text: text})
+	}
+}

@@ -1,0 +1,60 @@
+package ha
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+func (a haResourceArgs) claim(t module.Target) {
+	if a.State == "keep" {
+		a.State = ""
+	}
+	for _, sid := range a.Resources {
+		if o := claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid); o.Ensure(a.Ensure) {
+			o.Arguments(a, "state", "max_restart", "max_relocate", "failback", "group", "comment")
+			members.ClaimPower(t, sid, a.State)
+		}
+	}
+}
+
+func (a haRuleArgs) claim(t module.Target) {
+	if o := claim.Of(t, "/cluster/ha/rules/"+a.Name, "HA rule "+a.Name); o.Ensure(a.Ensure) {
+		o.Arguments(a, "type", "resources", "strict", "affinity", "disabled", "comment")
+		if a.Nodes != nil {
+			o.Set("nodes", nodesOf(a.Nodes).String())
+		}
+	}
+}
+
+func (a haGroupArgs) claim(t module.Target) {
+	if o := claim.Of(t, "/cluster/ha/groups/"+a.Name, "HA group "+a.Name); o.Ensure(a.Ensure) {
+		o.Arguments(a, "resources", "restricted", "failback", "comment")
+		o.Set("nodes", nodesOf(a.Nodes).String())
+		for _, sid := range a.Resources {
+			claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid).Set("group", a.Name)
+		}
+	}
+}
+
+// heldStates are the guests whose HA state the task would change while a procedure holds it.
+func (w *world) heldStates(ctx context.Context, t module.Target, args haResourceArgs) (map[string]bool, error) {
+	all := map[string]bool{}
+	for _, sid := range args.Resources {
+		if have, _ := w.Resource(sid); args.State == "keep" || args.Ensure == "absent" || have.State == args.State {
+			continue
+		}
+		things := []held.Thing{held.HAState(sid)}
+		if g, there := w.Guest(sid); there && args.State == "started" && g.Running == "stopped" {
+			things = append(things, held.Node(g.Node))
+		}
+		var err error
+		if all[sid], err = held.Back(ctx, t, "the HA state of "+sid, things...); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}

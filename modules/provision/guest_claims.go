@@ -1,0 +1,67 @@
+package provision
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/held"
+)
+
+func (l *lifecycle) claim(t module.Target) {
+	o := claim.Guest(t, l.ID)
+	if o.Sole = true; !o.Ensure(l.Ensure) {
+		return
+	}
+	o.Arguments(l.Life, "state", "pool")
+	l.want.Claim(o)
+	if id := strconv.Itoa(l.ID); l.Pool != "" {
+		claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool).Part("vms", "a member", id, func(by claim.Claim) bool {
+			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), id)
+		})
+	}
+}
+
+// naturalKeys lets the plan find out whether the guest becomes a twin, also of a node.
+func (p *planning) naturalKeys(then guestconf.Config, template bool) {
+	t, w := p.t, p.guests
+	o := claim.Guest(t, p.ID)
+	o.Name = p.gate
+	o.Keys("guest", then.NaturalKeys(template), func() (all []claim.Thing) {
+		for _, g := range w.Guests {
+			keys := guestconf.Parse(g.Kind, w.texts[g.ID]).NaturalKeys(g.Template)
+			all = append(all, claim.Thing{ID: claim.Guest(t, g.ID).ID, Name: g.String(), Keys: keys})
+		}
+		for _, h := range t.Site().Hosts {
+			if h.Node != nil {
+				all = append(all, claim.Thing{ID: h.Name, Name: "node " + h.Name, Keys: guestconf.AddressKey(h.Address)})
+			}
+		}
+		return all
+	})
+}
+
+// leaveHeld takes out of the task what would undo a procedure in progress: a start, and onboot.
+func (p *planning) leaveHeld(g guest.Guest) error {
+	l := *p.lifecycle
+	p.lifecycle = &l
+	if _, d := p.nodeOf(g); l.State == stateRunning && !d.Running() {
+		if yes, err := held.Back(p.ctx, p.t, "the start of "+g.String(), held.Node(g.Node)); err != nil {
+			return err
+		} else if yes {
+			l.State = ""
+		}
+	}
+	if rest, declared := l.want.Without("onboot"); declared && !g.OnBoot {
+		if yes, err := held.Back(p.ctx, p.t, "onboot of "+g.String(), held.Onboot(g.SID())); err != nil {
+			return err
+		} else if yes {
+			l.want = rest
+		}
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+package system
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/lazy"
+)
+
+// Works implements claim.Work.
+func (commandArgs) Works() {}
+
+// Works implements claim.Work.
+func (scriptArgs) Works() {}
+
+// ownToNode matches the links in /etc/pve that lead to another folder on each node.
+var ownToNode = lazy.Compile(`^/etc/pve/(local|qemu-server|lxc|openvz)/`)
+
+// pathOf is a path of the task's host. The nodes of a cluster share those in /etc/pve.
+func pathOf(t module.Target, path string) claim.Object {
+	if cluster := t.Host().Cluster; cluster != "" && strings.HasPrefix(path, "/etc/pve/") && !ownToNode.MatchString(path) {
+		return claim.Of(t, cluster+" "+path, path)
+	}
+	return claim.OnHost(t, path)
+}
+
+// claim takes the path that links lead to.
+func (a fileArgs) claim(t module.Target, path string, want content) {
+	o := pathOf(t, path)
+	if !o.Ensure(a.State) {
+		return
+	}
+	o.Arguments(a, "state", "target", "mode", "owner", "group")
+	if o.Hidden = true; want.local != "" {
+		o.Set("large content", want.sum)
+	} else if want.given {
+		o.Set("content", string(want.text))
+	}
+}
+
+// claim covers a line or a block. It contradicts a whole content that the task would edit, and a line that it would
+// replace or remove.
+func (a lineArgs) claim(t module.Target, path string) {
+	o, line := pathOf(t, path), a.Line.Reveal()
+	part, value := "a line", line
+	if a.Marker != "" {
+		part, value = "block "+a.Marker, strings.TrimSuffix(a.Block.Reveal(), "\n")
+	}
+	if a.Ensure == "absent" {
+		value = ""
+	} else {
+		o.Ensure(a.Ensure)
+	}
+	o.Hidden = a.Marker != "" || a.Line.Sensitive()
+	match := regexp.MustCompile(a.Match) // Validate has compiled it
+	o.Part("content", part, value, func(by claim.Claim) bool {
+		if by.Part == "" {
+			lines, change := strings.Split(by.Value, "\n"), a.editLine
+			if a.Marker != "" {
+				change = a.editBlock
+			}
+			edited, refusal := change(slices.Clone(lines))
+			return refusal != nil || !slices.Equal(edited, lines)
+		}
+		hit := a.Marker != "" || by.Value != "" && (by.Value == line || a.Match != "" && match.MatchString(by.Value))
+		return by.Part == part && by.Value != value && hit
+	})
+}
+
+// claim takes the unit's own name, not an alias.
+func (a serviceArgs) claim(t module.Target, unit string) {
+	if a.State != "" && a.State != "stopped" {
+		a.State = "started"
+	}
+	o := claim.OnHost(t, "unit "+unit)
+	o.Arguments(a, "state", "enabled", "masked")
+	if a.Masked == nil && a.needsUnit() {
+		o.Set("masked", "false")
+	}
+}
+
+func (a sysctlArgs) claim(t module.Target) {
+	o := claim.OnHost(t, "sysctl")
+	o.Same = func(_, a, b string) bool { return words(a) == words(b) }
+	for key, value := range a.Values {
+		o.Set(key, string(value))
+	}
+	o.SetAll(nil, a.Unset...)
+}
