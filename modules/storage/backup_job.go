@@ -120,8 +120,10 @@ func backupJob() module.Module {
 	})
 }
 
+const backupJobKind = "backup_job"
+
 var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
-	Collection: &reconcile.Collection{Name: "backup_job", Noun: "backup job", Path: "/cluster/backup", Key: "id", List: listBackupJobs},
+	Collection: &reconcile.Collection{Name: backupJobKind, Noun: "backup job", Path: "/cluster/backup", Key: "id", List: listBackupJobs},
 	ReadOnly:   []string{repeatedKeys},
 	Wants: func(_ backupJobArgs, o object.Object) []object.Object {
 		for _, way := range []string{"vmid", "pool", "all", "exclude"} { // the other ways to choose guests go

@@ -221,9 +221,15 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 		return nil
 	}
 	fix := fmt.Sprintf("Proxmox VE cannot change it. Remove the entry with ensure = \"absent\", which leaves the data alone, and add it again; or use another name than %s", a.ID)
-	if users := storage.References(w.Drives, a.ID); len(users) > 0 {
-		saw = append(saw, "used by "+nameSome(users))
+	users := w.usersOf(a.ID)
+	saw = append(saw, users...)
+	switch {
+	case len(storage.References(w.Drives, a.ID)) > 0:
 		fix = "Proxmox VE cannot change it while guests use it: use another name, and move their disks there"
+	case len(users) > 0:
+		fix = "Proxmox VE cannot change it, and it is in use: use another name, here and in the jobs and storages that name it"
+	case a.ID == "local":
+		fix = "Proxmox VE can neither change nor remove it: use another name"
 	}
 	return &module.Refusal{
 		Gate: gateOf(a.ID), Saw: strings.Join(saw, "; "), Want: strings.Join(want, ", "), Look: "pvesh get /storage/" + a.ID, Fix: fix,
@@ -270,9 +276,8 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 	}}, nil
 }
 
-// needed refuses to remove a storage that guests, other storages or backup jobs name: Proxmox checks only the second.
-func (w *world) needed(id string) *module.Refusal {
-	var saw []string
+// usersOf says which guests, other storages and backup jobs name a storage.
+func (w *world) usersOf(id string) (saw []string) {
 	if users := storage.References(w.Drives, id); len(users) > 0 {
 		saw = append(saw, "used by "+nameSome(users))
 	}
@@ -286,6 +291,12 @@ func (w *world) needed(id string) *module.Refusal {
 			saw = append(saw, "backup job "+job.ID+" writes to it")
 		}
 	}
+	return saw
+}
+
+// needed refuses to remove a storage that has users: Proxmox checks only for other storages.
+func (w *world) needed(id string) *module.Refusal {
+	saw := w.usersOf(id)
 	if len(saw) == 0 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -49,7 +50,35 @@ func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
 			w.coming = append(w.coming, s.ID)
 		}
 	}
+	if site != nil {
+		w.Site = withSettings(*w.Site, forecast.Of(t))
+	}
 	return w
+}
+
+// withSettings is a copy of a site, in which earlier tasks have changed or removed its storages and backup jobs.
+func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
+	for c := range earlier.All() {
+		if s, ok := forecast.Value[forecast.Storage](c); ok {
+			site.Storages = edited(site.Storages, s.ID, c.Action, s.Options)
+		} else if job, ok := strings.CutPrefix(c.ID, backupJobKind+"/"); ok {
+			fields, _ := forecast.Value[forecast.Fields](c) // a removal has none
+			site.Backups = edited(site.Backups, job, c.Action, fields)
+		}
+	}
+	return &site
+}
+
+func edited(sections []config.Section, id string, action module.Action, set forecast.Fields) []config.Section {
+	i := slices.IndexFunc(sections, func(s config.Section) bool { return s.ID == id })
+	if i < 0 {
+		return sections
+	}
+	if sections = slices.Clone(sections); action == module.Delete {
+		return slices.Delete(sections, i, i+1)
+	}
+	sections[i].Values = set.Over(sections[i].Values)
+	return sections
 }
 
 // withGuests is a copy of a site, in which earlier tasks have created and destroyed their guests.
