@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed repository.md
@@ -30,7 +31,7 @@ type repositoryArgs struct {
 	PVE         string   `hcl:"pve,optional" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	Ceph        string   `hcl:"ceph,optional" doc:"Which repository of Ceph is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer; on arm64, tentacle)." example:"\"squid\""`
-	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite is not checked." example:"[\"http://mirror.example.com/pve\"]"`
+	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 	Update      bool     `hcl:"update,optional" doc:"Whether the package lists are refreshed when the repositories are newer, which proves that they can be read." default:"true"`
 }
 
@@ -209,11 +210,6 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 	if refusals := a.refuse(host, s); len(refusals) > 0 {
 		return nil, refusals
 	}
-	for _, e := range s.sources {
-		if e.NeedsSubscription() && s.subscription != "active" && !a.settles(e) {
-			t.Warn(host, fmt.Sprintf("%s has an enterprise repository enabled and the subscription is %s: apt-get update will fail", e.File, s.subscription))
-		}
-	}
 	after := pve.SourceFiles{}
 	for path, text := range s.files {
 		after[path] = text
@@ -224,13 +220,46 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 		}
 	}
 	changes := fileChanges(host, s.files, after)
-	if a.Update && (len(changes) > 0 || s.stale) {
+	refresh := a.Update && (len(changes) > 0 || s.stale)
+	if refusals := a.judgeLeftOn(t, s, refresh); len(refusals) > 0 {
+		return nil, refusals
+	}
+	if refresh {
 		changes = append(changes, module.Change{
 			ID: host + "/update", Host: host, Action: module.Update, Summary: "refresh the package lists",
 			Apply: refreshAndProve,
 		})
 	}
 	return changes, nil
+}
+
+// judgeLeftOn is about enterprise repositories that the task leaves enabled without a subscription. It refuses them if
+// the task's own refresh would fail, and otherwise warns.
+func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh bool) (out module.Refusals) {
+	host := t.Host().Name
+	earlier := forecast.Of(t).On(host)
+	mayBeFixed := earlier.May(forecast.Opaque|forecast.Sources) || earlier.Awaits(forecast.Files) ||
+		earlier.Some(func(c forecast.Change) bool { return strings.Contains(c.ID, "/etc/apt/") })
+	fails := refresh && !mayBeFixed && !module.SituationOf(t).Comparing
+	for _, e := range s.sources {
+		if !e.NeedsSubscription() || s.subscription == "active" || a.settles(e) {
+			continue
+		}
+		saw := fmt.Sprintf("%s has an enterprise repository enabled and the subscription is %s", e.File, s.subscription)
+		if !fails || slices.ContainsFunc(a.Repos, e.At) {
+			t.Warn(host, saw+": apt-get update will fail")
+			continue
+		}
+		fix := "disable that entry, or run pvesubscription set KEY"
+		if product, _, _ := strings.Cut(e.Product(), "-"); product == "pve" || product == "ceph" {
+			fix = fmt.Sprintf(`add %s = "no-subscription" to this task, or run pvesubscription set KEY`, product)
+		}
+		out.Add(&module.Refusal{
+			Host: host, Gate: "choose the repositories", Saw: saw, Want: "no repository that answers 401 to apt-get update",
+			Look: "pvesubscription get", Fix: fix,
+		}).Override = fmt.Sprintf("allow_repositories = [%q]", e.Address())
+	}
+	return out
 }
 
 // settles reports whether the task decides about an entry.

@@ -82,7 +82,13 @@ func TestRepositoriesAreProved(t *testing.T) {
 		target := labkit.New(t, 1, nil)
 		m := get(t, "repository")
 		// Only that of Proxmox VE is chosen; Ceph's answers 401.
-		changes, err := target.Plan(m, `pve = "no-subscription"`)
+		_, err := target.Plan(m, `pve = "no-subscription"`)
+		requireRefusal(t, err, "ceph.sources has an enterprise repository enabled")
+		require.ErrorContains(t, err, `add ceph = "no-subscription"`)
+		_, err = target.Plan(m, `ceph = "no-subscription"`)
+		require.ErrorContains(t, err, `add pve = "no-subscription"`)
+		override := `allow_repositories = ["https://enterprise.proxmox.com/debian/ceph-squid"]`
+		changes, err := target.Plan(m, "pve = \"no-subscription\"\n"+override)
 		require.NoError(t, err)
 		require.Len(t, target.Warnings(), 1)
 		require.ErrorContains(t, target.Apply(changes), "an enterprise repository answers 401: the node has no valid subscription")
