@@ -91,7 +91,7 @@ func (m *Machine) baseFiles() map[string]string {
 		"/etc/os-release":     osRelease(o.Codename),
 
 		"/etc/passwd":          "root:x:0:0:root:/root:/bin/bash\ndaemon:x:1:1:daemon:/usr/sbin:/usr/sbin/nologin\nbin:x:2:2:bin:/bin:/usr/sbin/nologin\nwww-data:x:33:33:www-data:/var/www:/usr/sbin/nologin\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n",
-		"/etc/group":           "root:x:0:\ndaemon:x:1:\nbin:x:2:\nadm:x:4:\nsudo:x:27:\nwww-data:x:33:\nssl-cert:x:104:\nnogroup:x:65534:\n",
+		"/etc/group":           "root:x:0:\ndaemon:x:1:\nbin:x:2:\nadm:x:4:\nsudo:x:27:\nwww-data:x:33:\nusers:x:100:\nssl-cert:x:104:\nnogroup:x:65534:\n",
 		"/etc/shadow":          "root:*:20000:0:99999:7:::\n",
 		"/etc/sudoers":         "Defaults\tenv_reset\nroot ALL=(ALL:ALL) ALL\n%sudo ALL=(ALL:ALL) ALL\n@includedir /etc/sudoers.d\n",
 		"/etc/resolv.conf":     "search " + o.Domain + "\nnameserver 192.0.2.53\n",
