@@ -29,9 +29,15 @@ type foreseen struct {
 
 	actions  map[string]module.Action // by change ID
 	guests   map[int]guest.Guest      // that are created
-	placed   map[string]int64         // their memory, by node
+	placed   map[string]int64         // their memory and that of those that are started, by node
 	storages map[string]forecast.Fields
 	joins    int
+}
+
+// takesMemory is the effect of starting a guest that exists.
+type takesMemory struct {
+	node  string
+	bytes int64
 }
 
 // system are the effects that may provide a folder or a device.
@@ -66,6 +72,9 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 func (f *foreseen) add(c forecast.Change) {
 	f.seen++
 	f.last, f.actions[c.ID] = c.ID, c.Action
+	if m, starts := forecast.Value[takesMemory](c); starts {
+		f.placed[m.node] += m.bytes
+	}
 	s, isStorage := forecast.Value[forecast.Storage](c)
 	switch g, isGuest := forecast.Value[guest.Guest](c); {
 	case isGuest:

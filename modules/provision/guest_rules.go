@@ -42,6 +42,8 @@ func (p *planning) admitUpdate(node *guest.Node, d guest.Detail, have guestconf.
 	more := pr.After.Guest(p.ID, d.Node).Memory
 	if d.Running() {
 		more -= d.Memory
+	} else if pr.Starts {
+		forecast.Add(&changes[len(changes)-1], takesMemory{d.Node, more})
 	}
 	if p.kind == guest.VM && (pr.Starts || pr.Running) && more > node.Available && !module.Performing(p.t) {
 		p.t.Warn(d.Node, fmt.Sprintf("%s needs %d MiB more memory, and %s has %d MiB available", d, more>>20, d.Node, node.Available>>20))
