@@ -248,7 +248,13 @@ func normal(key, value string) string {
 	case "bridge-ports", "bond-slaves":
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(portsOf(value)))), " ")
 	case "bridge-vids":
-		return strings.Join(slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(value, ",", " "))), " ")
+		var tags []int
+		for _, r := range parseVLANs(strings.ReplaceAll(value, ",", " ")) {
+			for tag := r.First; tag <= min(max(r.First, r.Last), 4095); tag++ {
+				tags = append(tags, tag)
+			}
+		}
+		return strings.ReplaceAll(ranges(slices.Compact(slices.Sorted(slices.Values(tags)))), ",", "")
 	case "bridge-stp", "bridge-vlan-aware":
 		if slices.Contains([]string{"on", "yes", "1"}, strings.ToLower(value)) {
 			return "yes"

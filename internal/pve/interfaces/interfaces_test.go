@@ -108,7 +108,7 @@ func TestWhatTheWebInterfaceWritesIsNoChange(t *testing.T) {
 	require.Equal(t, rewritten, merge(t, rewritten,
 		Declared{Name: "bond0", Kind: Bond, Ports: ports("nic3", "nic2"), Options: map[string]string{"bond-mode": "802.3ad"}},
 		Declared{Name: "vmbr1", Kind: Bridge, Comment: new("guests ü"), Options: map[string]string{
-			"bridge-vlan-aware": "yes", "bridge-vids": "20-30 10", "bridge_stp": "no",
+			"bridge-vlan-aware": "yes", "bridge-vids": "25-30 10 20 21-26", "bridge_stp": "no",
 		}}))
 }
 
