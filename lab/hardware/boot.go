@@ -27,8 +27,8 @@ type Loader struct {
 	hang  string
 	sound string
 	late  bool
-	// arguments are those in the menu, as of the last update-grub or refresh.
-	arguments string
+	// arguments are those in the menu, as of the last update-grub or refresh. settings are the lines before its entries.
+	arguments, settings string
 }
 
 // Files of proxmox-boot-tool.
@@ -48,6 +48,7 @@ func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))
 	}
 	m.Register("/usr/sbin/proxmox-boot-tool", l.program)
+	m.Register("grub-fstest", l.readESP)
 	// What is pinned for one start is taken back by a unit, once that start has come far enough, and not by the boot loader.
 	m.AddUnit(machine.Unit{
 		Name: "proxmox-boot-cleanup.service", Description: "Clean up bootloader next-boot setting", Enabled: true, Oneshot: true,
@@ -174,6 +175,9 @@ func compareKernels(a, b string) int {
 func (l *Loader) cleanUp() {
 	_ = l.m.FS.Remove(onceFile)
 	l.refresh()
+	if !l.esp() {
+		_ = l.writeMenu() // the unit does not fail with it
+	}
 }
 
 // refresh tells the boot loader on the ESPs what the pins say.
@@ -210,6 +214,10 @@ func (l *Loader) refreshCommand(ctx context.Context, p *machine.Proc) int {
 	fmt.Fprintln(p.Stdout, "Running hook script 'zz-proxmox-boot'..")
 	if !l.esp() {
 		fmt.Fprintf(p.Stderr, "No %s found, skipping ESP sync.\n", espList)
+		return 0
+	}
+	if device := "/dev/disk/by-uuid/" + l.first(espList); !l.exists(device) {
+		fmt.Fprintf(p.Stderr, "WARN: %s does not exist - clean '%s'! - skipping\n", device, espList)
 		return 0
 	}
 	fmt.Fprintln(p.Stderr, "Copying and configuring kernels on /dev/disk/by-uuid/"+l.first(espList))
@@ -306,12 +314,13 @@ func (l *Loader) unpin(p *machine.Proc, once bool) int {
 	return 0
 }
 
-func (l *Loader) updateGrub(p *machine.Proc) {
+func (l *Loader) updateGrub(p *machine.Proc) int {
 	fmt.Fprintln(p.Stderr, "Generating grub configuration file ...")
 	for _, k := range slices.Backward(l.kernels()) {
 		fmt.Fprintf(p.Stderr, "Found linux image: /boot/vmlinuz-%s\n", k)
 	}
 	fmt.Fprintln(p.Stderr, "done")
+	return exit(p, l.writeMenu())
 }
 
 func reason(err error) string {

@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,15 +17,17 @@ const (
 	efiTarget         = "x86_64-efi"
 	biosTarget        = "i386-pc"
 
+	espDevice = "/dev/disk/by-uuid/3C2A-91F4"
+
 	debconfDir   = "/var/cache/debconf/"
 	askRemovable = "grub2/force_efi_extra_removable"
 	askDevices   = "grub-pc/install_devices"
 )
 
 func (s *Startup) installGrub(ctx context.Context) error {
-	err := errors.Join(s.m.FS.MkdirAll(efiDir, 0o755), s.write(debconfDir+askRemovable, "true"))
+	err := errors.Join(s.m.FS.MkdirAll(efiDir, 0o755), s.write(debconfDir+askRemovable, "true"), s.write(espDevice, ""))
 	if !s.loader.esp() {
-		err = errors.Join(err, s.mountESP(), s.write("/dev/disk/by-uuid/3C2A-91F4", ""),
+		err = errors.Join(err, s.mountESP(),
 			s.write("/etc/fstab", s.read("/etc/fstab")+"UUID=3C2A-91F4 /boot/efi vfat defaults 0 1\n"))
 	}
 	return errors.Join(err, s.useGrub(ctx, efiGrub, biosGrub))
@@ -55,7 +58,7 @@ func (s *Startup) setUpGrub(ctx context.Context, name string) (err error) {
 	default:
 		err = errors.Join(err, s.copyModules(biosTarget))
 	}
-	return errors.Join(err, s.writeMenu())
+	return errors.Join(err, s.loader.writeMenu())
 }
 
 func (s *Startup) grubImage() string {
@@ -94,16 +97,42 @@ func (s *Startup) grubInstall(_ context.Context, p *machine.Proc) int {
 	return exit(p, err)
 }
 
-func (s *Startup) writeMenu() error {
+// menu is the text of grub.cfg.
+func (l *Loader) menu(pinned string) string {
 	var b strings.Builder
-	for _, k := range slices.Backward(s.loader.listed()) {
-		fmt.Fprintf(&b, "menuentry 'Proxmox VE, with Linux %s' {\n\tlinux\t%s\n", k, s.loader.commandLine(k))
-		if s.loader.exists("/boot/initrd.img-" + k) {
+	l.mu.Lock()
+	fmt.Fprintf(&b, "set default=\"%s\"\n%s### BEGIN /etc/grub.d/10_linux ###\n", cmp.Or(pinned, "0"), l.settings)
+	l.mu.Unlock()
+	kernels := l.listed()
+	slices.Reverse(kernels)
+	for i, k := range slices.Concat(kernels[:min(len(kernels), 1)], kernels) { // the newest has a second entry at the top
+		id := k
+		if i == 0 {
+			id = "simple"
+		}
+		fmt.Fprintf(&b, "menuentry 'Proxmox VE, with Linux %s' --id '%s' {\n\tlinux\t%s\n", k, id, l.commandLine(k))
+		if l.exists("/boot/initrd.img-" + k) {
 			fmt.Fprintf(&b, "\tinitrd\t/boot/initrd.img-%s\n", k)
 		}
 		b.WriteString("}\n")
 	}
-	return s.write("/boot/grub/grub.cfg", b.String())
+	return b.String()
+}
+
+func (l *Loader) writeMenu() error {
+	return errors.Join(l.m.FS.MkdirAll("/boot/grub", 0o755), l.m.FS.WriteFile("/boot/grub/grub.cfg", []byte(l.menu(l.wanted())), 0o644))
+}
+
+// readESP is grub-fstest. The ESP has a menu, as of the last refresh, and nothing else.
+func (l *Loader) readESP(_ context.Context, p *machine.Proc) int {
+	if args := p.Args(); len(args) != 3 || args[1] != "cat" || args[2] != "/grub/grub.cfg" {
+		return p.Fail(1, "not simulated: anything but DEVICE cat /grub/grub.cfg")
+	}
+	l.mu.Lock()
+	pinned := l.pinned
+	l.mu.Unlock()
+	p.Printf("%s", l.menu(pinned))
+	return 0
 }
 
 func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {
@@ -112,8 +141,7 @@ func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {
 			return code
 		}
 	}
-	s.loader.updateGrub(p)
-	return exit(p, s.writeMenu())
+	return s.loader.updateGrub(p)
 }
 
 func (s *Startup) debconfShow(_ context.Context, p *machine.Proc) int {

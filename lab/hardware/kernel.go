@@ -3,7 +3,6 @@ package hardware
 import (
 	"context"
 	"errors"
-	"path"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -33,13 +32,16 @@ func (s *Startup) installKernel() error {
 // readArguments takes the boot arguments from GRUB's files, which are shell scripts, into the menu.
 func (l *Loader) readArguments(ctx context.Context, p *machine.Proc) int {
 	const script = `for f in /etc/default/grub /etc/default/grub.d/*.cfg; do if [ -f "$f" ]; then . "$f"; fi; done
-echo $GRUB_CMDLINE_LINUX $GRUB_CMDLINE_LINUX_DEFAULT`
+echo $GRUB_CMDLINE_LINUX $GRUB_CMDLINE_LINUX_DEFAULT
+echo "terminal_output ${GRUB_TERMINAL:-gfxterm}"
+echo "set timeout_style=${GRUB_TIMEOUT_STYLE:-menu}"
+echo "set timeout=${GRUB_TIMEOUT:-5}"`
 	var out strings.Builder
 	code := l.m.Exec(ctx, machine.Proc{Argv: []string{"/bin/sh", "-c", script}, Env: p.Env, Stdin: strings.NewReader(""), Stdout: &out, Stderr: p.Stderr})
 	if code == 0 {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.arguments = strings.TrimSpace(out.String())
+		l.arguments, l.settings, _ = strings.Cut(out.String(), "\n")
 	}
 	return code
 }
@@ -69,8 +71,8 @@ func (s *Startup) startModules() (err error) {
 			err = errors.Join(err, s.load(name, early))
 		}
 	}
-	config := s.readAll("/etc/modprobe.d")
-	for line := range strings.Lines(s.read("/etc/modules") + "\n" + s.readAll("/etc/modules-load.d")) {
+	config := s.readAll("modprobe.d")
+	for line := range strings.Lines(s.read("/etc/modules") + "\n" + s.readAll("modules-load.d")) {
 		if name := strings.TrimSpace(line); !strings.Contains(config, "blacklist "+name+"\n") {
 			_ = s.load(name, config) // the boot goes on without a module that does not exist
 		}
@@ -78,13 +80,10 @@ func (s *Startup) startModules() (err error) {
 	return err
 }
 
-// readAll joins the configuration files of a folder.
-func (s *Startup) readAll(dir string) (text string) {
-	list, _ := s.m.FS.ReadDir(dir) // it need not exist
-	for _, entry := range list {
-		if strings.HasSuffix(entry.Name, ".conf") {
-			text += s.read(path.Join(dir, entry.Name)) + "\n"
-		}
+// readAll joins the configuration files of a kind, such as modprobe.d.
+func (s *Startup) readAll(kind string) (text string) {
+	for _, file := range s.m.ConfFiles(kind) {
+		text += s.read(file) + "\n"
 	}
 	return text
 }
@@ -115,9 +114,13 @@ func (s *Startup) load(name, config string) error {
 
 func (s *Startup) modprobe(_ context.Context, p *machine.Proc) int {
 	if len(p.Args()) != 1 {
-		return p.Fail(1, "not simulated: anything but the name of one module")
+		return p.Fail(1, "not simulated: anything but the name of one module, and -c")
 	}
-	return exit(p, s.load(p.Args()[0], s.readAll("/etc/modprobe.d")))
+	if p.Args()[0] == "-c" {
+		p.Printf("%s", s.readAll("modprobe.d"))
+		return 0
+	}
+	return exit(p, s.load(p.Args()[0], s.readAll("modprobe.d")))
 }
 
 func modinfo(_ context.Context, p *machine.Proc) int {

@@ -163,7 +163,7 @@ func (s *Startup) updateInitramfs(_ context.Context, p *machine.Proc) int {
 	} else if args[i+1] != "all" {
 		kernels = args[i+1 : i+2]
 	}
-	config := s.readAll("/etc/modprobe.d")
+	config := s.readAll("modprobe.d")
 	s.mu.Lock()
 	s.earlyConfig = config
 	s.mu.Unlock()

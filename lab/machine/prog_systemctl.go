@@ -15,6 +15,7 @@ func systemdPrograms() map[string]Program {
 	return map[string]Program{
 		"systemctl": runSystemctl, "systemd-run": runSystemdRun, "journalctl": runJournalctl, "hostnamectl": runHostnamectl, "timedatectl": runTimedatectl, "loginctl": runQuiet,
 		"systemd-cat": runSystemdCat, "systemd-detect-virt": runDetectVirt, "systemd-analyze": runQuiet, "systemd-tmpfiles": runQuiet, "/usr/sbin/service": runService, "systemd-escape": runEcho,
+		"/usr/lib/systemd/systemd-sysctl": runSystemdSysctl,
 	}
 }
 

@@ -1,15 +1,45 @@
 package machine
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 )
+
+// ConfFiles are the files of a kind such as sysctl.d, in the order of their names. One in /etc hides a package's.
+func (m *Machine) ConfFiles(kind string) (files []string) {
+	byName := map[string]string{}
+	for _, dir := range []string{"/usr/lib/", "/usr/local/lib/", "/run/", "/etc/"} {
+		list, _ := m.FS.ReadDir(dir + kind) // it need not exist
+		for _, entry := range list {
+			byName[entry.Name] = dir + kind + "/" + entry.Name
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if strings.HasSuffix(name, ".conf") {
+			files = append(files, byName[name])
+		}
+	}
+	return files
+}
+
+func runSystemdSysctl(_ context.Context, p *Proc) int {
+	if !slices.Equal(p.Args(), []string{"--cat-config"}) {
+		return p.Fail(1, "not simulated: anything but --cat-config")
+	}
+	for _, file := range p.Machine.ConfFiles("sysctl.d") {
+		text, _ := p.view.ReadFile(file) // a broken link shows as empty
+		p.Printf("# %s\n%s\n\n", file, strings.TrimSuffix(string(text), "\n"))
+	}
+	return 0
+}
 
 // sysctlSettings reads the files of sysctl -p or --system as "key=value".
 func (p *Proc) sysctlSettings(files []string, system bool) (settings []string, ok bool) {
 	named := len(files) > 0
 	if system {
-		files = slices.DeleteFunc(p.walkFiles([]string{"/etc/sysctl.d"}), func(path string) bool { return !strings.HasSuffix(path, ".conf") })
+		files = p.Machine.ConfFiles("sysctl.d")
 	}
 	if !named {
 		files = append(files, "/etc/sysctl.conf")

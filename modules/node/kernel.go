@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -174,6 +175,10 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 		return nil, err
 	}
 	p, refusal := s.Plan(want)
+	for _, f := range p.Findings {
+		f.Host = host
+		finding.Report(t, f)
+	}
 	switch {
 	case refusal != nil:
 		return nil, &module.Refusal{Host: host, Gate: "kernel settings of " + host, Saw: refusal.Saw, Fix: refusal.Fix}

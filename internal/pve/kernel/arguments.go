@@ -1,6 +1,8 @@
 package kernel
 
 import (
+	"cmp"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -64,17 +66,17 @@ func (s State) argumentsKnown() bool {
 	return s.loader() == grub && s.has("grub") || ArgumentValues(s.arguments())[Setting{Argument, "root"}] != ""
 }
 
-// editLine takes the arguments of some settings out of a command line. With add, it puts their new values at the end.
-func editLine(line string, changed Values, add bool) string {
+// editLine takes the arguments of some settings out of a command line. It puts the values of added at the end.
+func editLine(line string, changed, added Values) string {
 	all := word.FindAllString(line, -1)
 	end := len(words(line))
 	kept := slices.DeleteFunc(slices.Clone(all[:end]), func(w string) bool {
 		_, gone := changed[ArgumentOf(unquoter.Replace(w))]
 		return gone
 	})
-	for _, k := range changed.Sorted() {
-		if add && changed[k] != "" {
-			kept = append(kept, changed[k])
+	for _, k := range added.Sorted() {
+		if added[k] != "" {
+			kept = append(kept, added[k])
 		}
 	}
 	if slices.Equal(kept, all[:end]) {
@@ -83,7 +85,8 @@ func editLine(line string, changed Values, add bool) string {
 	return strings.Join(append(kept, all[end:]...), " ")
 }
 
-const grubDefault = "GRUB_CMDLINE_LINUX_DEFAULT"
+// Recovery entries get only the arguments of grubAlways.
+const grubAlways, grubDefault = "GRUB_CMDLINE_LINUX", "GRUB_CMDLINE_LINUX_DEFAULT"
 
 // assignment has the groups: all before the value, the variable, the value with its quotes, the rest.
 var assignment = lazy.Compile(
@@ -100,6 +103,11 @@ func unquote(value string) (quote, text string) {
 
 // evaluateGrub gives the arguments as far as plain assignments decide them.
 func evaluateGrub(files []File) []string {
+	variables := grubVariables(files)
+	return words(variables[grubAlways] + " " + variables[grubDefault])
+}
+
+func grubVariables(files []File) map[string]string {
 	variables := map[string]string{}
 	for _, f := range files {
 		for _, m := range assignment.FindAllStringSubmatch(f.Text, -1) {
@@ -112,13 +120,19 @@ func evaluateGrub(files []File) []string {
 			}
 		}
 	}
-	return words(variables["GRUB_CMDLINE_LINUX"] + " " + variables[grubDefault])
+	return variables
 }
 
 // editGrub removes arguments wherever they are assigned. It adds them to the last assignment of the default arguments that does
-// not build on an earlier one.
+// not build on an earlier one. A key that the recovery entries have stays in its assignment instead.
 func editGrub(files []File, changed Values) []File {
 	base, n := -1, 0
+	always, homes := ArgumentValues(words(grubVariables(files)[grubAlways])), map[Setting]int{}
+	addedTo := func(place int) Values {
+		added := maps.Clone(changed)
+		maps.DeleteFunc(added, func(k Setting, _ string) bool { return cmp.Or(homes[k], base) != place })
+		return added
+	}
 	each := func(change func(m []string) string) {
 		n = 0
 		for i, f := range files {
@@ -134,16 +148,22 @@ func editGrub(files []File, changed Values) []File {
 		if m[2] == grubDefault && (base < 0 || !strings.Contains(m[3], grubDefault)) {
 			base = n
 		}
+		_, text := unquote(m[3])
+		for k := range ArgumentValues(words(text)) {
+			if m[2] == grubAlways && always[k] != "" {
+				homes[k] = n
+			}
+		}
 		return m[0]
 	})
 	each(func(m []string) string {
 		quote, text := unquote(m[3])
-		if edited := editLine(text, changed, n == base); edited != text {
+		if edited := editLine(text, changed, addedTo(n)); edited != text {
 			return m[1] + quote + edited + quote + m[4]
 		}
 		return m[0]
 	})
-	if added := editLine("", changed, true); base < 0 && added != "" {
+	if added := editLine("", nil, addedTo(-1)); added != "" {
 		files = appendLine(files, grubFile, grubDefault+`="`+added+`"`)
 	}
 	return files
@@ -157,7 +177,7 @@ func (s State) editArguments(files []File, changed Values) ([]File, *Refusal) {
 	case s.loader() == systemdBoot:
 		i := slices.IndexFunc(files, func(f File) bool { return f.Path == cmdlineFile })
 		line, rest, _ := strings.Cut(files[i].Text, "\n")
-		files[i].Text = editLine(line, changed, true) + "\n" + rest
+		files[i].Text = editLine(line, changed, changed) + "\n" + rest
 		return files, nil
 	}
 	plain := slices.Equal(evaluateGrub(files), s.arguments())

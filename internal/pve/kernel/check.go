@@ -77,6 +77,8 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 		return &Refusal{name + " drives the connected NIC " + s.drives(name), "take it out of blacklist, or take that NIC down first"}
 	case k.Kind != Blacklist && !s.loaded(name) && !slices.Contains(s.facts["module"], name):
 		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo tells an alias's module"}
+	case k.Kind == Load && !s.loaded(name) && s.modprobe()[Setting{replaced, name}] != "":
+		return &Refusal{"an install line in " + s.source(Setting{replaced, name}) + " keeps " + name + " from being loaded", "remove that line"}
 	case k == ARCMax || k == ARCMin:
 		return s.refuseARC(after)
 	}

@@ -26,7 +26,7 @@ type files = map[string]string
 func stateOf(t *testing.T, facts string, all files) State {
 	t.Helper()
 	text := common + facts + "\n"
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range slices.Sorted(maps.Keys(all)) { // answers, which begin with @, come last
 		text += "file " + name + "\n|" + strings.ReplaceAll(all[name], "\n", "\n|") + "\n"
 	}
 	s, err := Parse(frame.Answer{Text: []byte(text)})
@@ -57,10 +57,10 @@ func TestPlanEditsWhatIsNamed(t *testing.T) {
 			byGrub + "esp\ngrub splash", files{grubFile: grubDefault + "=quiet", dropIn: grubDefault + "='splash'"},
 			files{dropIn: grubDefault + "='splash iommu=pt'"}, set("iommu=pt"), refresh, true,
 		},
-		"a repeated key over two files": {
+		"a key over two files stays with the recovery entries": {
 			byGrub + "grub root=ZFS=r console=ttyS1 console=tty0 quiet",
 			files{grubFile: grubDefault + `="console=tty0 quiet"`, dropIn: `GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX root=ZFS=r console=ttyS1"`},
-			files{grubFile: grubDefault + `="quiet console=ttyS0 console=tty0"`, dropIn: `GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX root=ZFS=r"`},
+			files{grubFile: grubDefault + `="quiet"`, dropIn: `GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX root=ZFS=r console=ttyS0 console=tty0"`},
 			set("console=ttyS0", "console=tty0"), "update-grub", true,
 		},
 		"the menu makes no reboot due": {

@@ -58,10 +58,19 @@ func (s State) refuseMenu(k Setting) *Refusal {
 	if s.loader() != grub {
 		return &Refusal{"the node was not started by its own GRUB", "leave this node out of the task with grub_menu"}
 	}
-	for _, f := range s.files {
-		if isGrub(f) && f.Path > menuFile && strings.Contains("\n"+f.Text, "\n"+menuVariable(k)) {
-			return &Refusal{f.Path + " is read later, and sets the " + k.Name + " too", "remove the line from that file"}
-		}
+	if later := s.grubSets(menuFile, menuVariable(k)); later != "" {
+		return &Refusal{later + " is read later, and sets the " + k.Name + " too", "remove the line from that file"}
 	}
 	return nil
+}
+
+// grubSets names the first of GRUB's files after a given one with an assignment that matches a regular expression.
+func (s State) grubSets(after, assignment string) string {
+	sets := regexp.MustCompile(`(?m)^[ \t]*(export +)?` + assignment)
+	for _, f := range s.files {
+		if s.loader() == grub && isGrub(f) && f.Path > after && sets.MatchString(f.Text) {
+			return f.Path
+		}
+	}
+	return ""
 }

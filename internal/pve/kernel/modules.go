@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// replaced is the kind of an install line that runs something else in place of loading the module. It cannot be declared.
+const replaced = "install"
+
 // directive is a line of modprobe.d, or of a list of modules to load.
 type directive struct {
 	kind, module string
@@ -21,6 +24,8 @@ func parseDirective(file, line string) directive {
 	case !strings.HasPrefix(file, modprobeDir) || len(w) < 2:
 	case w[0] == "blacklist":
 		return directive{kind: Blacklist, module: Canonical(w[1])}
+	case w[0] == "install" && !strings.Contains(line, "modprobe") && !strings.Contains(line, "insmod"):
+		return directive{kind: replaced, module: Canonical(w[1])}
 	case w[0] == "options":
 		return directive{Option, Canonical(w[1]), w[:2], w[2:]}
 	}
@@ -55,7 +60,7 @@ func moduleValues(f File) Values {
 	v := Values{}
 	for _, line := range logicalLines(f.Text) {
 		d := parseDirective(f.Path, joined(line))
-		if d.kind == Load || d.kind == Blacklist {
+		if d.kind != "" && d.kind != Option {
 			v[Setting{d.kind, d.module}] = On
 		}
 		for _, text := range d.options {
@@ -71,7 +76,6 @@ func moduleValues(f File) Values {
 
 // editModule changes a setting in every file that has it, so that no other file overrides it. A new one gets a line.
 func editModule(files []File, k Setting, value string) []File {
-	_, parameter, _ := strings.Cut(k.Name, ".")
 	found := false
 	for i, f := range files {
 		if _, has := moduleValues(f)[k]; !has {
@@ -90,9 +94,13 @@ func editModule(files []File, k Setting, value string) []File {
 	case k.Kind == Blacklist:
 		return appendLine(files, modprobeDir+"pxrun.conf", "blacklist "+k.Name)
 	case k.Module() == "zfs": // where the installer and the manual have them
-		return appendLine(files, modprobeDir+"zfs.conf", "options zfs "+parameter+"="+value)
+		return appendLine(files, modprobeDir+"zfs.conf", optionLine(k, value))
 	}
-	return appendLine(files, modprobeDir+"pxrun.conf", "options "+k.Module()+" "+parameter+"="+value)
+	return appendLine(files, modprobeDir+"pxrun.conf", optionLine(k, value))
+}
+
+func optionLine(k Setting, value string) string {
+	return "options " + strings.Replace(k.Name, ".", " ", 1) + "=" + value
 }
 
 // edit returns the directive's line with a setting changed; "" if nothing is left of it.

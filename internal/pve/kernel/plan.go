@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/safefile"
 )
@@ -33,6 +34,8 @@ type Plan struct {
 	Edits []Edit
 	// Updates are the commands that take the files to where the boot reads them.
 	Updates []string
+	// Findings are what keeps declared settings from the next boot, and is not the task's to change.
+	Findings []finding.Finding
 	// commands come between the edits and the updates, and loads after all else.
 	commands, loads []string
 }
@@ -53,10 +56,15 @@ func (w Want) resolve(have Values) Values {
 			return Canonical(a) == Canonical(argument)
 		}), " ")
 	}
+	for k := range want {
+		if k.same(want[k], have[k]) {
+			want[k] = have[k]
+		}
+	}
 	return want
 }
 
-// Plan compares what is wanted with the files and with what runs.
+// Plan compares what is wanted with the files, with what runs, and with what the next boot will do.
 func (s State) Plan(w Want) (Plan, *Refusal) {
 	have := s.configured()
 	want := w.resolve(have)
@@ -65,32 +73,46 @@ func (s State) Plan(w Want) (Plan, *Refusal) {
 	}
 	after := maps.Clone(have)
 	maps.Copy(after, want)
-	p := Plan{Before: Values{}, After: Values{}}
+	p, attainable := Plan{Before: Values{}, After: Values{}, Findings: s.unread(want)}, maps.Clone(want)
 	n := note{maps.Clone(s.note.boots), slices.Clone(s.note.steps)}
 	for _, k := range want.Sorted() {
 		now, differs := s.running(k, want[k])
 		waits := differs && !k.atOnce(want[k]) && s.note.boots[k] == s.fact("boot")
-		switch {
+		by, fix := s.overruler(k, have, after)
+		if by != "" {
+			p.Findings = append(p.Findings, overruled(k, by, fix))
+			delete(attainable, k)
+		}
+		switch st, stale := s.lacking(k, want[k]); {
 		case have[k] != want[k]:
 			p.Before[k], p.After[k] = have[k], want[k]
+		case by != "" && !(differs && k.Kind == Load):
+			continue
+		case s.outvoted(k, want[k]):
+			p.Before[k], p.After[k] = "modprobe: "+s.modprobe()[k], want[k]
 		case differs && !waits: // edited by hand, or a boot has missed it
 			p.Before[k], p.After[k] = "running: "+now, want[k]
+		case stale && !slices.Contains(s.note.steps, stepLoader):
+			p.Before[k], p.After[k] = st.has(k), want[k]
 		default:
 			continue
 		}
 		if r := s.refuse(k, after); r != nil {
 			return Plan{}, r
 		}
-		s.addSteps(&n, k, have[k] != want[k])
+		s.addSteps(&n, k, have[k] != want[k] || s.outvoted(k, want[k]))
 	}
-	p.Reboot = s.waiting(n, want, p.After)
+	if len(n.steps) > 0 && s.has("lost") && len(s.answers("loader ")) == 0 {
+		return Plan{}, &Refusal{"no EFI system partition that proxmox-boot-tool writes to exists: " + s.fact("lost"), fixESP}
+	}
+	p.Reboot = s.waiting(n, attainable, p.After)
 	return p, s.fill(&p, n, have)
 }
 
 // addSteps notes a setting, and what must follow its change.
 func (s State) addSteps(n *note, k Setting, edited bool) {
 	switch {
-	case k.Kind == Argument || k.Kind == Pin || k.Kind == Menu:
+	case k.ofLoader():
 		n.steps = append(n.steps, stepLoader)
 	case k.Kind != Load && (edited || s.note.boots[k] != s.fact("boot")): // the initramfs has a copy of modprobe.d
 		n.steps = append(n.steps, stepInitramfs)
@@ -109,7 +131,7 @@ func (s State) waiting(n note, want, changed Values) (all []Setting) {
 	s.note = n
 	for _, k := range want.Sorted() {
 		_, differs := s.running(k, want[k])
-		if _, set := changed[k]; set && k.Kind == Pin {
+		if _, set := changed[k]; k.Kind == Pin && (set || want[k] != "") {
 			differs = s.fact("running") != s.next(want[k])
 		}
 		if differs && !k.atOnce(want[k]) {
@@ -132,7 +154,7 @@ func (s State) fill(p *Plan, n note, have Values) *Refusal {
 	files, arguments := slices.Clone(s.files), Values{}
 	for _, k := range p.After.Sorted() {
 		switch value := p.After[k]; {
-		case value == have[k]:
+		case value == have[k] && k.Kind != Pin:
 		case k.Kind == Argument:
 			if err := k.Check(value); err != nil { // what stays of a repeated key would lose its quotes
 				return &Refusal{err.Error(), "edit the arguments with this key by hand"}
@@ -146,6 +168,9 @@ func (s State) fill(p *Plan, n note, have Values) *Refusal {
 			p.commands = append(p.commands, "proxmox-boot-tool kernel pin "+shellescape.Quote(value))
 		default:
 			files = editModule(files, k, value)
+		}
+		if s.outvoted(k, p.After[k]) {
+			files = appendLine(files, lastModprobeFile, optionLine(k, p.After[k]))
 		}
 		if k.Kind == Load && p.After[k] != "" {
 			p.loads = append(p.loads, "modprobe "+shellescape.Quote(k.Name))

@@ -47,6 +47,27 @@ func (k Setting) atOnce(value string) bool {
 	return k.Kind == Load || (k == ARCMax || k == ARCMin) && number(value) > 0
 }
 
+func (k Setting) ofLoader() bool { return k.Kind == Argument || k.Kind == Pin || k.Kind == Menu }
+
+// same reports whether two values mean the same.
+func (k Setting) same(a, b string) bool {
+	x, xNumber := optionNumber(a)
+	y, yNumber := optionNumber(b)
+	return a == b || k.Kind == Option && xNumber && yNumber && x == y || k.Kind == Argument && slices.Equal(k.meant(a), k.meant(b))
+}
+
+// meant has the keys of arguments as the kernel compares them, and the last of those that are repeated. Huge pages are all kept.
+func (k Setting) meant(arguments string) (all []string) {
+	for a := range strings.FieldsSeq(arguments) {
+		key, _, _ := strings.Cut(a, "=")
+		if a = Canonical(key) + a[len(key):]; k.Name == "modprobe.blacklist" {
+			a = Canonical(a)
+		}
+		all = append(slices.DeleteFunc(all, func(earlier string) bool { return earlier == a && k.Name != "hugepages" }), a)
+	}
+	return all
+}
+
 // Values are settings with their values.
 type Values map[Setting]string
 
@@ -108,7 +129,7 @@ func (s State) running(k Setting, value string) (now string, differs bool) {
 	switch loaded := s.loaded(k.Module()); {
 	case k.Kind == Argument:
 		now = ArgumentValues(words(s.fact("cmdline")))[k]
-		return cmp.Or(now, "not set"), Canonical(now) != Canonical(value)
+		return cmp.Or(now, "not set"), !k.same(now, value)
 	case k.Kind == Load:
 		return "not loaded", value != "" && !loaded
 	case k.Kind == Blacklist:
@@ -164,6 +185,9 @@ func List(all []Difference) string {
 func (s State) Differences() (all []Difference) {
 	have := s.configured()
 	for _, k := range s.note.boots.Sorted() {
+		if k.Kind == Option && byArgument(k, have) != "" { // no reboot would help
+			continue
+		}
 		if now, differs := s.running(k, have[k]); differs && (k.Kind != Argument || s.argumentsKnown()) {
 			all = append(all, Difference{k, have[k], now, s.note.boots[k] != s.fact("boot"), k.atOnce(have[k])})
 		}
@@ -187,7 +211,7 @@ func (s State) Own() (own Values, left []string) {
 	own, have := Values{}, s.configured()
 	for _, k := range have.Sorted() {
 		switch _, differs := s.running(k, have[k]); {
-		case have[k] == "", k.Kind == Argument && (have[k] == "quiet" || slices.Contains(protected, k.Name)):
+		case have[k] == "", k.Kind == replaced, k.Kind == Argument && (have[k] == "quiet" || slices.Contains(protected, k.Name)):
 		case differs, k.Check(have[k]) != nil, k.Kind == Pin && s.has("once"), k.Kind == Load && have[Setting{Blacklist, k.Name}] != "":
 			left = append(left, k.String())
 		default:

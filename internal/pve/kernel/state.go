@@ -3,6 +3,7 @@
 package kernel
 
 import (
+	_ "embed"
 	"fmt"
 	"path"
 	"slices"
@@ -53,18 +54,21 @@ for d in /sys/class/net/*; do
 		echo "driver ${d##*/} $(readlink "$d/device/driver/module")"
 	fi
 done
-exit 0`
+`
+
+//go:embed ask.sh
+var askScript string
 
 // Read is the read that Parse takes. It also looks at some modules that the files may not name yet.
 func Read(modules ...string) frame.Read {
-	words := append([]string{"sh", "-c", script, "sh"}, modules...)
+	words := append([]string{"sh", "-c", script + askScript, "sh"}, modules...)
 	return frame.Read{Name: "boot_settings", Seconds: 20, Command: shellescape.QuoteCommand(words)}
 }
 
 // NotedRead is Read for a node on which pxrun has set something. On any other it prints nothing.
 func NotedRead() frame.Read {
 	r := Read()
-	r.Command = "sh -c " + shellescape.Quote("[ -e "+noteFile+" ] || exit 0\n"+script)
+	r.Command = "sh -c " + shellescape.Quote("[ -e "+noteFile+" ] || exit 0\n"+script+"exit 0")
 	return r
 }
 
@@ -77,6 +81,8 @@ type State struct {
 	facts map[string][]string
 	// files are in the order in which their programs read them.
 	files []File
+	// asked are the answers of ask.sh.
+	asked []File
 	// parameters are those that loaded modules show, by "module.name".
 	parameters map[string]string
 	note       note
@@ -104,6 +110,9 @@ func Parse(a frame.Answer) (State, error) {
 			s.facts[key] = append(s.facts[key], strings.TrimSpace(value))
 		}
 	}
+	if i := slices.IndexFunc(s.files, func(f File) bool { return strings.HasPrefix(f.Path, "@") }); i >= 0 {
+		s.files, s.asked = s.files[:i:i], s.files[i:]
+	}
 	s.note = parseNote(s.text(noteFile))
 	return s, nil
 }
@@ -120,6 +129,16 @@ func (s State) text(name string) string {
 		return s.files[i].Text
 	}
 	return ""
+}
+
+// answers are those of one kind, each named by its source.
+func (s State) answers(kind string) (all []File) {
+	for _, f := range s.asked {
+		if source, is := strings.CutPrefix(f.Path, "@"+kind); is {
+			all = append(all, File{source, f.Text})
+		}
+	}
+	return all
 }
 
 func (s State) builtIn(module string) bool { return slices.Contains(s.facts["builtin"], module) }
