@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -54,18 +53,6 @@ func TestLineEdits(t *testing.T) {
 func TestOnlyChangedLinesAreShown(t *testing.T) {
 	gone, come := changedLines("a=1\npassword\nb=1", "a=2\npassword\nb=1\nc\n")
 	require.Equal(t, []any{"a=1\n", "a=2\nc\n"}, []any{gone, come})
-}
-
-func TestOnlyLaterSysctlFilesOverride(t *testing.T) {
-	files := laterFiles("\x00/etc/sysctl.d/99-a.conf\nx\x00/etc/sysctl.d/zzz.conf\n\x00/usr/lib/sysctl.d/zzz.conf\nx")
-	require.Equal(t, []textFile{{path: "/etc/sysctl.d/zzz.conf", exists: true}}, files)
-	a := sysctlArgs{Values: map[string]config.Scalar{"net.conf.b/20.x": "1 2"}}
-	for text, want := range map[string]string{
-		"net.conf.b/20.x=1\t2": "", "#net.conf.b/20.x=3": "", "a.b=1\n -net/conf/b.20/x = 3\n": "3",
-	} {
-		_, value := a.overridden(text)
-		require.Equal(t, want, value, text)
-	}
 }
 
 func testKey(letter string) string {

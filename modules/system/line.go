@@ -86,8 +86,13 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 			}
 		}
 	}
+	warnings, err := a.awaitStart(ctx, t, &e, have.path)
+	if err != nil {
+		return nil, err
+	}
 	changes, err := e.plan(t, have)
 	if err == nil && len(changes) > 0 {
+		changes[0].Impact.Warnings = warnings
 		err = withholdLines(ctx, t, &changes[0], have.path, a.Line.Reveal())
 	}
 	if err == nil && len(changes) == 0 && coming != "" {

@@ -6,7 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -81,7 +81,11 @@ func (a serviceArgs) reads() []transport.Command {
 }
 
 func (a serviceArgs) show() transport.Command {
-	return transport.Command{Argv: []string{"systemctl", "show", "-p", "Id,LoadState,ActiveState,SubState,UnitFileState,NeedDaemonReload,FragmentPath", a.unit()}}
+	c := transport.Command{Script: askUnit, Argv: []string{a.unit()}}
+	if a.Enabled != nil && !*a.Enabled {
+		c.Argv = append(c.Argv, "starters")
+	}
+	return c
 }
 
 // unit is the full name.
@@ -99,29 +103,29 @@ type unitState struct {
 	id, load, active, sub, file string
 	reload                      bool
 	own                         bool // its file is the admin's, not a package's
+	skipped                     bool // a condition kept it from its last start
+	blind                       bool // systemd restarts it, and cannot tell when it is ready
+	restarts, age               int  // age is that of its main process in seconds, if it has been restarted
+	starters                    []string
 }
 
 func parseUnit(out string) (unitState, error) {
-	var u unitState
+	is := map[string]string{}
 	for line := range strings.Lines(out) {
-		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
-		switch key {
-		case "Id":
-			u.id = value
-		case "LoadState":
-			u.load = value
-		case "ActiveState":
-			u.active = value
-		case "SubState":
-			u.sub = value
-		case "UnitFileState":
-			u.file = value
-		case "FragmentPath":
-			u.own = strings.HasPrefix(value, "/etc/") || strings.HasPrefix(value, "/usr/local/")
-		case "NeedDaemonReload":
-			u.reload = value == "yes"
-		}
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		is[key] = strings.TrimSpace(is[key] + " " + value)
 	}
+	u := unitState{
+		id: is["Id"], load: is["LoadState"], active: is["ActiveState"], sub: is["SubState"],
+		file:     cmp.Or(strings.TrimPrefix(is["OnDisk"], "not-found"), is["UnitFileState"]),
+		reload:   is["NeedDaemonReload"] == "yes",
+		own:      strings.HasPrefix(is["FragmentPath"], "/etc/") || strings.HasPrefix(is["FragmentPath"], "/usr/local/"),
+		skipped:  is["ConditionResult"] == "no" && is["ConditionTimestampMonotonic"] != "0",
+		blind:    (is["Type"] == "simple" || is["Type"] == "exec") && is["Restart"] != "no",
+		starters: strings.Fields(is["Starter"]),
+	}
+	u.restarts, _ = strconv.Atoi(is["NRestarts"])            // only services count them
+	u.age, _ = strconv.Atoi(cmp.Or(is["Age"], "2147483647")) // ps prints a number or nothing
 	if u.load == "" || u.active == "" {
 		return u, fmt.Errorf("systemctl show said nothing of use: %q", oneLine(out))
 	}
@@ -179,6 +183,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 			return nil, err
 		}
 	}
+	a.reportBoot(t, u)
 	for i := range changes {
 		changes[i].Predicted = predicted
 		if r := a.refuse(t, changes[i], u, activity); r != nil {
@@ -204,10 +209,10 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 			ID: host + "/" + verb, Host: host, Summary: verb + " " + a.unit(), Action: module.Update, Risk: risk, Imperative: imperative,
 			Facts:  []any{a.unit()},
 			Before: before, After: after,
-			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb) },
+			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb, u) },
 		})
 	}
-	masked := u.load == "masked"
+	masked := u.load == "masked" || strings.HasPrefix(u.file, "masked")
 	unmask := masked && a.Masked != nil && !*a.Masked
 	switch {
 	case unmask:
@@ -216,7 +221,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 		return nil, fmt.Errorf("%s is masked, so it can't be started or enabled: unmask it with masked = false", a.unit())
 	}
 	if a.Enabled != nil {
-		enabled := strings.HasPrefix(u.file, "enabled") || u.file == "alias"
+		enabled := u.file == "enabled" || u.file == "alias" // the links of enabled-runtime are gone after a boot
 		fixed := u.file == "static" || u.file == "generated" || u.file == "transient" || u.file == "indirect"
 		switch {
 		case fixed && *a.Enabled:
@@ -229,6 +234,8 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 	}
 	running := u.active == "active" || u.active == "reloading" || u.active == "activating"
 	switch {
+	case a.State == "started" && u.looping():
+		add("start", module.RiskNone, false, map[string]any{"active": "in a crash loop"}, map[string]any{"active": "active"})
 	case a.State == "started" && !running:
 		add("start", module.RiskNone, false, map[string]any{"active": u.active}, map[string]any{"active": "active"})
 	case a.State == "stopped" && u.active != "inactive" && u.active != "failed":
@@ -238,7 +245,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 	case a.State == "reloaded":
 		add("reload", module.RiskNone, true, nil, nil)
 	}
-	if a.masks() && !masked {
+	if a.masks() && cmp.Or(u.file, u.load) != "masked" {
 		add("mask", module.RiskNone, false, nil, nil)
 	}
 	if u.reload && len(changes) > 0 {
@@ -261,36 +268,59 @@ func afterDaemonReload(apply func(context.Context, module.Target) error) func(co
 const settleLimit = 2 * time.Minute
 
 // startGrace gives a program the time to fail. systemd calls a simple unit active before its program has run at all.
-const startGrace = 500 * time.Millisecond
+// A failure that systemd hides by a restart gets longer.
+const startGrace, blindGrace = 500 * time.Millisecond, 3 * time.Second
 
-// systemctl acts and waits until the unit has come to rest, since a type of unit can say "started" and still fail.
-func (a serviceArgs) systemctl(ctx context.Context, t module.Target, verb string) error {
-	c := transport.Command{Argv: []string{"systemctl", verb, a.unit()}, Mutates: true, Timeout: limit(ctx, settleLimit)}
-	if _, err := run(ctx, t, c); err != nil {
+func (a serviceArgs) systemctl(ctx context.Context, t module.Target, verb string, u unitState) error {
+	argv := []string{"systemctl", verb, a.unit()}
+	if verb == "enable" || verb == "disable" { // they do not take an alias
+		argv[2] = cmp.Or(u.id, a.unit())
+	}
+	if _, err := run(ctx, t, transport.Command{Argv: argv, Mutates: true, Timeout: limit(ctx, settleLimit)}); err != nil {
 		return fmt.Errorf("%w; see journalctl -u %s", err, a.unit())
 	}
-	if slices.Contains([]string{"enable", "disable", "mask", "unmask"}, verb) {
+	switch verb {
+	case "unmask":
+		return mutate(ctx, t, "systemctl", "unmask", "--runtime", a.unit())
+	case "enable", "disable", "mask":
 		return nil
 	}
-	if verb == "start" || verb == "restart" {
-		if err := t.Sleep(ctx, startGrace); err != nil {
+	return a.settle(ctx, t, verb)
+}
+
+// settle waits until the unit has come to rest, since a type of unit can say "started" and still fail.
+func (a serviceArgs) settle(ctx context.Context, t module.Target, verb string) error {
+	read := func(ctx context.Context) (unitState, error) {
+		r, err := run(ctx, t, a.show())
+		if err != nil {
+			return unitState{}, err
+		}
+		return parseUnit(string(r.Stdout))
+	}
+	starts, first := verb == "start" || verb == "restart", unitState{}
+	if starts {
+		var err error
+		if first, err = read(ctx); err == nil {
+			err = t.Sleep(ctx, map[bool]time.Duration{false: startGrace, true: blindGrace}[first.blind])
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return t.WaitFor(ctx, module.Condition{
 		Name: a.unit() + " has reached a stable state", Timeout: limit(ctx, settleLimit),
 		Check: func(ctx context.Context) error {
-			r, err := run(ctx, t, a.show())
-			if err != nil {
-				return err
-			}
-			u, err := parseUnit(string(r.Stdout))
+			u, err := read(ctx)
 			switch {
 			case err != nil:
 				return err
 			case verb != "stop" && u.active == "failed":
 				return module.Fatal(fmt.Errorf("%s failed after %s; see journalctl -u %s", a.unit(), verb, a.unit()))
-			case strings.HasSuffix(u.active, "ating") || u.active == "reloading":
+			case starts && (u.restarts > first.restarts || strings.HasPrefix(u.sub, "auto-restart")):
+				return module.Fatal(fmt.Errorf("%s is in a crash loop after %s; see journalctl -u %[1]s", a.unit(), verb))
+			case verb == "start" && u.skipped:
+				return module.Fatal(fmt.Errorf("systemd skips %s, because a condition is not met; see systemctl status %[1]s", a.unit()))
+			case strings.HasSuffix(u.active, "ating") || u.active == "reloading" || verb == "start" && u.looping():
 				return fmt.Errorf("%s is %s (%s)", a.unit(), u.active, u.sub)
 			}
 			return nil

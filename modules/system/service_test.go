@@ -24,8 +24,9 @@ func systemd(t *testing.T, l *testkit.Local, unit string, properties map[string]
 	}
 	l.Program(t, "systemctl", fmt.Sprintf(`cd %s
 		if [ "$1" = show ]; then
-			for k in $(echo "$3" | tr , ' '); do echo "$k=$(cat $k)"; done; exit 0
+			for k in $(echo "$3" | tr , ' '); do echo "$k=$(cat $k 2>/dev/null)"; done; exit 0
 		fi
+		if [ "$1" = is-enabled ]; then cat UnitFileState; exit; fi
 		echo "$*" >>log
 		case $1 in
 		start|restart) [ -e broken ] && printf failed >ActiveState || printf active >ActiveState;;

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -64,17 +63,13 @@ func newSysctl() module.Module {
 	})
 }
 
-// readSysctlFiles prints each file after a zero byte and its path, the directories in the order of their precedence.
-const readSysctlFiles = `# read the files of sysctl
-for f in /etc/sysctl.d/*.conf /run/sysctl.d/*.conf /usr/local/lib/sysctl.d/*.conf /usr/lib/sysctl.d/*.conf; do
-	if [ -e "$f" ]; then printf '\000%s\n' "$f"; cat "$f" || exit; fi
-done
-`
-
 func (a sysctlArgs) reads() []transport.Command {
-	cs := []transport.Command{textProbe(sysctlFile), {Script: readSysctlFiles}}
+	cs := []transport.Command{textProbe(sysctlFile), {Script: askSysctl}}
 	for _, key := range a.keys() {
 		cs = append(cs, transport.Command{Argv: []string{"sysctl", "-n", key}})
+	}
+	for _, key := range a.keys() {
+		cs = append(cs, slices.Concat(ownerReads(key))...)
 	}
 	return cs
 }
@@ -90,35 +85,94 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 	if err = errors.Join(err, results[1].Err(reads[1])); err != nil {
 		return nil, err
 	}
-	for _, f := range laterFiles(results[1].Out()) {
-		f, _ = f.afterPlanned(t)
-		if key, value := a.overridden(f.text); key != "" {
-			return nil, &module.Refusal{
-				Host: t.Host().Name, Gate: "set " + key, Saw: fmt.Sprintf("%s is read later at boot, and sets it to %s", f.path, value),
-				Want: "no later file with another value", Fix: "remove the setting from that file, for example with an earlier line task",
-			}
-		}
-	}
-	running, err := a.planRunning(t, results[2:])
+	taken, err := a.otherOwners(t, results[2+len(a.Values):])
 	if err != nil {
 		return nil, err
 	}
-	lasting, err := edit{path: sysctlFile, summary: "update " + sysctlFile, change: byLines(a.editFile), own: true}.plan(t, have)
-	return append(running, lasting...), err // a value that the kernel rejects never reaches the file
+	e := edit{path: sysctlFile, summary: "update " + sysctlFile, change: byLines(a.editFile), own: true}
+	own, _ := have.afterPlanned(t)
+	if own.text, err = e.change(own.text); err != nil {
+		return nil, err
+	}
+	running, err := a.planRunning(t, results[2:], taken, bootWrites([]textFile{own}))
+	if err != nil {
+		return nil, err
+	}
+	lasting, err := e.plan(t, have)
+	if err != nil {
+		return nil, err
+	}
+	files := bootFiles(results[1].Out())
+	for i := range files {
+		files[i], _ = files[i].afterPlanned(t)
+	}
+	writes := bootWrites(append(files, textFile{path: sysctlFile, text: own.text}))
+	for _, key := range a.keys() {
+		const fix = "remove the setting from that file, for example with an earlier line task"
+		switch saw := overruling(writes, key, words(string(a.Values[key]))); {
+		case saw != "" && len(lasting) > 0:
+			return nil, &module.Refusal{Host: t.Host().Name, Gate: "set " + key, Saw: saw, Want: "the same value after a boot", Fix: fix}
+		case saw != "":
+			reportOverruled(t, key, key+" is overruled: "+saw, fix)
+		}
+	}
+	return append(running, lasting...), nil // a value that the kernel rejects never reaches the file
 }
 
-// runningValue is what a change makes of a setting of the running kernel.
-type runningValue string
+// otherOwners judges the answers to ownerReads. It returns the keys that the firewall would set back within seconds.
+func (a sysctlArgs) otherOwners(t module.Target, results []transport.Result) (taken []string, err error) {
+	for _, key := range a.keys() {
+		ofFirewall, ofModule := ownerReads(key)
+		value, late := "", ""
+		if len(ofFirewall) > 0 {
+			cluster, clusterErr := parseText(ofFirewall[0].Argv[0], results[0])
+			node, nodeErr := parseText(ofFirewall[1].Argv[0], results[1])
+			if err := errors.Join(clusterErr, nodeErr); err != nil {
+				return nil, err
+			}
+			value, results = firewallValue(unalias(key), cluster.text, node.text), results[2:]
+		}
+		if len(ofModule) > 0 {
+			late, results = strings.TrimSpace(results[0].Out()), results[1:]
+		}
+		switch {
+		case value != "" && value != words(string(a.Values[key])):
+			taken = append(taken, key)
+			reportOverruled(t, key, "the firewall of Proxmox VE sets "+key+" to "+value+" every 10 seconds",
+				"take it out of the task; the settings nf_conntrack_… are options of the node's firewall (host.fw)")
+		case value == "" && late != "" && mayBring(t, late) == "":
+			reportOverruled(t, key, "at boot, "+key+" is set before the module "+late+" is loaded, and so is lost",
+				`add "`+late+`" to load in an earlier kernel task`)
+		}
+	}
+	return taken, nil
+}
 
-// planRunning compares the running values, which are in the order of the keys.
-func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]module.Change, error) {
+// planRunning compares the running values, which are in the order of the keys. file has the settings of all tasks.
+func (a sysctlArgs) planRunning(t module.Target, values []transport.Result, taken []string, file []write) ([]module.Change, error) {
 	var changes []module.Change
 	host := t.Host().Name
-	for i, key := range a.keys() {
-		now, want := words(values[i].Out()), words(string(a.Values[key]))
+	var made []write
+	for p, w := range forecast.Each[write](forecast.Of(t)) {
+		if p.Host == host {
+			made = append(made, w)
+		}
+	}
+	declared := func(key string) write { return write{key: key, value: words(string(a.Values[key]))} }
+	for _, key := range broadFirst(a.keys(), declared) {
+		i := slices.Index(a.keys(), key)
+		now, want := words(values[i].Out()), declared(key).value
 		c := module.Change{
 			ID: host + "/" + key, Host: host, Summary: "set " + key, Action: module.Update, After: want, Intent: edit{},
-			Apply: func(ctx context.Context, t module.Target) error { return setRunning(ctx, t, key, want) },
+			Apply: func(ctx context.Context, t module.Target) error {
+				err := setRunning(ctx, t, key, want)
+				for _, w := range file { // what other tasks have set must stay; its interface may be gone
+					if _, ours := a.Values[w.key]; err == nil && !ours && declared(key).resets(w.key) != "" {
+						_, err = look(ctx, t, transport.Command{Argv: []string{"sysctl", "-w", w.key + "=" + w.value}, Mutates: true})
+					}
+				}
+				return err
+			},
 		}
 		if values[i].Exit == 0 {
 			c.Before = now
@@ -128,14 +182,14 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result) ([]m
 				Look: "sysctl " + key, Fix: "correct the name, or load the kernel module that has the setting",
 			}
 		}
-		forecast.Add(&c, runningValue(want))
-		for p, value := range forecast.Each[runningValue](forecast.Of(t)) {
-			if p.ID == c.ID {
-				now, c.Before = string(value), string(value)
+		forecast.Add(&c, declared(key))
+		for _, w := range made {
+			if value := w.leaves(key); value != "" {
+				now, c.Before = value, value
 			}
 		}
-		if now != want {
-			changes = append(changes, c)
+		if now != want && !slices.Contains(taken, key) {
+			changes, made = append(changes, c), append(made, declared(key))
 		}
 	}
 	return changes, nil
@@ -159,38 +213,15 @@ func (a sysctlArgs) editFile(lines []string) ([]string, error) {
 		}
 		lines = keepLine(lines, func(l string) bool { name, _ := parseSetting(l); return name == key }, line)
 	}
-	return lines, nil
-}
-
-// laterFiles are those that are read after sysctlFile. Of several files with one name, only the first counts.
-func laterFiles(out string) (files []textFile) {
-	seen := map[string]bool{}
-	for _, part := range strings.Split(out, "\x00")[1:] {
-		p, text, _ := strings.Cut(part, "\n")
-		if name := path.Base(p); name > path.Base(sysctlFile) && !seen[name] {
-			seen[name], files = true, append(files, textFile{path: p, exists: true, text: text})
-		}
-	}
-	return files
-}
-
-// overridden finds a setting to which a file gives another value.
-func (a sysctlArgs) overridden(text string) (key, value string) {
-	for line := range strings.Lines(text) {
-		key, value := parseSetting(line)
-		if want, ours := a.Values[key]; ours && words(string(want)) != value {
-			return key, value
-		}
-	}
-	return "", ""
+	return broadFirst(lines, func(line string) (w write) { w.key, w.value = parseSetting(line); return w }), nil
 }
 
 var swapSeparators = strings.NewReplacer("/", ".", ".", "/")
 
-// parseSetting reads a line of sysctl.d(5). The key is given with dots; that of a comment matches no setting.
+// parseSetting reads a line of sysctl.d(5). The key is given with dots; a comment has none.
 func parseSetting(line string) (key, value string) {
-	key, value, found := strings.Cut(line, "=")
-	if !found {
+	key, value, found := strings.Cut(strings.TrimSpace(line), "=")
+	if !found && !strings.HasPrefix(key, "-") || strings.ContainsAny(key, "#;") {
 		return "", ""
 	}
 	key = strings.TrimPrefix(strings.TrimSpace(key), "-")
