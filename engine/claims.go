@@ -52,6 +52,7 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes m
 	if p.owners.claims == nil {
 		p.owners.claims, p.owners.changing = map[string][]owned{}, map[owner]bool{}
 	}
+	first := map[[2]string]*module.Refusal{} // by host and object: many items that disagree are one mistake
 	for i := range plans {
 		h := &plans[i]
 		sheet := h.sheet
@@ -63,7 +64,9 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes m
 		for _, pair := range p.owners.enter(by, sheet) {
 			was, now := pair[0], pair[1]
 			if fix := p.b.contest(was, now); fix != "" {
-				refused = append(refused, &module.Refusal{Gate: now.Name, Saw: wishes(was, now), Want: "one value", Fix: fix})
+				at := [2]string{h.Host, now.ID}
+				first[at] = cmp.Or(first[at], &module.Refusal{Gate: now.Name, Saw: wishes(was, now), Want: "one value", Fix: fix})
+				refused = slices.Compact(append(refused, first[at]))
 			} else if h.Error == "" {
 				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
 				if p.owners.changing[was.by] && !p.e.cfg.Compare {

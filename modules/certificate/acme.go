@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -110,6 +111,7 @@ func (acmeModule) Declares(t module.Target, args any) (ids []string) {
 }
 
 func planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []module.Change, err error) {
+	claim.Of(t, "ACME", "ACME").Arguments(a, "domains")
 	a.Account = cmp.Or(a.Account, t.Task())
 	s, err := reconcile.Open(ctx, t, "ACME account "+a.Account)
 	if err != nil {

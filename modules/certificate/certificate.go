@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -70,6 +71,7 @@ func certificate() module.Module {
 func certificateID(node string) string { return "certificate/" + node }
 
 func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([]module.Change, error) {
+	claim.OnHost(t, "certificate").Arguments(a, "chain")
 	n, err := plannedNode(ctx, t, t.Host().Name)
 	if err != nil {
 		return nil, err

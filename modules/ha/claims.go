@@ -48,7 +48,7 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 			continue
 		}
 		things := []held.Thing{held.HAState(sid)}
-		if g, there := w.Guest(sid); there && args.State == "started" && g.Running == "stopped" {
+		if g, there := w.Guest(sid); there && args.State == "started" {
 			things = append(things, held.Node(g.Node))
 		}
 		var err error

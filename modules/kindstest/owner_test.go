@@ -66,6 +66,7 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		"unit cron.service":       "parallel {\n" + terse(`service name = "cron"; state = "stopped"`, `service name = "cron.service"; state = "started"`) + "}",
 		"interface vmbr7":         terse(`network ` + two + `bridge "vmbr7" { mtu = 1400 + each.value }`),
 		"argument iommu":          terse(`kernel ` + two + `arguments = ["iommu=${each.value}"]`),
+		"multipath":               terse(`multipath ` + two + `wwids = ["36001405a1b2c3d4e5f60718293a4b5c${each.value}d"]`),
 		"account ops":             terse(`account ` + two + `name = "ops"; sudo = each.value == 1`),
 	}
 	places := regexp.MustCompile(`task \S+ \(\S*site\.hcl:\d+\) wants .* task \S+ \(\S*site\.hcl:\d+\) wants `)

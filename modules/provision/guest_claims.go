@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -56,7 +57,7 @@ func (p *planning) leaveHeld(g guest.Guest) error {
 			l.State = ""
 		}
 	}
-	if rest, declared := l.want.Without("onboot"); declared && !g.OnBoot {
+	if rest, declared := l.want.Without("onboot"); config.Bool(declared) && !g.OnBoot {
 		if yes, err := held.Back(p.ctx, p.t, "onboot of "+g.String(), held.Onboot(g.SID())); err != nil {
 			return err
 		} else if yes {

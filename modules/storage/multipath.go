@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/safefile"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -77,6 +78,7 @@ func multipath() module.Module {
 
 // planMultipath writes the file before it installs the package, so that the daemon never starts without the blacklist.
 func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]module.Change, error) {
+	claim.OnHost(t, "multipath").Arguments(a, "wwids")
 	host := t.Host().Name
 	n, err := readDisks(ctx, t, multipathGate, multipathProbe)
 	if err != nil {

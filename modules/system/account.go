@@ -90,6 +90,9 @@ func newAccount() module.Module {
 func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
 	if o := claim.OnHost(t, "account "+a.Name); o.Ensure(a.Ensure) {
 		o.Arguments(a, "groups", "shell", "sudo")
+		if o.Hidden = true; a.OtherKeys == "remove" {
+			o.Arguments(a, "ssh_keys")
+		}
 	}
 	logins, err := login.New(ctx, t, a.AllowLost)
 	if err != nil {

@@ -25,9 +25,9 @@ func (w Want) Claim(o claim.Object) {
 	}
 }
 
-// Without returns the Want that leaves a key alone, and whether it was declared.
-func (w Want) Without(key string) (Want, bool) {
-	_, declared := w.wishes[key]
+// Without returns the Want that leaves a plain key alone, and the value that was declared.
+func (w Want) Without(key string) (Want, string) {
+	declared := w.wishes[key].props[""]
 	w.wishes = maps.Clone(w.wishes)
 	delete(w.wishes, key)
 	return w, declared
