@@ -76,7 +76,7 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes m
 		}
 		if len(refused) > 0 {
 			h.Changes = nil
-			setFailure(h, refused)
+			setFailure(h, append(refused, h.Refused...))
 		}
 		p.owners.changing[by] = len(h.Changes) > 0 || h.Deferred != ""
 	}
