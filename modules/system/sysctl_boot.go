@@ -15,11 +15,12 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
-// askSysctl prints the files that a boot reads, in their order.
+// askSysctl prints the files that a boot reads, in their order. Without systemd, they are those in /etc.
 const askSysctl = `# ask systemd-sysctl for its files
 for p in /usr/lib/systemd/systemd-sysctl /lib/systemd/systemd-sysctl; do
 	if [ -x $p ]; then exec $p --cat-config; fi
 done
+for f in /etc/sysctl.d/*.conf; do if [ -f "$f" ]; then printf '# %s\n%s\n\n' "$f" "$(cat "$f")"; fi; done
 `
 
 var listedFile = lazy.Compile(`^# (/\S+/sysctl\.d/[^/]+?\.conf)( -> .*)?\n`)

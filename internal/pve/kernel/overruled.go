@@ -44,7 +44,7 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 	blacklist, install := Setting{Blacklist, k.Name}, Setting{replaced, k.Name}
 	switch argument := byArgument(k, after); {
 	case k.Kind == Argument && lacks:
-		return st.foreign, "make a generated entry the default, or edit that one by hand"
+		return st.foreign, "make the normal entry the default, or edit that one by hand"
 	case k.Kind == Pin && lacks && st.chooser != "":
 		return st.chooser, remove
 	case k.Kind == Pin && after[k] != "":
@@ -73,7 +73,8 @@ func byArgument(k Setting, configured Values) string {
 			return given[len(given)-1]
 		}
 	}
-	for a := range strings.FieldsSeq(configured[Setting{Argument, "modprobe.blacklist"}] + " " + configured[Setting{Argument, "module_blacklist"}]) {
+	lists := configured[Setting{Argument, "modprobe.blacklist"}] + " " + configured[Setting{Argument, "module_blacklist"}]
+	for a := range strings.FieldsSeq(lists) {
 		if _, list, _ := strings.Cut(a, "="); k.Kind == Load && slices.Contains(strings.Split(Canonical(list), ","), k.Name) {
 			return a
 		}
