@@ -96,7 +96,7 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	e.book, b.findings = b, &findings{last: map[approvedKey]sighting{}}
+	e.book, b.findings = b, newFindings()
 	if !e.opened {
 		e.opened = true
 		started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Tasks: len(b.nodes), Hosts: b.hosts, Urgent: e.cfg.Urgent}

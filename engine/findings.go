@@ -20,8 +20,20 @@ import (
 type findings struct {
 	changes atomic.Int64 // that the run has begun
 
-	mu   sync.Mutex
-	last map[approvedKey]sighting
+	mu       sync.Mutex
+	last     map[approvedKey]sighting
+	intended map[[2]string]bool // by subject and host
+	due      []dueFollowUp
+}
+
+// dueFollowUp is a finding until its payment is made.
+type dueFollowUp struct {
+	finding.Finding
+	payment payment
+}
+
+func newFindings() *findings {
+	return &findings{last: map[approvedKey]sighting{}, intended: map[[2]string]bool{}}
 }
 
 // sighting is what one plan of a task has found, with all that is needed to plan it again.
@@ -37,6 +49,27 @@ var _ finding.Collector = (*target)(nil)
 
 // Found keeps a finding of a task that declares a state and is being planned. Any other is a warning.
 func (t *target) Found(f finding.Finding) {
+	t.mu.Lock()
+	listed := t.collects
+	t.mu.Unlock()
+	if f = t.announce(f, listed); listed {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.found = append(t.found, f)
+	}
+}
+
+// Intended keeps a subject out of the list.
+func (t *target) Intended(subject, host string) {
+	if all := t.b.findings; all != nil {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		all.intended[[2]string{subject, host}] = true
+	}
+}
+
+// announce emits a finding once, and returns it as the list has it.
+func (t *target) announce(f finding.Finding, listed bool) finding.Finding {
 	if t.n.task.Sensitive {
 		f.Text, f.Fix = fmt.Sprintf("%s is %s (details withheld: the task is sensitive)", f.Subject, f.State), ""
 	}
@@ -44,14 +77,29 @@ func (t *target) Found(f finding.Finding) {
 	if t.b.rb.Cluster != nil {
 		f.Cluster = t.b.rb.Cluster.Name
 	}
-	t.mu.Lock()
-	listed := t.collects
-	if listed {
-		t.found = append(t.found, f)
-	}
-	t.mu.Unlock()
 	if !t.n.warned(f.Host + "\n" + f.Statement()) {
 		t.e.tell(context.Background(), f.Task, f.Host, event.Warning{Text: f.Statement(), Finding: listed})
+	}
+	return f
+}
+
+// findDebts reports the follow-ups that are due: the task's hook, and the task itself if it has changes.
+func (t *target) findDebts(changes bool) {
+	all, path, host := t.b.findings, t.n.task.Path, t.n.owner(t.key.host)
+	for _, debt := range t.b.open(t.n, t.key.host, t.key.item) {
+		if !changes && debt.Step != path {
+			continue
+		}
+		f := t.announce(finding.Finding{
+			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
+			Text: fmt.Sprintf("still due: %s made a change in run %s, and its follow-up in %s has not succeeded since",
+				debt.Step, debt.Run, path),
+		}, all != nil)
+		if all != nil {
+			all.mu.Lock()
+			all.due = append(all.due, dueFollowUp{f, payment{debt.Token, path, host, t.key.item}})
+			all.mu.Unlock()
+		}
 	}
 }
 
@@ -83,16 +131,24 @@ func (all *findings) keys() []approvedKey {
 	})
 }
 
-// list is called while no task is planned.
-func (all *findings) list() []finding.Finding {
+// listFindings is called while no task is planned or performed.
+func (b *book) listFindings() []finding.Finding {
+	all := b.findings
 	if all == nil {
 		return nil
 	}
-	var found []finding.Finding
+	var found, due []finding.Finding
 	for _, key := range all.keys() {
 		found = append(found, all.last[key].found...)
 	}
-	return finding.List(found)
+	for _, d := range all.due {
+		if !b.debts.paid[d.payment] {
+			due = append(due, d.Finding)
+		}
+	}
+	slices.SortFunc(due, func(a, b finding.Finding) int { return cmp.Compare(a.Line(), b.Line()) })
+	intended := func(f finding.Finding) bool { return all.intended[[2]string{f.Subject, f.Host}] }
+	return finding.List(slices.DeleteFunc(found, intended), due)
 }
 
 // reviewFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.

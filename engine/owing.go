@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/owed"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -44,28 +43,6 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 			d.earlier = append(d.earlier, note)
 		}
 	}
-}
-
-// findDebts adds the follow-ups that are due to the findings of the task's plan: its hook, and its changes if it has any.
-func (t *target) findDebts(asked *call, changes bool) {
-	due := slices.DeleteFunc(t.b.open(t.n, t.key.host, t.key.item), func(debt owed.Note) bool {
-		return !changes && debt.Step != t.n.task.Path
-	})
-	if len(due) == 0 {
-		return
-	}
-	own := t.found
-	_ = t.collect(asked, func() error { // it does not fail
-		t.found, t.collects = own, t.b.findings != nil
-		for _, debt := range due {
-			finding.Report(t, finding.Finding{
-				Subject: "the follow-up of " + debt.Step, Host: t.n.owner(t.key.host), State: finding.Pending,
-				Text: fmt.Sprintf("still due: %s made a change in run %s, and its follow-up in %s has not succeeded since",
-					debt.Step, debt.Run, t.n.task.Path),
-			})
-		}
-		return nil
-	})
 }
 
 // hookDue reports whether another process has changed a host, and has not run the task's after hook there.

@@ -38,8 +38,8 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	e.reach(ctx, b)
 	p.steps(ctx, rb.Steps, nil, nil)
 	p.checkLate(ctx)
-	p.plan.Findings = b.findings.list()
 	p.nameTwins(ctx)
+	p.plan.Findings = b.listFindings()
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -357,7 +357,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		p.e.tellCrash(ctx, n, subject, err)
 		return hp, nil
 	}
-	t.findDebts(c, len(changes) > 0)
+	t.findDebts(len(changes) > 0)
 	if len(changes) > 0 {
 		hp.Changes = changes
 		if found := p.asFound(ctx, n, t, c.args, changes); found != nil {

@@ -70,7 +70,7 @@ func (p *Plan) redacted(redact func(string) string) (*Plan, error) {
 }
 
 // planNames are the fields by which a plan is read and applied. A secret can match them only by chance.
-var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk"}
+var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk", "severity"}
 
 func redactTree(v any, keep []string, redact func(string) string) any {
 	switch v := v.(type) {

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // State says in which way something is not in effect.
@@ -91,7 +93,10 @@ func List(parts ...[]Finding) (all []Finding) {
 type Target interface{ Warn(host, text string) }
 
 // Collector is a Target that keeps findings.
-type Collector interface{ Found(Finding) }
+type Collector interface {
+	Found(Finding)
+	Intended(subject, host string)
+}
 
 // Report hands a finding to a target. One that keeps none shows it as a warning.
 func Report(t Target, f Finding) {
@@ -106,4 +111,20 @@ func Report(t Target, f Finding) {
 // SwitchedOff reports an object that is disabled while its task does not say so. on is the attribute that enables it.
 func SwitchedOff(t Target, subject, on string) {
 	Report(t, Finding{Subject: subject, State: Disabled, Text: subject + " is disabled", Fix: on + " enables it"})
+}
+
+// Intended says that the task declares a subject as off. What any task of the runbook finds of it is then no finding.
+func Intended(t Target, subject, host string) {
+	if c, ok := t.(Collector); ok {
+		c.Intended(subject, host)
+	}
+}
+
+// Refuse reports what a task is refused for, and returns the refusal. A comparison has its answer, so it gets none.
+func Refuse(t module.Target, subject string, state State, r *module.Refusal) error {
+	Report(t, Finding{Subject: subject, Host: r.Host, State: state, Text: subject + ": " + r.Saw, Fix: r.Fix})
+	if module.SituationOf(t).Comparing {
+		return nil
+	}
+	return r
 }
