@@ -41,7 +41,8 @@ It also shows upkeep: pending and security updates, reboots that are due, certif
 A site with several clusters, or a folder whose subfolders are sites, gives one line for each cluster.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings and upkeep do not affect it. Of several clusters the most serious counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+run has temporary changes in place. Other warnings and upkeep do not affect it, nor does the list of what is declared
+and not in effect, which is that of the last plan, apply or drift. Of several clusters the most serious counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {

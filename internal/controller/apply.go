@@ -89,6 +89,10 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	}
 	s.signals.SetWorking(true)
 	summary, err := s.engine.Apply(ctx, s.book, plan)
+	s.remember(plan, summary.Findings)
+	if err == nil && s.whole() {
+		s.clearOutdatedJobs(ctx)
+	}
 	code := engine.ExitCode(summary, err)
 	if err != nil && unexplained(err) {
 		return Fail(code, err)

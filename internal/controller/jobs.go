@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/humanize"
 	"github.com/pxrun/pxrun/internal/journal"
@@ -130,14 +131,38 @@ func abandoned(runs []journal.Info) func(detach.Left) bool {
 	}
 }
 
-// clearOwnJobs removes, when a run that was cut off has been brought to its end, what its jobs left on its hosts. What goes wrong is only told:
+// clearOutdatedJobs removes the ended jobs of the runs of this runbook that were cut off since it last succeeded: their work is done now.
+func (s *session) clearOutdatedJobs(ctx context.Context) {
+	store, err := s.c.Store()
+	if err != nil {
+		return
+	}
+	runs, _ := store.List() // what is not listed keeps its jobs, and status names them
+	slices.SortFunc(runs, func(a, b journal.Info) int { return b.Created.Compare(a.Created) })
+	mine, cut := s.run.Meta(), []string{}
+	for _, r := range runs {
+		if r.ID == mine.ID || r.State == journal.Running || r.Runbook != mine.Runbook || r.Cluster != mine.Cluster || r.Lab != mine.Lab {
+			continue
+		}
+		if status := event.Status(r.Status()); status != event.OK && status != event.Changed {
+			cut = append(cut, r.ID)
+		} else if len(r.Limit)+len(r.Tags)+len(r.SkipTags) == 0 {
+			break
+		}
+	}
+	if len(cut) > 0 {
+		s.clearOwnJobs(ctx, cut...)
+	}
+}
+
+// clearOwnJobs removes, when runs that were cut off have been brought to their end, what their jobs left on the hosts. What goes wrong is only told:
 // a restart of the node clears them away too.
-func (s *session) clearOwnJobs(ctx context.Context, run string) {
+func (s *session) clearOwnJobs(ctx context.Context, runs ...string) {
 	hosts := s.req.Limit
 	if len(hosts) == 0 && s.book.Cluster != nil {
 		hosts = s.book.Cluster.Nodes
 	}
-	if _, err := s.c.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return j.Run == run }); err != nil {
+	if _, err := s.c.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return slices.Contains(runs, j.Run) }); err != nil {
 		s.c.View.Warn("files of ended jobs stay in /run/pxrun: " + err.Error())
 	}
 }

@@ -71,6 +71,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if err := s.c.View.Suspend(func() error { return s.c.check(problems) }); err != nil {
 		return nil, err
 	}
+	s.remember(plan, plan.Findings)
 	return plan, nil
 }
 

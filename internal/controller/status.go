@@ -159,7 +159,7 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	var lookout records.Lookout
-	if len(s.doc.Notifies) > 0 {
+	if len(s.doc.Notifies) > 0 || slices.ContainsFunc(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Drift }) {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
 	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
@@ -173,6 +173,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	}
 	status.Report = report.Folded()
 	status.Report.Findings, status.Report.Upkeep = append(status.Report.Findings, recorded...), upkeep
+	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
 	return status
 }
 

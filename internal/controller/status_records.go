@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/outbox"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/records"
+	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -63,12 +64,20 @@ func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen
 		return nil
 	}
 	var shared outbox.Box
+	if b := peekedBoard(cluster, seen); b != nil {
+		shared = b.Outbox
+	}
+	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
+}
+
+// peekedBoard is nil if it was not asked for, or no node has it.
+func peekedBoard(cluster *inventory.Cluster, seen *records.Lookout) (found *schedule.Board) {
 	for _, node := range cluster.Nodes {
 		for _, answer := range seen.Answers[node] {
 			if b, ok := board.Peeked(answer); ok {
-				shared = b.Outbox
+				found = b
 			}
 		}
 	}
-	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
+	return found
 }

@@ -14,12 +14,20 @@ import (
 // aptCache loads apt's last answers of a kind for a cluster; save stores answers if they are others. A cache that cannot be
 // read or written only costs time, so errors are ignored.
 func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster string) (cache M, save func(M)) {
-	dir, dirErr := c.StateDir()
-	paths, pathErr := Absolute(r.Paths())
-	if dirErr != nil || pathErr != nil {
+	paths, err := Absolute(r.Paths())
+	if err != nil {
 		return M{}, func(M) {}
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", paths, cluster, r.Lab))
+	return cached[M](c, kind, fmt.Sprintf("%q %q %t", paths, cluster, r.Lab))
+}
+
+// cached reads a file of the state folder's cache. One that cannot be read or written is as none.
+func cached[M ~map[string]V, V any](c *Controller, kind, about string) (cache M, save func(M)) {
+	dir, err := c.StateDir()
+	if err != nil {
+		return M{}, func(M) {}
+	}
+	key := sha256.Sum256([]byte(about))
 	file := filepath.Join(dir, "cache", fmt.Sprintf("%s-%x.json", kind, key[:8]))
 	before, err := os.ReadFile(filepath.Clean(file))
 	if err != nil || json.Unmarshal(before, &cache) != nil || cache == nil {

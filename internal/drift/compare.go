@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -56,6 +57,10 @@ func Procedure(rb *engine.Runbook) string {
 // Compare adds what the plan of a runbook shows.
 func (r *Report) Compare(p Planned, redact func(string) string) {
 	r.Runbooks = append(r.Runbooks, p.Runbook.Name)
+	for _, f := range p.Plan.Findings {
+		r.Findings = append(r.Findings, f.Map(redact))
+	}
+	r.Findings = finding.List(r.Findings)
 	modules := p.modules()
 	for _, t := range p.Plan.Tasks {
 		spec, at := modules[t.Step].Spec(), Place{Cluster: p.cluster(), Task: t.Step, Module: t.Module}
@@ -80,7 +85,7 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 	}
 }
 
-// host adds the findings of one host and item. It reports whether anything was compared.
+// host adds the differences of one host and item. It reports whether anything was compared.
 func (r *Report) host(at Place, h engine.HostPlan, redact func(string) string) bool {
 	if why := cmp.Or(h.Error, h.Deferred); why != "" {
 		status := failed

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -24,7 +25,9 @@ type Report struct {
 	// LeftOut says which runbooks and tasks were not compared, and why.
 	LeftOut     []string     `json:"left_out,omitempty"`
 	Differences []Difference `json:"differences,omitempty"`
-	Unknown     []Unknown    `json:"unknown,omitempty"`
+	// Findings are declared and not in effect.
+	Findings []finding.Finding `json:"findings,omitempty"`
+	Unknown  []Unknown         `json:"unknown,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
 }
@@ -97,7 +100,7 @@ func parenthesized(text string) string {
 // covers reports whether what is unknown at p includes another place.
 func (p Place) covers(other Place) bool {
 	within := func(whole, part string) bool { return whole == "" || whole == part }
-	return p.Task == other.Task && within(p.Module, other.Module) && within(p.Item, other.Item) &&
+	return p.Task == other.Task && (p.Task != "" || within(p.Module, other.Module)) && within(p.Item, other.Item) &&
 		(other.Host == "" || within(p.Host, other.Host))
 }
 
@@ -136,13 +139,13 @@ func Quote(value string) string {
 	return strconv.Quote(value)
 }
 
-// ExitCode is that of pxrun drift. A difference counts before what is unknown.
+// ExitCode is that of pxrun drift. A difference or finding counts before what is unknown.
 func (r *Report) ExitCode() int {
 	has := func(status string) bool {
 		return slices.ContainsFunc(r.Unknown, func(u Unknown) bool { return u.Status == status })
 	}
 	switch {
-	case len(r.Differences) > 0:
+	case len(r.Differences)+len(r.Findings) > 0:
 		return engine.ExitChanges
 	case has(unreachable):
 		return engine.ExitUnreachable
@@ -155,20 +158,22 @@ func (r *Report) ExitCode() int {
 }
 
 // Summary is the verdict in a few words.
-func (r *Report) Summary() string { return summary(len(r.Differences), len(r.Unknown)) }
+func (r *Report) Summary() string {
+	return summary(len(r.Differences), len(r.Findings), len(r.Unknown))
+}
 
-func summary(differences, unknown int) string {
-	found := fmt.Sprintf("%d differences", differences)
-	if differences == 1 {
-		found = "1 difference"
+func summary(differences, findings, unknown int) string {
+	var parts []string
+	add := func(n int, one, many string) {
+		if n == 1 {
+			many = one
+		}
+		if n > 0 {
+			parts = append(parts, fmt.Sprint(n, " ", many))
+		}
 	}
-	switch {
-	case differences > 0 && unknown > 0:
-		return fmt.Sprintf("%s, %d unknown", found, unknown)
-	case differences > 0:
-		return found
-	case unknown > 0:
-		return fmt.Sprintf("%d unknown", unknown)
-	}
-	return "no drift"
+	add(differences, "difference", "differences")
+	add(findings, "finding", "findings")
+	add(unknown, "unknown", "unknown")
+	return cmp.Or(strings.Join(parts, ", "), "no drift")
 }

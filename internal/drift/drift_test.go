@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/stretchr/testify/require"
@@ -121,4 +122,21 @@ func TestEachUnknownPartIsReportedOnce(t *testing.T) {
 		state, news = state.After(&Report{Unknown: step.unknown}, time.Unix(1, 0))
 		require.Equal(t, step.want, news, i)
 	}
+}
+
+func TestAFindingIsOneWhileItsTextChangesAndIsNotGoneWhileUnread(t *testing.T) {
+	old := finding.Finding{Subject: "job", Task: "site/job", State: finding.Failing, Text: "failed 2 times"}
+	now, later := time.Unix(1, 0), old
+	later.Text = "failed 3 times"
+	state, news := State{}.After(&Report{Findings: []finding.Finding{old}}, now)
+	require.Equal(t, News{NewFindings: []finding.Finding{old}}, news)
+	state, news = state.After(&Report{Findings: []finding.Finding{later}}, now)
+	require.Zero(t, news)
+	state, news = state.After(&Report{Unknown: []Unknown{{Place: Place{Task: "site/job", Module: "replication"}}}}, now)
+	require.Equal(t, News{Unreadable: true}, news)
+	state, err := ParseState(state.Encode())
+	require.NoError(t, err)
+	require.Equal(t, "1 finding, 1 unknown", state.Summary())
+	_, news = state.After(&Report{}, now)
+	require.Equal(t, []finding.Finding{later}, news.GoneFindings)
 }

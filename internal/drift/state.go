@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/finding"
 )
 
 // State is what a schedule has reported and not yet seen gone. The zero value is that before the first firing.
@@ -17,6 +19,9 @@ type State struct {
 	// Differences are the oldest ones, with values cut short. More has the keys of the others.
 	Differences []Known  `json:"differences,omitempty"`
 	More        []string `json:"more,omitempty"`
+	// Findings are the first of those whose keys are in Reported.
+	Findings []finding.Finding `json:"findings,omitempty"`
+	Reported []string          `json:"reported_findings,omitempty"`
 	// Unknown are the first of the Unknowns parts that could not be compared.
 	Unknown  []Unknown `json:"unknown,omitempty"`
 	Unknowns int       `json:"unknowns,omitempty"`
@@ -33,7 +38,8 @@ type Known struct {
 
 // News is what a firing has to report.
 type News struct {
-	New, Gone []Difference
+	New, Gone                 []Difference
+	NewFindings, GoneFindings []finding.Finding
 	// MoreGone counts those of which only the key was kept.
 	MoreGone int
 	// Unreadable and Readable say that a further part is unknown, or none any more.
@@ -69,7 +75,7 @@ func (s State) Encode() string {
 func (s State) Count() int { return len(s.Differences) + len(s.More) }
 
 // Summary is the verdict in a few words.
-func (s State) Summary() string { return summary(s.Count(), s.Unknowns) }
+func (s State) Summary() string { return summary(s.Count(), len(s.Reported), s.Unknowns) }
 
 func (d Difference) key() string {
 	text := strings.Join([]string{d.Task, d.Item, d.Host, string(d.Kind), d.Object, d.Field}, "\x00")
@@ -111,10 +117,9 @@ func (s State) After(r *Report, now time.Time) (next State, news News) {
 		return true
 	}
 	for _, k := range s.Differences {
-		unread := func(u Unknown) bool { return u.Place == Place{} || u.covers(k.Place) }
 		if d, still := found[k.Key]; still {
 			keep(Known{d, k.Key, k.Since})
-		} else if slices.ContainsFunc(r.Unknown, unread) {
+		} else if r.unread(k.Place) {
 			keep(k)
 		} else {
 			news.Gone = append(news.Gone, k.Difference)
@@ -132,7 +137,50 @@ func (s State) After(r *Report, now time.Time) (next State, news News) {
 			news.New = append(news.New, found[key])
 		}
 	}
+	s.trackFindings(r, &next, &news)
 	return next, news
+}
+
+func (r *Report) unread(p Place) bool {
+	return slices.ContainsFunc(r.Unknown, func(u Unknown) bool { return u.Place == Place{} || u.covers(p) })
+}
+
+// findingKey identifies a finding, whatever its text says of times and counts.
+func findingKey(f finding.Finding) string {
+	return Difference{Place: Place{Host: f.Host}, Kind: Kind(f.State), Object: f.Subject}.key()
+}
+
+// trackFindings is the part of After for findings.
+func (s State) trackFindings(r *Report, next *State, news *News) {
+	all := r.FindingsAfter(s.Findings)
+	for _, f := range all[:min(len(all), maxMore)] {
+		f = f.Map(func(text string) string { return brief(text, 2*maxText) })
+		if !slices.Contains(s.Reported, findingKey(f)) {
+			news.NewFindings = append(news.NewFindings, f)
+		}
+		if next.Reported = append(next.Reported, findingKey(f)); len(next.Findings) < maxKnown {
+			next.Findings = append(next.Findings, f)
+		}
+	}
+	for i, key := range s.Reported {
+		switch {
+		case slices.Contains(next.Reported, key):
+		case i < len(s.Findings):
+			news.GoneFindings = append(news.GoneFindings, s.Findings[i])
+		case len(r.Unknown) > 0 && len(next.Reported) < maxMore:
+			next.Reported = append(next.Reported, key)
+		default:
+			news.MoreGone++
+		}
+	}
+}
+
+// FindingsAfter are the report's findings, and those of before whose tasks could not be read.
+func (r *Report) FindingsAfter(before []finding.Finding) []finding.Finding {
+	return finding.List(r.Findings, slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
+		again := func(f finding.Finding) bool { return f.Subject == old.Subject && findingKey(f) == findingKey(old) }
+		return slices.ContainsFunc(r.Findings, again) || !r.unread(Place{Task: old.Task, Item: old.Item, Host: old.Host})
+	}))
 }
 
 // brief is a difference as it is stored and sent: without texts of several lines, such as files.

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/drift"
 )
 
-// Drift writes a comparison: the differences by task, what is undeclared, what is unknown, and the verdict.
+// Drift writes a comparison: the differences by task, what is undeclared, the findings, what is unknown, and the verdict.
 func Drift(w io.Writer, r *drift.Report, l Look) error {
 	v := &driftView{Look: l}
 	var last drift.Difference
@@ -18,10 +18,14 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 		last = d
 	}
 	v.list("These may declare some of the undeclared objects:", r.Caveats)
+	if found := l.notInEffect(r.Findings, ""); len(found) > 0 {
+		v.heading(found[1])
+		v.lines = append(v.lines, found[2:]...)
+	}
 	v.unknown(r.Unknown)
 	v.list("Not compared:", r.LeftOut)
 	switch {
-	case len(r.Differences) > 0:
+	case len(r.Differences)+len(r.Findings) > 0:
 		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "Drift: "+r.Summary()+"."))
 	case len(r.Unknown) > 0:
 		v.heading(l.Title("Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared.", event.Failed))

@@ -68,6 +68,9 @@ func (c Cluster) summary() (string, role) {
 			}
 		}
 	}
+	if d := r.Declared; d != nil && len(d.Findings) > 0 {
+		parts = append(parts, fmt.Sprint("not in effect: ", len(d.Findings)))
+	}
 	if len(c.Left) > 0 {
 		parts = append(parts, Count(len(c.Left), "temporary change"))
 	}

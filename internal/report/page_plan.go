@@ -9,12 +9,14 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 )
 
 // PlanPage is what Plan shows, laid out for PageTemplates.
 type PlanPage struct {
 	Total, Problems string
 	Lists           PlanLists
+	Findings        []finding.Finding
 	// Rollouts have the order of the nodes and their evacuation.
 	Rollouts []pageSection
 	Tasks    []pagePlanTask
@@ -61,6 +63,7 @@ func NewPlanOutlook(p *engine.Plan) PlanOutlook {
 // NewPlanPage lays out a plan that may have been saved.
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: planText(p, (*planView).problems), Lists: ListsOf(p)}
+	page.Findings = p.Findings
 	for _, t := range p.Tasks {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))
 	}

@@ -46,6 +46,7 @@ func (v *planView) write(w io.Writer) error {
 	v.blocks()
 	v.lists()
 	v.warnings()
+	v.notInEffect()
 	v.problems()
 	v.total()
 	_, err := io.WriteString(w, v.String())
@@ -418,7 +419,7 @@ func (v *planView) total() {
 	}
 	if changes == 0 && unknown == 0 {
 		if v.plan.Empty() {
-			v.line("%s Everything matches the configuration.", v.paint(strong, "No changes."))
+			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings))
 		}
 		return
 	}

@@ -18,7 +18,11 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	lines = append(lines, "")
 	lines = append(lines, l.nodes(r).lines()...)
 	lines = append(lines, l.quorum(r.Quorum)...)
-	lines = append(lines, l.findings(r.Findings)...)
+	declared := l.declared(r.Declared)
+	if len(r.Findings) > 0 || declared == nil {
+		lines = append(lines, l.findings(r.Findings)...)
+	}
+	lines = append(lines, declared...)
 	lines = append(lines, l.upkeepFindings(r.Upkeep)...)
 	return writeLines(w, lines)
 }

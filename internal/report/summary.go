@@ -75,7 +75,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		return t.hang(t.verdict(b, tallies))
+		return append(t.hang(t.verdict(b, tallies)), t.notInEffect(b.Summary.Findings, "")...)
 	}
 	lines := t.hang("", t.verdict(b, tallies))
 	if why := recordedReason(b); t.Replay && why != "" {
@@ -86,6 +86,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	}
 	lines = append(lines, t.table(tallies)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
+	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
 	lines = append(lines, t.left(b.Summary)...)
 	return append(lines, t.next(b)...)
 }
@@ -142,7 +143,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}
 		if done == 0 {
-			return t.paint(good, "No changes.") + " Everything matches the configuration." + tail
+			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings) + tail
 		}
 		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + ", checked." + tail
 	default:

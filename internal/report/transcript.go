@@ -30,7 +30,9 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 		return t.ended(s, b)
 	case event.Warning:
-		return t.remark(e, caution, b.Text)
+		if !b.Finding || t.Level == Quiet { // the plan and the summary have the list
+			return t.remark(e, caution, b.Text)
+		}
 	case event.Note:
 		if b.Result && e.Step == "" { // what a script prints stays as it is
 			return strings.Split(Clean(b.Text), "\n")

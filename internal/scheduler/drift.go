@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/notify"
 	"github.com/pxrun/pxrun/internal/schedule"
 )
@@ -53,17 +54,19 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
 	tell := func(id, moment, what string, body ...string) {
 		post(notify.Message{ID: w.firingID(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
-	if len(news.New) > 0 {
+	if len(news.New)+len(news.NewFindings) > 0 {
 		caveats := lines(state.Caveats, func(text string) string { return "May declare some of these: " + text })
 		tell("drift", event.MomentDrift, "found drift", lines(news.New, drift.Difference.Text), caveats,
+			lines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
 			"Nothing was changed. Now: ", state.Summary(), ". ", see)
 	}
-	if len(news.Gone)+news.MoreGone > 0 {
+	if len(news.Gone)+len(news.GoneFindings)+news.MoreGone > 0 {
 		more := ""
 		if news.MoreGone > 0 {
 			more = fmt.Sprintf("%d more are gone.\n", news.MoreGone)
 		}
-		gone := lines(news.Gone, func(d drift.Difference) string { return "Gone: " + d.Text() })
+		gone := lines(news.Gone, func(d drift.Difference) string { return "Gone: " + d.Text() }) +
+			lines(news.GoneFindings, func(f finding.Finding) string { return "Gone: " + f.Line() })
 		tell("drift-gone", event.MomentDrift, "found that drift is gone", gone, more, "Now: ", state.Summary(), ".")
 	}
 	if news.Unreadable {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/detach"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -31,6 +32,15 @@ type Report struct {
 	Jobs map[string][]detach.Left `json:"jobs,omitempty"`
 	// Upkeep is set by those who have read it; Judge leaves it nil.
 	Upkeep *Upkeep `json:"upkeep,omitempty"`
+	// Declared is set likewise; nil if no comparison with the runbooks is known.
+	Declared *Declared `json:"declared,omitempty"`
+}
+
+// Declared is what was not in effect when each runbook was last compared with the cluster.
+type Declared struct {
+	Findings []finding.Finding `json:"findings"`
+	// Age is that of the oldest comparison with findings, or else of the newest.
+	Age time.Duration `json:"age_ns"`
 }
 
 // Folded is the report with what follows from something shown under its cause.

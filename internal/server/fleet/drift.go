@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/journal"
 )
 
@@ -31,8 +32,9 @@ func newDrift(schedule, runbook string, found drift.State) Drift {
 	d := Drift{
 		Schedule: schedule, Runbook: runbook, Status: "ok", Summary: found.Summary(), Count: found.Count(), Checked: found.Checked,
 		Complete: found.Complete, Differences: found.Differences, Unknown: found.Unknown, Caveats: found.Caveats,
+		Findings: found.Findings,
 	}
-	if d.Count > 0 {
+	if d.Count+len(d.Findings) > 0 {
 		d.Status = "drift"
 	} else if found.Unknowns > 0 {
 		d.Status = "unknown"
@@ -69,6 +71,7 @@ func (f *Fleet) Compare(person, siteName string) error {
 		defer s.mu.Unlock()
 		s.compared = s.compared.after(s.info, redacted(f, found), f.explain(err), f.now())
 		f.changes.notify()
+		s.activity.notify() // the next reading has the findings
 	})
 	f.changes.notify()
 	return nil
@@ -86,6 +89,7 @@ func (c comparison) after(site Site, found *drift.Report, failure string, now ti
 		}
 		own := drift.Report{
 			Differences: slices.DeleteFunc(slices.Clone(found.Differences), func(d drift.Difference) bool { return d.Cluster != book.Cluster }),
+			Findings:    slices.DeleteFunc(slices.Clone(found.Findings), func(f finding.Finding) bool { return f.Cluster != book.Cluster }),
 			Unknown:     slices.DeleteFunc(slices.Clone(found.Unknown), func(u drift.Unknown) bool { return u.Cluster != book.Cluster }),
 		}
 		next.states[book.Cluster], _ = c.states[book.Cluster].After(&own, now)

@@ -6,6 +6,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/journal"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/report"
@@ -95,10 +96,11 @@ type Drift struct {
 	Summary string `json:"summary"`
 	Count   int    `json:"count"`
 	// Checked is the time of the comparison, and Complete that of the last one in which nothing was unknown.
-	Checked     time.Time       `json:"checked"`
-	Complete    time.Time       `json:"complete,omitzero"`
-	Differences []drift.Known   `json:"differences,omitempty"`
-	Unknown     []drift.Unknown `json:"unknown,omitempty"`
+	Checked     time.Time         `json:"checked"`
+	Complete    time.Time         `json:"complete,omitzero"`
+	Differences []drift.Known     `json:"differences,omitempty"`
+	Findings    []finding.Finding `json:"findings,omitempty"`
+	Unknown     []drift.Unknown   `json:"unknown,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
 }

@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/drift"
+	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/stretchr/testify/require"
 )
@@ -22,5 +25,14 @@ func TestDriftIsShownWithItsTime(t *testing.T) {
 		for _, want := range []string{"3h ago", "3d ago", "user/ann@pve", "not set", "&lt;b&gt;", "first of 70", "site/motd on pve3"} {
 			require.Contains(t, page.String(), want)
 		}
+	})
+}
+
+func TestAPlanListsItsFindings(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		plan := &engine.Plan{Findings: []finding.Finding{{Host: "pve2", State: finding.Stopped, Text: "<i> does not run"}}}
+		var page strings.Builder
+		require.NoError(t, w.pages.templates.ExecuteTemplate(&page, "plan-summary", report.NewPlanPage(plan)))
+		require.Contains(t, page.String(), "pve2: &lt;i&gt; does not run")
 	})
 }
