@@ -227,7 +227,7 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 	if refresh {
 		changes = append(changes, module.Change{
 			ID: host + "/update", Host: host, Action: module.Update, Summary: "refresh the package lists",
-			Apply: refreshAndProve,
+			CacheOnly: true, Apply: refreshAndProve,
 		})
 	}
 	return changes, nil

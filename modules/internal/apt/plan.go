@@ -44,8 +44,9 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	if err != nil {
 		return nil, err
 	}
-	todo := decide(have, r)
-	if len(todo.names) == 0 {
+	todo, asListed := decide(have, r), r
+	asListed.UpdateCache = false // that the lists are old is no drift
+	if len(todo.names) == 0 || module.SituationOf(t).Comparing && len(decide(have, asListed).names) == 0 {
 		return nil, nil
 	}
 	if have.Interrupted {
