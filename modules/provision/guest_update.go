@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -51,7 +52,14 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	handBack, state := moves.HandBack(p.ctx, p.t, g)
 	d.Managed.State = state
-	busy := p.busy(node, d)
+	busy, mayRun := p.busy(node, d), p.State != stateStopped && !g.Template
+	switch {
+	case node.Err != nil && mayRun:
+		p.report(g, finding.Unreachable, fmt.Sprintf("%s cannot be reached: %v", g, node.Err), "only its config was compared")
+	case d.RefuseHA("error") != nil && mayRun:
+		p.report(g, finding.Stopped, g.String()+" is in HA's error state",
+			"fix the cause, then: ha-manager set "+g.SID()+" --state disabled, and set its state again")
+	}
 	changes, err := p.planPool(g)
 	if err != nil {
 		return nil, err
@@ -63,7 +71,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 		return nil, err
 	}
 	if changes = slices.Concat(handBack, changes, more); len(changes) == 0 || p.comparing {
-		if node.Err != nil && !p.comparing && !module.Performing(p.t) {
+		if node.Err != nil && !p.comparing && !module.Performing(p.t) && !mayRun {
 			p.t.Warn(g.Node, fmt.Sprintf("only the config of %s was compared: %v", g, node.Err))
 		}
 		return changes, nil
@@ -112,10 +120,34 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
 		changes = append(changes, p.restarting(d.Guest, env, edit.Empty()))
-	case env.Running && len(edit.Pending) > 0 && !module.Performing(p.t):
-		p.t.Warn(d.Node, fmt.Sprintf("%s takes %s only at its next start; restart = true restarts it", d, strings.Join(edit.Pending, ", ")))
+	case env.Running && len(edit.Pending) > 0:
+		text := fmt.Sprintf("%s takes %s only at its next start", d, strings.Join(edit.Pending, ", "))
+		if len(edit.Unplugged) > 0 && settled {
+			text = fmt.Sprintf("%s has not taken %s yet", d, strings.Join(edit.Pending, ", "))
+			changes = append(changes, p.replugging(d.Guest, env, edit))
+		}
+		p.report(d.Guest, finding.Pending, text, "restart = true restarts it")
 	}
 	return append(changes, power...), nil
+}
+
+func (p *planning) report(g guest.Guest, state finding.State, text, fix string) {
+	finding.Report(p.t, finding.Finding{Subject: g.String(), Host: g.Node, State: state, Text: text, Fix: fix})
+}
+
+// replugging tries a failed hot-plug again. It is imperative: what stays pending without an error is a finding.
+func (p *planning) replugging(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
+	l, have, keys := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID]), edit.Unplugged
+	c := module.Change{
+		ID: guestID(g.ID) + "/hotplug", Host: g.Node, Action: module.Update, Imperative: true, Slots: nodeSlots(g.Node),
+		Summary: fmt.Sprintf("try again to hot-plug %s of %s", strings.Join(keys, ", "), g), Facts: []any{g.String(), keys},
+		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			return l.write(ctx, t, now.Guest, now.config().Digest, env, now.config().Again(keys))
+		}),
+	}
+	again := have.Again(keys)
+	guestconf.NoteInterruptions(&c, g, have, again.Set, again.Delete)
+	return c
 }
 
 // withGuest makes the Apply of a change that acts on the guest as it is then, wherever it is.

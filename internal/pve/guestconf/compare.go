@@ -30,6 +30,8 @@ type Edit struct {
 	Fields []Field
 	// Pending are declared keys that the config already has, but that wait for the next start.
 	Pending []string
+	// Unplugged are those of them that a running guest can take, so that their hot-plug has failed.
+	Unplugged []string
 }
 
 // Resize grows a volume. Its fields are the parameters of the call.
@@ -262,9 +264,28 @@ func (c *comparison) bootOrder() {
 func (c *comparison) pending() {
 	for _, key := range sorted(c.want.wishes) {
 		f := formatOf(c.have.Kind, key)
-		waits := len(c.differences(key, f.parse(c.have.Current[key]), f.parse(c.have.Next[key]))) > 0 || c.staleOnDrive(key)
-		if waits && c.env.Running && c.Set[key] == "" && !slices.Contains(c.Delete, key) {
-			c.Pending = append(c.Pending, key)
+		next := f.parse(c.have.Next[key])
+		waits := len(c.differences(key, f.parse(c.have.Current[key]), next)) > 0
+		if !waits && !c.staleOnDrive(key) || !c.env.Running || c.Set[key] != "" || slices.Contains(c.Delete, key) {
+			continue
+		}
+		if c.Pending = append(c.Pending, key); waits && c.when(key, next) == Now {
+			c.Unplugged = append(c.Unplugged, key)
 		}
 	}
+}
+
+// Again is the edit that sends the pending values of keys once more, which makes Proxmox VE try to plug them.
+func (c Config) Again(keys []string) Edit {
+	e := Edit{Set: map[string]string{}}
+	for _, key := range keys {
+		switch next := c.Next[key]; next {
+		case c.Current[key]:
+		case "":
+			e.Delete = append(e.Delete, key)
+		default:
+			e.Set[key] = next
+		}
+	}
+	return e
 }
