@@ -113,3 +113,27 @@ func TestAnOlderVersionKeepsWhatWasReported(t *testing.T) {
 	require.JSONEq(t, `{"more":["0a"]}`, again.Drift("nightly"))
 	require.Nil(t, again.Entry("nightly").Pause)
 }
+
+func TestAFindingIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("pve", 3)
+		n.site += "runbook \"site\" {\n cluster = cluster.pve\n task \"user\" \"ann\" { id = \"ann@pve\" }\n}\n"
+		n.schedule("nightly", "site", "*/10 * * * *", `action = "drift"`)
+		enable := func(flag string) {
+			text := "user:ann@pve:" + flag + ":0::::::\n"
+			require.NoError(t, n.labOf("pve1").Machine("pve1").FS.WriteFile("/etc/pve/user.cfg", []byte(text), 0o640))
+		}
+		enable("0")
+		n.servers("ann", "bob")
+		n.ends("nightly", "ok")
+		n.received("pager", `found drift\nNot in effect: user ann@pve is disabled[^\n]*\nNothing was changed. Now: 1 finding`)
+		n.skipTo("2027-01-10 02:10")
+		n.ends("nightly", "ok", "ok")
+		n.received("pager")
+
+		enable("1")
+		n.skipTo("2027-01-10 02:20")
+		n.ends("nightly", "ok", "ok", "ok")
+		n.received("pager", `is gone\nGone: user ann@pve is disabled[^\n]*\nNow: no drift`)
+	})
+}

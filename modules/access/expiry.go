@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -89,9 +90,16 @@ func sendExpiry(params url.Values) {
 	}
 }
 
-// refuseExpired refuses to create what could never be used.
+// refuseExpired refuses to create what could never be used. An expiry that has passed and is not declared is a finding.
 func refuseExpired(s *reconcile.Session, step reconcile.Step) error {
-	if step.Action != module.Create || validUntil(step.Want.Values) >= module.WallTime(s.Target).Unix() {
+	now := module.WallTime(s.Target).Unix()
+	if _, declared := step.Want.Values["expire"]; !declared && !step.Want.Absent && validUntil(step.Have) < now {
+		finding.Report(s.Target, finding.Finding{
+			Subject: step.Want.Key, State: finding.Disabled,
+			Text: step.Want.Key + " expired on " + step.Have["expire"], Fix: `expires = "never" lifts that`,
+		})
+	}
+	if step.Action != module.Create || validUntil(step.Want.Values) >= now {
 		return nil
 	}
 	return s.Refuse("it would be created with the past expiry "+step.Want.Values["expire"], "an expiry in the future",

@@ -94,6 +94,9 @@ func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step recon
 	if email := step.Want.Values["email"]; email != step.Have["email"] && email != "" && !emailAddress.MatchString(email) {
 		return s.Refuse(fmt.Sprintf("Proxmox VE does not take %q for an email address", email), "one plain address", "correct email")
 	}
+	if err := refuseExpired(s, step); err != nil {
+		return err
+	}
 	if step.Action == module.Create {
 		if err := checkNewUser(ctx, s, step); err != nil {
 			return err
@@ -116,9 +119,6 @@ func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	id := step.Want.Key
 	if strings.ContainsAny(id, ",;") {
 		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without them", "correct id")
-	}
-	if err := refuseExpired(s, step); err != nil {
-		return err
 	}
 	if realm := realmOf(id); realm == "pam" || realm == "pve" { // these always exist, and tell cases apart
 		return nil

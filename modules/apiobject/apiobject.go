@@ -91,6 +91,9 @@ func apiObject() module.Module {
 			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
 				err = proveFlows(ctx, t, a, changes[0])
 			}
+			if err == nil && len(changes) == 0 && a.Ensure != "absent" {
+				err = findPending(ctx, s, a.Path)
+			}
 			if err == nil && len(changes) > 0 {
 				err = noteImpact(ctx, s, a, &changes[0])
 			}

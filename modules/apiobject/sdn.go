@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -79,7 +80,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if len(pending) == 0 {
 		for _, node := range view.Nodes {
 			if err := zonesWork(ctx, s.Conn, node); err != nil && view.Coming == "" {
-				t.Warn(node, err.Error())
+				finding.Report(t, finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
 			}
 		}
 		return nil, nil
@@ -111,6 +112,20 @@ func isPendingKind(path string) bool {
 	kind, _, _ := strings.Cut(rest, "/")
 	return ok && (pendingKinds[kind] != "" || slices.Contains([]string{"fabrics", "prefix-lists", "route-maps"}, kind)) &&
 		!strings.Contains(rest, "/firewall/")
+}
+
+// findPending reports a zone, VNet, subnet or controller that is not in the running configuration as it is declared.
+func findPending(ctx context.Context, s *reconcile.Session, path string) error {
+	if kind, _, _ := strings.Cut(strings.TrimPrefix(path, sdn+"/"), "/"); !isPendingKind(path) || pendingKinds[kind] == "" {
+		return nil
+	}
+	pending, err := pendingSDN(ctx, s.Get)
+	if pending[path] != "" {
+		finding.Report(s.Target, finding.Finding{
+			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "an sdn_apply task puts it into effect",
+		})
+	}
+	return err
 }
 
 // pendingSDN finds the paths of the objects that differ from the running configuration.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -161,5 +162,10 @@ func (w *world) complain() {
 	if !w.Answers || w.Status.Health.Status == "HEALTH_OK" {
 		return
 	}
-	w.warn("", "Ceph says %s: %s (look: ceph health detail)", w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; "))
+	const says = "Ceph says %s: %s (look: ceph health detail)"
+	if status, what := w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; "); status == "HEALTH_ERR" {
+		w.find("", "Ceph", finding.Failing, says, status, what)
+	} else {
+		w.warn("", says, status, what)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -128,7 +129,8 @@ func (w *world) lacksMonitor(host string) bool {
 		}
 		d, _ := w.local[host].Daemon("mon", id)
 		if w.Answers && !member && d.Unit.Running() {
-			w.warn(host, "monitor %s runs and is not in the quorum (look: journalctl -u ceph-mon@%s -n 50)", id, id)
+			w.find(host, "monitor "+id, finding.Failing,
+				"monitor %s runs and is not in the quorum (look: journalctl -u ceph-mon@%s -n 50)", id, id)
 		}
 	case listed:
 		w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a monitor %s, and the node has no %s", id, dir), "both or neither", "cat /etc/pve/ceph.conf; ls /var/lib/ceph/mon",

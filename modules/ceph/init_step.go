@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -219,7 +220,8 @@ func (w *world) sameDefaults(n networks) {
 		have int
 	}{{"size", n.Size, w.Conf.Size}, {"min_size", n.MinSize, w.Conf.MinSize}} {
 		if d.want != nil && d.have != 0 && *d.want != d.have {
-			w.warn("", "%s of new pools is %d in /etc/pve/ceph.conf, wanted %d; it is not changed, pools name their own", d.what, d.have, *d.want)
+			w.find("", d.what+" of new pools", finding.Overruled,
+				"%s of new pools is %d in /etc/pve/ceph.conf, wanted %d; it is not changed, pools name their own", d.what, d.have, *d.want)
 		}
 	}
 }

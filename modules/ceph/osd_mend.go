@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -14,18 +15,21 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	var changes []module.Change
 	o, _ := w.Map.OSD(id)
 	daemon, here := w.local[d.host].Daemon("osd", fmt.Sprint(id))
-	why := w.stoppedBy(o, daemon)
+	why, name := w.stoppedBy(o, daemon), fmt.Sprint("osd.", id)
 	switch {
 	case !o.Up && here && why != "" && !startStopped:
-		w.warn(d.host, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
+		w.find(d.host, name, finding.Stopped, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or "+
+			"systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
-		w.warn(d.host, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
+		w.find(d.host, name, finding.Stopped, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
 	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive" || o.Host == "" && o.NeverIn()):
 		changes = append(changes, w.startOSD(d.host, id))
 	case !o.Up:
-		w.warn(d.host, "osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
+		w.find(d.host, name, finding.Stopped,
+			"osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
 	case !o.In:
-		w.warn(d.host, "osd.%d is out: it gets no data. It is not changed; ceph osd in %d marks it in", id, id)
+		w.find(d.host, name, finding.Disabled,
+			"osd.%d is out: it gets no data. It is not changed; ceph osd in %d marks it in", id, id)
 	}
 	if d.Class != "" && o.Class != d.Class {
 		changes = append(changes, w.classChange(d.host, o, d.Class))

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
@@ -38,6 +39,7 @@ type world struct {
 
 	writes   []precheck.Write
 	warnings []warning
+	findings []finding.Finding
 	refusals module.Refusals
 	errs     []error
 }
@@ -154,6 +156,11 @@ func (w *world) refuse(host, gate, saw, want, look, fix string) *module.Listed {
 
 func (w *world) warn(host, format string, args ...any) {
 	w.warnings = append(w.warnings, warning{host, fmt.Sprintf(format, args...)})
+}
+
+// find notes a finding.
+func (w *world) find(host, subject string, state finding.State, format string, args ...any) {
+	w.findings = append(w.findings, finding.Finding{Subject: subject, Host: host, State: state, Text: fmt.Sprintf(format, args...)})
 }
 
 // need reports whether a node can be worked with; else the plan fails and says why.
@@ -313,6 +320,9 @@ func (w *world) addressIn(host string, network netip.Prefix) []netip.Addr {
 func (w *world) done(t module.Target, changes []module.Change) ([]module.Change, error) {
 	for _, x := range w.warnings {
 		t.Warn(x.host, x.text)
+	}
+	for _, f := range w.findings {
+		finding.Report(t, f)
 	}
 	if len(w.errs) > 0 {
 		return nil, errors.Join(w.errs...)

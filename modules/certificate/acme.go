@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -239,7 +240,10 @@ func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (chang
 		return append(changes, n.restartChange("acme_restart/"+n.name, n.custom, a.Allow)), nil
 	default:
 		if end := n.custom[0].NotAfter; module.WallTime(t).After(end) {
-			t.Warn(n.name, fmt.Sprintf("%s expired on %s: see why the node's task acmerenew fails", n.custom, day(end)))
+			finding.Report(t, finding.Finding{
+				Subject: "the certificate", Host: n.name, State: finding.Failing,
+				Text: fmt.Sprintf("%s expired on %s: see why the node's task acmerenew fails", n.custom, day(end)),
+			})
 		}
 		return changes, nil
 	}

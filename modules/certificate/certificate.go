@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -101,7 +102,7 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 		switch {
 		case slices.Contains(a.Allow, f.allow):
 		case done: // a refusal would prevent nothing, and stop the site's other tasks
-			t.Warn(n.name, f.saw)
+			finding.Report(t, finding.Finding{Subject: "the certificate", Host: n.name, State: finding.Failing, Text: f.saw})
 		default:
 			refusals = append(refusals, n.refuse(f))
 		}

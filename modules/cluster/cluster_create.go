@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -120,10 +121,18 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		w := pve.WantedCluster(t.Cluster(), t.Site())
 		conf := pve.NewestConf(pve.MembersOf(states, name))
 		for _, diff := range pve.CompareMembership(w, conf.Resolved(pve.MembersOf(states, name)...)).Differences {
-			t.Warn(diff.Node, diff.String()+"; the cluster is not changed")
+			if text := diff.String() + "; the cluster is not changed"; diff.Want == "" { // it is not declared
+				t.Warn(diff.Node, text)
+			} else {
+				finding.Report(t, finding.Finding{Subject: diff.What, Host: diff.Node, State: finding.Overruled, Text: text})
+			}
 		}
+		findDownLinks(t, conf, pve.MembersOf(states, name))
 		if c := args.TokenCoefficient; c != nil && *c != conf.TokenCoefficient {
-			t.Warn(first, fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; the cluster is not changed", conf.TokenCoefficient, *c))
+			finding.Report(t, finding.Finding{
+				Subject: "token_coefficient", State: finding.Overruled,
+				Text: fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; the cluster is not changed", conf.TokenCoefficient, *c),
+			})
 		}
 		return nil, nil
 	case d.restart:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -96,6 +97,7 @@ func (v *linkView) changes(ctx context.Context, t module.Target) ([]module.Chang
 	if v.conf == nil {
 		return nil, nil // cluster_create and node_join take the links from the same inventory
 	}
+	findDownLinks(t, v.conf, v.members)
 	work := v.work()
 	for _, w := range v.warnings {
 		t.Warn("", w)
@@ -137,6 +139,28 @@ func (v *linkView) changes(ctx context.Context, t module.Target) ([]module.Chang
 		return nil, err
 	}
 	return changes, nil
+}
+
+// findDownLinks reports each link on which a member does not reach a peer.
+func findDownLinks(t module.Target, conf *pve.CorosyncConf, members []pve.NodeState) {
+	for _, link := range conf.LinkNumbers() {
+		var pairs []string
+		for _, m := range members {
+			for _, peer := range conf.Nodes {
+				down := func(l pve.PeerLink) bool { return l.NodeID == peer.ID && l.Link == link && !l.Connected }
+				if slices.ContainsFunc(m.Links, down) {
+					pairs = append(pairs, min(m.Hostname, peer.Name)+" and "+max(m.Hostname, peer.Name))
+				}
+			}
+		}
+		if slices.Sort(pairs); len(pairs) > 0 {
+			subject := fmt.Sprint("corosync's link ", link)
+			finding.Report(t, finding.Finding{
+				Subject: subject, State: finding.Unreachable,
+				Text: subject + " is down between " + strings.Join(slices.Compact(pairs), ", ") + " (look: corosync-cfgtool -n)",
+			})
+		}
+	}
 }
 
 func readLinks(ctx context.Context, t module.Target, args corosyncLinkArgs) (*linkView, error) {

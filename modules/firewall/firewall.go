@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -291,7 +292,7 @@ func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Ref
 		switch i := slices.IndexFunc(sets, func(s string) bool { return strings.EqualFold(s, set) }); {
 		case slices.Contains(sets, set):
 		case i < 0:
-			t.Warn(w.actor, saw)
+			finding.Report(t, finding.Finding{Subject: "IP set " + set, State: finding.Overruled, Text: saw})
 		default:
 			refusals.Add(&module.Refusal{Gate: w.gate, Saw: saw, Want: "the capitals of the VNet", Fix: "write +sdn/" + sets[i]})
 		}
@@ -301,14 +302,21 @@ func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Ref
 
 // warn tells of rules that have no effect.
 func (w *world) warn(t module.Target, want fw.File) {
-	for _, n := range w.failing() {
-		t.Warn(n.name, "the firewall cannot load its rules, so no change takes effect unless it mends that: "+n.failing)
+	report := func(subject, host string, state finding.State, text string) {
+		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: state, Text: text})
 	}
+	rules := fmt.Sprint("the rules of ", w.at)
+	for _, n := range w.failing() {
+		report("the firewall", n.name, finding.Failing,
+			"the firewall cannot load its rules, so no change takes effect unless it mends that: "+n.failing)
+	}
+	switched := func(p place) string { return fmt.Sprint("the firewall of ", p) }
 	if !want.Enabled() {
+		finding.Intended(t, switched(w.at), "")
 		return
 	}
 	if w.at != clusterPlace && !w.texts.file(clusterPlace).Enabled() {
-		t.Warn(w.actor, fmt.Sprintf("the rules of %s have no effect while the firewall of the cluster is off", w.at))
+		report(switched(clusterPlace), "", finding.Overruled, rules+" have no effect while the firewall of the cluster is off")
 	}
 	if w.at == clusterPlace && !w.texts.file(clusterPlace).Enabled() { // no daemon has tried the other files yet
 		for _, p := range w.texts.places() {
@@ -318,16 +326,25 @@ func (w *world) warn(t module.Target, want fw.File) {
 		}
 	}
 	config, _ := w.guestConfig()
-	if nics := unfiltered(config); len(nics) > 0 {
-		t.Warn(w.actor, fmt.Sprintf("the rules of %s do not apply to %s: enable the firewall on the NIC", w.at, strings.Join(nics, ", ")))
+	if nics, all := unfiltered(config); len(nics) > 0 {
+		text := rules + " do not apply to " + strings.Join(nics, ", ") + ": enable the firewall on the NIC"
+		if all {
+			report(rules, "", finding.Disabled, text)
+		} else {
+			t.Warn(w.actor, text)
+		}
 	}
 	for _, n := range w.nodes {
+		if at := (place{fw.Node, n.name}); w.at == clusterPlace && !w.texts.file(at).Enabled() {
+			report(switched(at), "", finding.Disabled, switched(at)+" is off, so the cluster's rules do not protect it; "+
+				"a firewall task for the node switches it on, or declares it as off")
+		}
 		if n.stopped {
-			t.Warn(n.name, "pve-firewall does not run, so the node filters nothing")
+			report("the firewall", n.name, finding.Stopped, "pve-firewall does not run, so the node filters nothing")
 		}
 	}
 	if len(w.onNftables(want)) == 0 && slices.ContainsFunc(want.Rules, func(r fw.Rule) bool { return r.Direction == fw.Forward }) {
-		t.Warn(w.actor, "forward rules have no effect: only the nftables back end applies them")
+		report("forward rules", "", finding.Overruled, "forward rules have no effect: only the nftables back end applies them")
 	}
 }
 

@@ -19,14 +19,15 @@ import (
 var nicLine = lazy.Compile(`(?m)^(net\d+):\s*(.*)$`)
 
 // unfiltered lists the NICs in a guest's configuration that do not have the firewall enabled.
-func unfiltered(text string) (nics []string) {
+func unfiltered(text string) (nics []string, all bool) {
 	current, _, _ := strings.Cut(text, "\n[") // snapshots and pending values follow
-	for _, m := range nicLine.FindAllStringSubmatch(current, -1) {
+	lines := nicLine.FindAllStringSubmatch(current, -1)
+	for _, m := range lines {
 		if !config.Bool(config.ParseProperties(m[2], "model")["firewall"]) {
 			nics = append(nics, m[1])
 		}
 	}
-	return nics
+	return nics, len(nics) == len(lines)
 }
 
 // replaceFile replaces the file $1 with standard input in one step, if its checksum is still $2 and that of the input is

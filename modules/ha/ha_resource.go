@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -77,6 +78,7 @@ func haResource() module.Module {
 			if w.held, err = w.heldStates(ctx, t, args); err != nil {
 				return nil, err
 			}
+			w.findUnprotected(t, args)
 			steps, refusals := w.resources(args)
 			if refusals = append(halfMade, refusals...); len(refusals) > 0 {
 				return nil, refusals
@@ -116,6 +118,31 @@ func (w *world) handBack(ctx context.Context, t module.Target, args haResourceAr
 		}
 	}
 	return changes
+}
+
+// findUnprotected reports the guests that are under HA, and that HA would not recover.
+func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
+	for _, sid := range args.Resources {
+		have, there := w.Resource(sid)
+		service, _ := w.Service(sid)
+		f := finding.Finding{Subject: "HA resource " + sid, State: finding.Disabled}
+		switch off := []string{"disabled", "ignored"}; {
+		case !there || args.Ensure == "absent":
+			continue
+		case slices.Contains(off, args.State):
+			finding.Intended(t, f.Subject, "")
+			continue
+		case service.State == "error":
+			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (look: ha-manager status)"
+		case args.State == "keep" && slices.Contains(off, have.State):
+			f.Text, f.Fix = f.Subject+" is "+have.State, "set state in its task"
+		case w.Manager != nil && w.Manager.Disarmed != "":
+			f.Subject, f.Text = "HA", "HA is disarmed, and recovers no guest (look: ha-manager status)"
+		default:
+			continue
+		}
+		finding.Report(t, f)
+	}
 }
 
 // resources decides what to do for each guest.

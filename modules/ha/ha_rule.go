@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
@@ -102,7 +103,7 @@ func haRule() module.Module {
 				t.Warn(w.actor, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be drained", args.Name))
 			}
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
-				t.Warn(w.actor, fmt.Sprintf("HA rule %s is disabled and has no effect; disabled = false enables it", args.Name))
+				finding.SwitchedOff(t, "HA rule "+args.Name, "disabled = false")
 			}
 			if args.Ensure == "absent" {
 				args.Resources = nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -161,7 +162,10 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 	host := t.Host().Name
 	if args.Module == "" || args.Module == w.configured {
 		if args.Module != "" && (args.Module == defaultWatchdog) != (w.identity == "Software Watchdog") {
-			t.Warn(host, fmt.Sprintf("%s is chosen and %q is still active: it changes when the node is restarted", args.Module, w.identity))
+			finding.Report(t, finding.Finding{
+				Subject: "the watchdog", Host: host, State: finding.Pending,
+				Text: fmt.Sprintf("%s is chosen and %q is still active: it changes when the node is restarted", args.Module, w.identity),
+			})
 		}
 		return nil
 	}

@@ -28,6 +28,7 @@
 //	# plan: RE            the plan shows it; without such a line the plan must be empty
 //	# refused: RE         the files or the plan are refused with it, and the step ends
 //	# fails: RE           apply fails with it, and the step ends
+//	# finding: RE         plan, drift and status list it after the step, and no other; "# no finding" for none
 //	# import: RE          the import has it
 //	# api: PATH RE        pvesh get PATH has it in its JSON, after the step and after a foreign.sh was corrected
 //	# api-lacks: PATH RE  it does not

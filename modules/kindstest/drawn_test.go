@@ -170,8 +170,8 @@ func (s *drawnSite) settled(r round) error {
 	if err := s.holds("the second plan is empty", 0, s.planning()...); err != nil {
 		return err
 	}
-	if code, out := s.pxrun(0, "drift", "site", "-i", s.dir); code != 0 {
-		return &broken{"drift is silent when the plan is empty", out}
+	if code, out := s.pxrun(0, "drift", "site", "-i", s.dir); code != 0 && !onlyFindings.MatchString(out) {
+		return &broken{"drift finds no difference when the plan is empty", out}
 	}
 	file := filepath.Join(s.home, "imported.hcl")
 	err := s.holds("the cluster can be imported", 0, "import", "root@192.0.2.11", "--guests", "--force", "-o", file, "--identity", s.key())

@@ -183,6 +183,7 @@ func (s *story) step(text string) {
 	default:
 		require.Zero(s.t, code, out)
 		s.reported(text)
+		s.found(text)
 		s.imported(text)
 		return
 	}
@@ -198,6 +199,7 @@ func (s *story) step(text string) {
 	s.last = s.base + text
 	s.reported(text)
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
+	s.found(text)
 	s.imported(text)
 }
 
@@ -253,7 +255,7 @@ func (s *story) imported(step string) {
 	require.NotContains(s.t, string(text), "# Left out")
 	s.expected(step, "import", string(text))
 	s.expect(0, "plan", "site", "--detailed-exitcode", "-i", file)
-	s.expect(0, "drift", "--undeclared", "-i", file)
+	require.Regexp(s.t, onlyFindings, s.drift("--undeclared", "-i", file))
 }
 
 func (s *story) foreign(node, script string) {

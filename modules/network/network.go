@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -74,7 +75,10 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 	if w.merged.String() == w.file.String() {
 		for _, d := range w.Old.Differences(w.Links) {
 			if slices.Contains(w.declaredNames(), d.Name) {
-				t.Warn(w.host, "the file is as declared, but "+d.Text+"; compare with ifquery -c -a")
+				finding.Report(t, finding.Finding{
+					Subject: "interface " + d.Name, Host: w.host, State: finding.Overruled,
+					Text: "the file is as declared, but " + d.Text + "; compare with ifquery -c -a",
+				})
 			}
 		}
 		return nil, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -221,7 +222,15 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 	if len(changes) == 0 {
 		if why := a.off(s); why != nil {
 			why.Host = host
-			return nil, why
+			return nil, finding.Refuse(t, "time sync", finding.Failing, why)
+		}
+		for _, source := range s.sources {
+			if source.reach == "0" && slices.Contains(a.Servers, source.name) {
+				finding.Report(t, finding.Finding{
+					Subject: "time server " + source.name, Host: host, State: finding.Unreachable, Severity: finding.Warning,
+					Text: "time server " + source.name + " has not answered (look: chronyc sources)",
+				})
+			}
 		}
 		return nil, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -139,8 +140,11 @@ func (w *world) awaitsFirstRun(ctx context.Context, t module.Target, a backupJob
 }
 
 func (w *world) stale(t module.Target, a backupJobArgs, refusal *module.Refusal) error {
-	if a.OnStale == "warn" {
-		t.Warn(w.Actors[0], refusal.Gate+": "+refusal.Saw)
+	finding.Report(t, finding.Finding{
+		Subject: "backup job " + a.ID, State: finding.Failing,
+		Text: fmt.Sprintf("recent backups of job %s are missing: %s", a.ID, refusal.Saw),
+	})
+	if a.OnStale == "warn" || module.SituationOf(t).Comparing {
 		return nil
 	}
 	return module.Refusals{refusal}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -249,15 +250,19 @@ func (w *world) backupTarget(a backupJobArgs) *module.Refusal {
 
 // warnUncovered tells of guests that are named and not there, and of guests on nodes that cannot reach the storage.
 func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Section) {
+	report := func(what, host string, severity finding.Severity, text string) {
+		subject := what + " of backup job " + a.ID
+		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Failing, Severity: severity, Text: text})
+	}
 	covered := storage.Covered(wanted, w.Guests, w.Pools)
 	for _, id := range a.Guests {
 		if !slices.Contains(covered, id) && w.earlier.Forecast(id, false) == "" {
-			t.Warn(w.Actors[0], fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
+			report(fmt.Sprint("guest ", id), "", finding.Warning, fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
 		}
 	}
 	coming := forecast.Of(t).Changes("pool/"+a.Pool) || forecast.Of(t).AwaitsKind("pool")
 	if _, known := w.Pools[a.Pool]; a.Pool != "" && !known && !coming {
-		t.Warn(w.Actors[0], fmt.Sprintf("backup job %s backs up pool %s, which does not exist", a.ID, a.Pool))
+		report("pool "+a.Pool, "", finding.Critical, fmt.Sprintf("backup job %s backs up pool %s, which does not exist", a.ID, a.Pool))
 	}
 	s, there := w.Storage(a.Storage)
 	if !there {
@@ -266,7 +271,8 @@ func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Se
 	for _, g := range w.Guests {
 		id, _ := strconv.Atoi(g.ID)
 		if slices.Contains(covered, id) && !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
-			t.Warn(g.Node, fmt.Sprintf("guest %d lives here, and storage %s of backup job %s may not be used here", id, a.Storage, a.ID))
+			report("guest "+g.ID, g.Node, finding.Critical,
+				fmt.Sprintf("guest %d lives here, and storage %s of backup job %s may not be used here", id, a.Storage, a.ID))
 		}
 	}
 }

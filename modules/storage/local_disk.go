@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -139,8 +140,8 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range v.warnings {
-		t.Warn(v.host, text)
+	for _, f := range v.findings {
+		finding.Report(t, f)
 	}
 	return v.changes(), nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -26,7 +27,7 @@ type verdict struct {
 	// exists says that the pool is there; unfinished that only its empty volume group is.
 	exists, unfinished bool
 	disks              []poolDisk
-	warnings           []string
+	findings           []finding.Finding
 	refusals           module.Refusals
 }
 
@@ -79,7 +80,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 			"a pool is never rebuilt: correct raid and disks, or use another name")
 	}
 	if pool.state != "ONLINE" {
-		v.warnings = append(v.warnings, fmt.Sprintf("pool %s is %s (look: zpool status %s)", name, pool.state, name))
+		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (look: zpool status %s)", name, pool.state, name))
 	}
 	v.compareDisks(n, pool.devices, "zpool status "+name)
 }
@@ -107,7 +108,11 @@ func (v *verdict) findThin(n *nodeDisks) {
 	}
 }
 
-// compareDisks warns if an existing pool is on other disks than the task names, as it is after a disk was replaced.
+func (v *verdict) find(state finding.State, text string) {
+	v.findings = append(v.findings, finding.Finding{Subject: v.args.gate(), Host: v.host, State: state, Text: text})
+}
+
+// compareDisks notes if an existing pool is on other disks than the task names, as it is after a disk was replaced.
 func (v *verdict) compareDisks(n *nodeDisks, devices []string, look string) {
 	same := len(devices) == len(v.args.Disks)
 	for _, name := range v.args.Disks {
@@ -115,7 +120,7 @@ func (v *verdict) compareDisks(n *nodeDisks, devices []string, look string) {
 		same = same && found && slices.ContainsFunc(devices, func(device string) bool { return holds(d, device) })
 	}
 	if !same {
-		v.warnings = append(v.warnings, fmt.Sprintf("pool %s is on %s, which differs from disks; it is left as it is (look: %s)",
+		v.find(finding.Overruled, fmt.Sprintf("pool %s is on %s, which differs from disks; it is left as it is (look: %s)",
 			v.args.Pool, strings.Join(devices, ", "), look))
 	}
 }

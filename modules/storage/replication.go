@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -273,7 +274,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		change.Summary = fmt.Sprintf("change %s of replication job %s", optionsOf(d.diffs, nil), id)
 		change.Apply = func(ctx context.Context, t module.Target) error { return updateReplication(ctx, t, a, id, d.diffs) }
 	default:
-		return nil, w.warnReplication(ctx, t, d)
+		return nil, w.warnReplication(ctx, t, a, d)
 	}
 	return []module.Change{change}, nil
 }
@@ -293,19 +294,35 @@ func (a *replicationArgs) number(jobs []storage.Job) int {
 }
 
 // warnReplication tells of a job that is as wanted and fails.
-func (w *world) warnReplication(ctx context.Context, t module.Target, d decision) error {
+func (w *world) warnReplication(ctx context.Context, t module.Target, a replicationArgs, d decision) error {
 	if d.turned {
 		t.Log(d.source, fmt.Sprintf("guest %d lives where its copy was wanted; its copy is on %s", d.job.Guest, d.target))
 	}
-	if d.job.Disabled || !w.View.Online(d.source) {
+	if d.job.Disabled && a.Disable == nil {
+		finding.SwitchedOff(t, "replication job "+d.job.ID, "disable = false")
+	}
+	if d.job.Disabled {
 		return nil
+	}
+	for _, node := range []string{d.source, d.target} {
+		if !w.View.Online(node) {
+			finding.Report(t, finding.Finding{
+				Subject: "replication job " + d.job.ID, Host: node, State: finding.Unreachable,
+				Text: "replication job " + d.job.ID + " cannot run while the node is offline",
+			})
+			return nil
+		}
 	}
 	sync, err := syncOf(ctx, t, d.source, d.job)
 	if err != nil {
 		return err
 	}
 	if sync.Failures > 0 {
-		t.Warn(d.source, fmt.Sprintf("replication job %s has failed %d times: %s (look: pvesr status; cat /var/log/pve/replicate/%s)", d.job.ID, sync.Failures, sync.Error, d.job.ID))
+		finding.Report(t, finding.Finding{
+			Subject: "replication job " + d.job.ID, Host: d.source, State: finding.Failing,
+			Text: fmt.Sprintf("replication job %s has failed %d times: %s (look: pvesr status; cat /var/log/pve/replicate/%[1]s)",
+				d.job.ID, sync.Failures, sync.Error),
+		})
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -23,7 +24,7 @@ const (
 func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, have config.Section, changing bool) {
 	if have.Is("disable") {
 		if a.Disable == nil {
-			t.Warn("", fmt.Sprintf("storage %s is disabled; disable = false enables it", have.ID))
+			finding.SwitchedOff(t, "storage "+have.ID, "disable = false")
 		}
 		return
 	}
@@ -43,7 +44,10 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 			saw = w.silent(node, have.ID)
 		}
 		if saw != "" {
-			t.Warn(node, fmt.Sprintf("storage %s %s (look: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)))
+			finding.Report(t, finding.Finding{
+				Subject: "storage " + have.ID, Host: node, State: finding.Unreachable,
+				Text: fmt.Sprintf("storage %s %s (look: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
+			})
 		}
 	}
 }

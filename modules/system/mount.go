@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -84,6 +85,9 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	}
 	if r := a.refuse(s); r != nil {
 		r.Host, r.Look = host, "findmnt"
+		if s.facts["dead"] != "" && a.Ensure != "absent" {
+			return nil, finding.Refuse(t, "mount "+a.Path, finding.Unreachable, r)
+		}
 		return nil, r
 	}
 	coming := ""
@@ -128,6 +132,11 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 	default:
 		if mounted && edited {
 			t.Warn(host, a.Path+" stays mounted as it is. Changed options take effect when it is mounted again")
+		} else if how := a.otherwise(s); mounted && how != "" {
+			finding.Report(t, finding.Finding{
+				Subject: "mount " + a.Path, Host: host, State: finding.Overruled,
+				Text: a.Path + " is mounted " + how, Fix: "mount it again (look: findmnt " + a.Path + "; dmesg)",
+			})
 		}
 		return listed, nil
 	}

@@ -19,6 +19,7 @@ type mountState struct {
 	table        textFile
 	source, kind string // of what is mounted there; "" if nothing is
 	readOnly     bool
+	options      []string          // as the kernel has them
 	automatic    bool              // an automounter waits there
 	facts        map[string]string // see readMountPoint
 	storages     []config.Section
@@ -66,6 +67,7 @@ func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, e
 			s.automatic = true
 		case at == a.Path:
 			s.source, s.kind, s.readOnly = unescapeField.Replace(f[0]), f[2], strings.HasPrefix(f[3]+",", "ro,")
+			s.options = strings.Split(f[3], ",")
 		}
 	}
 	s.table, err = parseText(fstab, results[0])
@@ -125,6 +127,22 @@ func (a mountArgs) otherType(kind string) bool {
 	family := func(t string) string { return strings.TrimRight(t, "234") }
 	return slices.Contains([]string{"ext", "xfs", "btrfs", "zfs", "nfs"}, family(kind)) && family(kind) != family(a.Type) &&
 		a.Type != "auto" && !binds(a.Options)
+}
+
+// otherwise says how a mount departs from its options; "" if it does not. It compares those that the kernel shows as
+// they are written, for every type.
+func (a mountArgs) otherwise(s mountState) string {
+	lacks := slices.DeleteFunc(strings.Fields("ro noexec nosuid nodev noatime"), func(o string) bool {
+		return !slices.Contains(a.Options, o) || slices.Contains(s.options, o)
+	})
+	neverWritable := slices.Contains(strings.Fields("iso9660 udf squashfs erofs"), s.kind) || binds(a.Options)
+	switch {
+	case len(lacks) > 0:
+		return "without " + strings.Join(lacks, ", ")
+	case s.readOnly && !slices.Contains(a.Options, "ro") && !neverWritable:
+		return "read-only"
+	}
+	return ""
 }
 
 func binds(options []string) bool {

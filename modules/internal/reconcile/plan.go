@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -62,6 +63,7 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 		if err := p.check(ctx, s, a, step); err != nil {
 			return nil, err
 		}
+		p.findDisabled(s, step)
 		if step.Action != "" {
 			if err := p.naturalKeys(ctx, s, step); err != nil {
 				return nil, err
@@ -74,6 +76,29 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 		return p.Review(ctx, s, a, changes)
 	}
 	return changes, nil
+}
+
+// switches are the fields that turn an object off, each with the value that does and the one that does not.
+var switches = []struct{ field, off, on string }{
+	{"enable", "0", "true"}, {"enabled", "0", "true"}, {"disable", "1", "false"},
+}
+
+// findDisabled reports an object that is switched off, unless a task declares that.
+func (p *Planner[A]) findDisabled(s *Session, step Step) {
+	for _, sw := range switches {
+		want, declared := step.Want.Values[sw.field]
+		if want == sw.off {
+			finding.Intended(s.Target, s.gate, "")
+		}
+		if declared || step.Want.Absent || step.Have[sw.field] != sw.off || s.Planned(p.Collection, step.Want.Key) != nil {
+			continue
+		}
+		if arg := p.fields().Named(sw.field).Arg; arg != "" {
+			finding.SwitchedOff(s.Target, s.gate, arg+" = "+sw.on)
+		} else if !strings.HasSuffix(step.Want.Key, "/options") { // their enable switches something else
+			finding.SwitchedOff(s.Target, s.gate, "its parameter "+sw.field+" = "+sw.on)
+		}
+	}
 }
 
 // step compares an object with the cluster.
