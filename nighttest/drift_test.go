@@ -3,6 +3,7 @@ package nighttest_test
 import (
 	"encoding/json"
 	"fmt"
+	"path"
 	"testing"
 	"time"
 
@@ -117,23 +118,35 @@ func TestAnOlderVersionKeepsWhatWasReported(t *testing.T) {
 func TestAFindingIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.cluster("pve", 3)
-		n.site += "runbook \"site\" {\n cluster = cluster.pve\n task \"user\" \"ann\" { id = \"ann@pve\" }\n}\n"
+		n.site += `runbook "site" {
+  cluster = cluster.pve
+  hosts   = ["pve3"]
+  task "file" "conf" {
+    path    = "/srv/a"
+    content = "wanted"
+  }
+  task "command" "reload" {
+    run  = "true"
+    when = task.conf.changed
+  }
+}
+`
 		n.schedule("nightly", "site", "*/10 * * * *", `action = "drift"`)
-		enable := func(flag string) {
-			text := "user:ann@pve:" + flag + ":0::::::\n"
-			require.NoError(t, n.labOf("pve1").Machine("pve1").FS.WriteFile("/etc/pve/user.cfg", []byte(text), 0o640))
-		}
-		enable("0")
+		n.edit("a", "wanted")
+		const debt = "/var/lib/pxrun/owed/T.owed"
+		fs := n.labOf("pve3").Machine("pve3").FS
+		require.NoError(t, fs.MkdirAll(path.Dir(debt), 0o755))
+		require.NoError(t, fs.WriteFile(debt, []byte(`{"token":"T","step":"site/conf","host":"pve3"}`+"\n"), 0o600))
 		n.servers("ann", "bob")
 		n.ends("nightly", "ok")
-		n.received("pager", `found drift\nNot in effect: user ann@pve is disabled[^\n]*\nNothing was changed. Now: 1 finding`)
+		n.received("pager", `found drift\nNot in effect: pve3: still due[^\n]*\nNothing was changed. Now: 1 finding`)
 		n.skipTo("2027-01-10 02:10")
 		n.ends("nightly", "ok", "ok")
 		n.received("pager")
 
-		enable("1")
+		require.NoError(t, fs.Remove(debt))
 		n.skipTo("2027-01-10 02:20")
 		n.ends("nightly", "ok", "ok", "ok")
-		n.received("pager", `is gone\nGone: user ann@pve is disabled[^\n]*\nNow: no drift`)
+		n.received("pager", `is gone\nGone: pve3: still due[^\n]*\nNow: no drift`)
 	})
 }

@@ -107,7 +107,7 @@ func TestLabRules(t *testing.T) {
 		require.ErrorContains(t, err, "several priorities")
 		target.Must("pve2", "ha-manager rules set resource-affinity apart --disable 1")
 		require.Empty(t, target.Converge(rule, apart), "what the task does not name is left alone")
-		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "HA rule apart is disabled and has no effect")
+		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "HA rule apart is disabled; disabled = false")
 		require.Equal(t, []string{"change HA rule apart"}, target.Converge(rule, apart+"\ndisabled = false"))
 		require.Equal(t, []string{"remove HA rule apart"}, target.Converge(rule, apart+"\nensure = \"absent\""))
 	})

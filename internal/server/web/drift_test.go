@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/drift"
-	"github.com/pxrun/pxrun/internal/finding"
+	declared "github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/server/fleet"
 	"github.com/stretchr/testify/require"
@@ -30,7 +30,7 @@ func TestDriftIsShownWithItsTime(t *testing.T) {
 
 func TestAPlanListsItsFindings(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		plan := &engine.Plan{Findings: []finding.Finding{{Host: "pve2", State: finding.Stopped, Text: "<i> does not run"}}}
+		plan := &engine.Plan{Findings: []declared.Finding{{Host: "pve2", State: declared.Stopped, Text: "<i> does not run"}}}
 		var page strings.Builder
 		require.NoError(t, w.pages.templates.ExecuteTemplate(&page, "plan-summary", report.NewPlanPage(plan)))
 		require.Contains(t, page.String(), "pve2: &lt;i&gt; does not run")
