@@ -185,7 +185,10 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 	case !p.Empty():
 		return []module.Change{kernelChange(host, p)}, nil
 	case len(p.Reboot) > 0:
-		t.Warn(host, "a reboot is due for "+names(p.Reboot)+": pxrun apply rolling_reboot")
+		finding.Report(t, finding.Finding{
+			Subject: "the kernel settings", Host: host, State: finding.Pending,
+			Text: "a reboot is due for " + names(p.Reboot) + ": pxrun apply rolling_reboot",
+		})
 	}
 	return nil, nil
 }
