@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_install.md
@@ -73,8 +75,9 @@ func (w *world) install(hosts []string, s software) []module.Change {
 		}
 		n := w.local[host]
 		if n.Installed() {
-			if s.Repository != "manual" && n.Repository != "" && n.Repository != s.Repository {
-				w.warn(host, "Ceph's repository is %s, wanted %s; it is not changed (a repository task does)", n.Repository, s.Repository)
+			planned, _ := forecast.Last[forecast.CephRepository](w.earlier.On(host))
+			if have := cmp.Or(string(planned), n.Repository); s.Repository != "manual" && have != "" && have != s.Repository {
+				w.warn(host, "Ceph's repository is %s, wanted %s; it is not changed (a repository task does)", have, s.Repository)
 			}
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labdisk "github.com/pxrun/pxrun/lab/disk"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -284,6 +285,23 @@ func TestLabCreationsThatFail(t *testing.T) {
 		require.Contains(t, warnings[len(warnings)-1], "osd.6 is allocated and belongs to no host")
 		require.Equal(t, []string{"purge osd.4, which belongs to no host", "purge osd.6, which belongs to no host"}, tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [4, 6]"))
 		require.Empty(t, tgt.Converge(cephInit(), labBase))
+	})
+}
+
+func TestLabInstallationCountsOnAPlannedRepository(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labOf(t, 1, nil)
+		tgt.Converge(cephInstall(), `repository = "no-subscription"`)
+		warned := func() int {
+			_, err := tgt.Plan(cephInstall(), `repository = "test"`)
+			require.NoError(t, err)
+			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "it is not changed")
+		}
+		tgt.Earlier = []module.Planned{{Module: "repository", Change: module.Change{Host: "pve1", Intent: forecast.CephRepository("test")}}}
+		require.Zero(t, warned())
+		tgt.Earlier = nil
+		require.Equal(t, 1, warned())
 	})
 }
 

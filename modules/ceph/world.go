@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,10 +26,11 @@ var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cl
 // world is what the modules of this family decide on: the nodes, their part in Ceph, and the Ceph cluster as its monitors
 // see it. What earlier tasks, or earlier steps of the same plan, are going to make is in will.
 type world struct {
-	name   string // of the Proxmox cluster
-	nodes  []string
-	states map[string]pve.NodeState
-	local  map[string]*ceph.Node
+	earlier forecast.Earlier
+	name    string // of the Proxmox cluster
+	nodes   []string
+	states  map[string]pve.NodeState
+	local   map[string]*ceph.Node
 	*ceph.Cluster
 	members []pve.NodeState
 	// coming is why the plan is a forecast: earlier tasks of it are going to make what it rests on.
@@ -69,7 +71,8 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w := &world{
 		name: t.Cluster().Name, nodes: t.Cluster().Nodes, states: map[string]pve.NodeState{}, local: map[string]*ceph.Node{},
-		Cluster: &ceph.Cluster{}, will: planned(forecast.Of(t)), uses: map[string]func() (*inuse.Host, error){},
+		Cluster: &ceph.Cluster{}, earlier: forecast.Of(t), will: planned(forecast.Of(t)),
+		uses: map[string]func() (*inuse.Host, error){},
 	}
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
@@ -280,6 +283,10 @@ func (w *world) monOn(host string) (string, bool) {
 func (w *world) installed(host, gate string) bool {
 	n := w.local[host]
 	if n.Installed() || w.will.installed[host] {
+		return true
+	}
+	if earlier := w.earlier.On(host); earlier.May(forecast.Opaque) || earlier.Awaits(forecast.Installs) {
+		w.coming = cmp.Or(w.coming, "an earlier task may install Ceph")
 		return true
 	}
 	saw := "Ceph is not installed"

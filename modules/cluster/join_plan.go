@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // joining is what planning the joins sees, and decides on without any I/O.
@@ -18,6 +19,7 @@ type joining struct {
 	joiners []string
 	states  []pve.NodeState
 	created string // the node on which an earlier task is going to make the cluster
+	earlier forecast.Earlier
 
 	warnings []string
 	refusals module.Refusals
@@ -291,7 +293,8 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		j.refuse("", "remove the QDevice", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "").Override = `qdevice = "leave_off"`
 	}
 	for _, step := range joins {
-		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" {
+		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" &&
+			!j.earlier.On(step.host).May(forecast.Installs|forecast.Opaque) {
 			j.refuse(step.host, "remove the QDevice", "the package corosync-qdevice is not installed, so that it could not be set up again", "the package on every node",
 				"dpkg-query -W corosync-qdevice", "install it with a package task before this one").Override = `qdevice = "leave_off"`
 		}

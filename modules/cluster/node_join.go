@@ -97,7 +97,8 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 }
 
 func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change, error) {
-	for p := range forecast.Of(t).All() {
+	j.earlier = forecast.Of(t)
+	for p := range j.earlier.All() {
 		if p.Does(forecast.Founds) {
 			j.created = p.Host
 		}

@@ -112,7 +112,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	w.ask(ctx, t, []string{g.Node})
 	if refusals := w.refuseDisk(gate, g, there, args); len(refusals) > 0 {
-		if waits := plannedStorage(t, args.Storage); waits == "" || len(refusals) > 1 {
+		if waits := w.plannedStorage(t, args.Storage); waits == "" || len(refusals) > 1 {
 			return nil, refusals
 		}
 	}
@@ -127,7 +127,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	changes := w.diskChanges(g, v, args)
 	for i := range changes {
-		changes[i].Predicted = plannedStorage(t, args.Storage)
+		changes[i].Predicted = w.plannedStorage(t, args.Storage)
 	}
 	return changes, nil
 }
@@ -135,9 +135,12 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 func diskID(args moveDiskArgs) string { return fmt.Sprintf("guest/%d/%s", args.Guest, args.Disk) }
 
 // plannedStorage is why a storage is there only later: an earlier task makes it.
-func plannedStorage(t module.Target, name string) string {
+func (w *world) plannedStorage(t module.Target, name string) string {
 	if action := forecast.Of(t).Storage(name); action != "" && action != module.Delete {
 		return "storage " + name + " comes with an earlier task"
+	}
+	if _, there := config.FindSection(w.Storages, name); !there {
+		return forecast.Of(t).MayAdd(forecast.Storages|forecast.Ceph, "storage "+name)
 	}
 	return ""
 }

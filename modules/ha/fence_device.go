@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed fence_device.md
@@ -85,7 +86,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 	}
 	power, err := d.status(ctx, t)
 	if err != nil {
-		return nil, module.Refusals{d.refusal(err)}
+		return d.unread(t, turns, err)
 	}
 	whose := d.identify(ctx, t, power)
 	if refusal := d.foreign(whose); refusal != nil {
@@ -102,9 +103,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 	case args.Power == "on":
 		return []module.Change{d.switchOn(turns)}, nil
 	case args.Confirm != node:
-		return nil, module.Refusals{{
-			Host: node, Gate: "cut the power of " + node, Saw: fmt.Sprintf("confirm = %q", args.Confirm), Want: fmt.Sprintf("confirm = %q", node), Override: "set confirm to the node's name",
-		}}
+		return nil, d.unconfirmed()
 	case args.Power == "cycle" && power == "off":
 		return []module.Change{d.revive(turns)}, nil
 	}
@@ -116,6 +115,38 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 		return nil, refusals
 	}
 	return []module.Change{d.cutChange(turns, whose)}, nil
+}
+
+// unread refuses a controller that cannot be read. If an earlier task may bring ipmitool or the network that leads
+// there, all gates are read at the task's turn.
+func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Change, error) {
+	effects := forecast.Rewires
+	if strings.Contains(cause.Error(), noIPMITool) {
+		effects = forecast.Installs
+	}
+	if !forecast.Of(t).On(d.via).May(effects | forecast.Opaque) {
+		return nil, module.Refusals{d.refusal(cause)}
+	}
+	c := d.switchOn(turns)
+	switch {
+	case d.args.Power == "check":
+		c.Summary = "check the fence device of " + d.node
+	case d.args.Power == "on":
+	case d.args.Confirm != d.node:
+		return nil, d.unconfirmed()
+	default:
+		c = d.cutChange(turns, identity{proved: true})
+	}
+	c.Apply = func(context.Context, module.Target) error { return cause }
+	c.Predicted = "the controller cannot be asked from " + d.via + " yet, which an earlier task may change"
+	return []module.Change{c}, nil
+}
+
+func (d device) unconfirmed() module.Refusals {
+	return module.Refusals{{
+		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("confirm = %q", d.args.Confirm),
+		Want: fmt.Sprintf("confirm = %q", d.node), Override: "set confirm to the node's name",
+	}}
 }
 
 // severalRefuse refuses to leave several nodes of a cluster without power by one task: each may be borne, all of them not.

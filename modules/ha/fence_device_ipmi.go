@@ -76,6 +76,9 @@ func (d device) status(ctx context.Context, t module.Target) (string, error) {
 	return "", fmt.Errorf("%s: the controller of %s answers %q", d.via, d.node, text)
 }
 
+// noIPMITool is part of the error of a host without ipmitool.
+const noIPMITool = "not installed"
+
 // refusal is what an unreadable controller means: fencing by it would not work either.
 func (d device) refusal(err error) *module.Refusal {
 	r := &module.Refusal{
@@ -83,7 +86,7 @@ func (d device) refusal(err error) *module.Refusal {
 		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User), Fix: "check the controller's address, user and network",
 	}
 	switch saw := err.Error(); {
-	case strings.Contains(saw, "not installed"):
+	case strings.Contains(saw, noIPMITool):
 		r.Fix = fmt.Sprintf("install it on %s: a package task with names = [\"ipmitool\"]", d.via)
 	case strings.Contains(saw, "Unable to establish"):
 		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" a wrong user; otherwise check the address and the network"

@@ -73,7 +73,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 		return nil, w.refusals
 	}
 	if w.merged.String() == w.file.String() {
-		for _, d := range w.Old.Differences(w.Links) {
+		for _, d := range w.unapplied() {
 			if slices.Contains(w.declaredNames(), d.Name) {
 				finding.Report(t, finding.Finding{
 					Subject: "interface " + d.Name, Host: w.host, State: finding.Overruled,

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -49,6 +51,9 @@ func (w *rewiring) judge(ctx context.Context) error {
 		return err
 	}
 	for _, p := range w.Problems() {
+		if p.Missing != "" && w.awaits(forecast.Reboots|forecast.AppliesSDN, p.Missing) {
+			continue
+		}
 		w.refuse(p, "ip -br addr; cat "+interfaces.Path)
 	}
 	for _, text := range w.IdleUplinks() {
@@ -68,9 +73,25 @@ func (w *rewiring) judge(ctx context.Context) error {
 	return nil
 }
 
+// awaits makes the plan a forecast if earlier tasks may bring what the node lacks.
+func (w *rewiring) awaits(effects forecast.Effect, what string) bool {
+	earlier := forecast.Of(w.t).On(w.host)
+	coming := cmp.Or(earlier.MayBring(effects, what), earlier.MayAdd(forecast.Rewires, what))
+	w.forecast = cmp.Or(w.forecast, coming)
+	return coming != ""
+}
+
+// unapplied is what the file says and the kernel does not have. An earlier task proves its own file at its turn.
+func (w *rewiring) unapplied() []interfaces.Difference {
+	if forecast.Of(w.t).On(w.host).Will(forecast.Rewires) {
+		return nil
+	}
+	return w.Old.Differences(w.Links)
+}
+
 // judgeNode checks that the node can reload, and that its present file is a way back.
 func (w *rewiring) judgeNode() {
-	if !w.reloads {
+	if !w.reloads && !w.awaits(forecast.Installs, "ifreload") {
 		w.refuse(interfaces.Problem{Saw: "there is no ifreload", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
 	}
 	if w.pending {
@@ -79,7 +100,7 @@ func (w *rewiring) judgeNode() {
 			Want: "no staged network changes", Fix: "apply or revert them under the node's System > Network",
 		}, "diff "+interfaces.Path+" "+interfaces.Path+".new")
 	}
-	for _, d := range w.Old.Differences(w.Links) {
+	for _, d := range w.unapplied() {
 		w.refuse(interfaces.Problem{
 			Saw:  "the present file is not in effect, so a revert would not restore what runs now: " + d.Text,
 			Want: "a file that describes the running network", Allow: "unapplied:" + d.Name,

@@ -194,7 +194,7 @@ func checkBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, 
 	if err != nil {
 		return err
 	}
-	if refusal := cmp.Or(w.backupTarget(a), w.earlier.Refuse("backup job "+a.ID, a.Guests...)); refusal != nil {
+	if refusal := cmp.Or(w.backupTarget(s, a), w.earlier.Refuse("backup job "+a.ID, a.Guests...)); refusal != nil {
 		return module.Refusals{refusal}
 	}
 	for _, id := range storage.Covered(config.Section{Values: step.Want.Values}, w.Guests, w.Pools) {
@@ -230,14 +230,16 @@ func (a *backupJobArgs) choice() string {
 }
 
 // backupTarget refuses a storage that takes no backups.
-func (w *world) backupTarget(a backupJobArgs) *module.Refusal {
+func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *module.Refusal {
 	s, there := w.Storage(a.Storage)
 	refuse := func(saw, fix string) *module.Refusal {
 		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that takes backups", Look: "pvesh get /storage/" + a.Storage, Fix: fix}
 	}
-	switch {
+	switch coming := forecast.Of(session.Target).MayAdd(forecast.Storages|forecast.Ceph, "storage "+a.Storage); {
 	case !there && slices.Contains(w.coming, a.Storage):
 		return nil
+	case !there && coming != "":
+		session.Forecast = cmp.Or(session.Forecast, coming)
 	case !there:
 		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or correct the name")
 	case storage.Rejects(s, "backup"):

@@ -229,6 +229,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		a.precheck(t, w.Actors[0], a.name(a.number(w.Jobs)), a.wanted(), nil)
 		return []module.Change{{
 			ID: "replication/" + a.name(a.number(w.Jobs)), Host: w.Actors[0], Action: module.Create, Summary: a.gate(), Predicted: forecast,
+			Apply: func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", a.Guest) },
 		}}, nil
 	}
 	d, refusal := w.decide(a)

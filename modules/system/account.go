@@ -138,7 +138,21 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
 func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []module.Change, coming string, err error) {
-	host, missing, override := t.Host().Name, s.facts["missing"], ""
+	host := t.Host().Name
+	refuse := func(missing, override string) error {
+		return &module.Refusal{
+			Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
+			Fix: "correct the name, or create it with an earlier task", Override: override,
+		}
+	}
+	if !s.exists {
+		coming = mayBringName(t, 0, "account", a.Name)
+	}
+	if shell := s.facts["missing"]; shell != "" {
+		if coming = mayBring(t, shell); coming == "" {
+			return nil, "", refuse(shell, "")
+		}
+	}
 	for group := range strings.FieldsSeq(s.facts["missing_groups"]) {
 		id := host + "/group " + group
 		switch {
@@ -149,19 +163,12 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 				Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "groupadd", "-f", group) },
 			})
 		default:
-			missing, override = "the group "+group, "create_groups = true"
+			if coming = mayBringName(t, forecast.Services, "group", group); coming == "" {
+				return nil, "", refuse("the group "+group, "create_groups = true")
+			}
 		}
 	}
-	if missing == "" {
-		return changes, "", nil
-	}
-	if coming = mayBring(t, missing); coming != "" {
-		return changes, coming, nil
-	}
-	return nil, "", &module.Refusal{
-		Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
-		Fix: "correct the name, or create it with an earlier task", Override: override,
-	}
+	return changes, coming, nil
 }
 
 // planUser creates the user, or corrects its shell and groups.

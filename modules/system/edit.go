@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // edit changes a part of a text file. It is kept as a function of the text, so that it can be made on whatever earlier
@@ -168,16 +167,6 @@ func alter(ctx context.Context, t module.Target, c transport.Command) error {
 	c.Mutates = true
 	_, err := run(ctx, t, c)
 	return err
-}
-
-// mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
-func mayBring(t module.Target, missing string) string {
-	earlier := forecast.Of(t).On(t.Host().Name)
-	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) ||
-		earlier.Some(func(c forecast.Change) bool { _, known := forecast.Value[edit](c); return !known }) {
-		return "an earlier task may create " + missing
-	}
-	return ""
 }
 
 // predict marks changes as predicted, if there is a reason.

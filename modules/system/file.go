@@ -133,6 +133,13 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkNeeds(ctx, t, have, todo); err != nil {
+		return nil, err
+	}
+	appears := a.mayAppear(t, have)
+	if coming = cmp.Or(coming, appears); appears != "" && a.State == "absent" {
+		todo = fileWork{action: module.Delete, risk: lossOf(a), replace: true}
+	}
 	moved, err := a.moveCopy(ctx, t, have)
 	if err != nil || todo.nothing() {
 		return moved, err

@@ -27,6 +27,7 @@ type state struct {
 	target       string // of a link
 	full         bool   // a directory with something in it
 	unmounted    string // a mount point above it where nothing is mounted
+	noFolder     bool   // the directory above it cannot be entered
 	hasCopy      bool   // a backup lies beside it
 }
 
@@ -70,7 +71,7 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
-	s.unmounted, s.hasCopy = point, copied != ""
+	s.unmounted, s.hasCopy, s.noFolder = point, copied != "", dir == ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
 	return s, nil
 }

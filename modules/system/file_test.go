@@ -142,7 +142,8 @@ func TestFileMakesParentsOnlyWhenToldTo(t *testing.T) {
 	target, _ := local(t)
 	dir := t.TempDir()
 	args := fmt.Sprintf("path = %q\ncontent = \"x\"\n", filepath.Join(dir, "a/b/c"))
-	require.Error(t, testkit.Apply(t.Context(), target, testkit.Plan(t, get(t, "file"), target, args)))
+	_, err := testkit.TryPlan(t, get(t, "file"), target, args)
+	require.ErrorContains(t, err, "parents = true")
 	testkit.Converge(t, get(t, "file"), target, args+"parents = true")
 	require.Contains(t, tree(t, dir), "a/b/c")
 }
@@ -213,7 +214,7 @@ func TestFileRefusesWhatTheClusterHangsOn(t *testing.T) {
 }
 
 func TestFileInPmxcfsIsPutWithoutModeAndOwner(t *testing.T) {
-	conn := testkit.NewConn(t, "pve1").OnOutput("sha256sum", "absent\n").OnOutput("PXRUN_LOGIN", "")
+	conn := testkit.NewConn(t, "pve1").OnOutput("sha256sum", "in /etc/pve\nabsent\n").OnOutput("PXRUN_LOGIN", "")
 	target := testkit.NewTarget(t, "pve1", conn)
 	changes := testkit.Plan(t, get(t, "file"), target, "path = \"/etc/pve/notes.txt\"\ncontent = secret.x")
 	require.NoError(t, testkit.Apply(t.Context(), target, changes))

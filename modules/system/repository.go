@@ -230,6 +230,9 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 			CacheOnly: true, Apply: refreshAndProve,
 		})
 	}
+	if a.Ceph != "" && len(changes) > 0 {
+		changes[0].Intent = forecast.CephRepository(a.Ceph)
+	}
 	return changes, nil
 }
 

@@ -166,12 +166,15 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	predicted := ""
-	if u.load == "not-found" && !a.masks() {
-		if !a.needsUnit() {
-			return nil, nil // what does not exist neither runs nor starts
-		}
-		if predicted = forecast.Of(t).On(t.Host().Name).MayBring(forecast.Installs|forecast.Files|forecast.Mounts, "the unit "+a.unit()); predicted == "" {
+	if u.load == "not-found" {
+		switch predicted = a.mayAppear(t); {
+		case predicted != "" && !a.needsUnit():
+			u.active, u.file = "active", "enabled" // as a package leaves it
+		case predicted != "" || a.masks():
+		case a.needsUnit():
 			return nil, fmt.Errorf("there is no unit %s; does its package have to be installed first?", a.unit())
+		default:
+			return nil, nil // what does not exist neither runs nor starts
 		}
 	}
 	changes, err := a.decide(t.Host().Name, u)
@@ -199,6 +202,22 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	return changes, nil
+}
+
+// unitSource matches the paths from which systemd makes units.
+var unitSource = lazy.Compile(`/systemd/|/init\.d/|/etc/(fs|crypt)tab`)
+
+// mayAppear is the reason for a forecast if an earlier task may bring the unit, and else "".
+func (a serviceArgs) mayAppear(t module.Target) string {
+	if !a.needsUnit() && module.SituationOf(t).Comparing {
+		return ""
+	}
+	earlier := forecast.Of(t).On(t.Host().Name)
+	if earlier.Awaits(forecast.Files) ||
+		earlier.Some(func(c forecast.Change) bool { return c.Action != module.Delete && unitSource.MatchString(c.ID) }) {
+		return "an earlier task may create the unit"
+	}
+	return earlier.MayBring(forecast.Installs, "the unit")
 }
 
 // decide is what has to be done to a unit, in the order in which it is done.

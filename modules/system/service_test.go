@@ -105,9 +105,13 @@ func TestServiceOfAnEarlierTaskIsAForecast(t *testing.T) {
 	target.Earlier = []module.Planned{{Module: "package", Change: module.Change{Host: "pve1", Summary: "install x"}}}
 	changes := testkit.Plan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")
 	require.Contains(t, changes[0].Predicted, "install x")
-	target.Earlier[0].Host = "pve2"
-	_, err := testkit.TryPlan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")
-	require.Error(t, err)
+	for _, other := range []module.Planned{
+		{Module: "package", Change: module.Change{Host: "pve2"}}, {Module: "file", Change: module.Change{Host: "pve1", ID: "pve1//etc/motd"}},
+	} {
+		target.Earlier[0] = other
+		_, err := testkit.TryPlan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")
+		require.ErrorContains(t, err, "there is no unit")
+	}
 }
 
 func TestServiceRefusesWhatWouldResetANode(t *testing.T) {

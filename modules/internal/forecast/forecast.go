@@ -126,6 +126,15 @@ func (e Earlier) MayBring(effects Effect, what string) string {
 	return ""
 }
 
+// MayAdd is MayBring for an object of the cluster, whose planned changes a reader knows by their values. Only a
+// deferred task with one of the effects, or a task that can change any object, may add one unseen.
+func (e Earlier) MayAdd(deferred Effect, what string) string {
+	if e.Awaits(deferred) {
+		return "an earlier task that is planned later may create " + what
+	}
+	return e.MayBring(CallsAPI, what)
+}
+
 // Change is a change of an earlier task. Its ID names the object.
 type Change struct {
 	ID, Host, Predicted   string

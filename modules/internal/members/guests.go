@@ -20,15 +20,14 @@ type Guests struct {
 	// Status is "running" or "stopped" for the guests that they start or stop.
 	Status map[int]string
 
-	deferred bool // a task that is planned later may create any guest
+	earlier forecast.Earlier
 }
 
 // ForeseeGuests reads the changes guest/ID, guest/ID/start and guest/ID/stop of earlier tasks.
 func ForeseeGuests(t module.Target) Guests {
 	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
-	earlier := forecast.Of(t)
-	g.deferred = earlier.Awaits(forecast.Guests)
-	for c := range earlier.All() {
+	g.earlier = forecast.Of(t)
+	for c := range g.earlier.All() {
 		rest, ok := strings.CutPrefix(c.ID, "guest/")
 		if !ok {
 			continue
@@ -67,8 +66,8 @@ func (g Guests) Forecast(id int, exists bool) string {
 	if added, ok := g.Added[id]; ok {
 		return "an earlier task creates " + added.String()
 	}
-	if g.deferred && !exists {
-		return fmt.Sprintf("an earlier task that is planned later may create guest %d", id)
+	if !exists {
+		return g.earlier.MayAdd(forecast.Guests, fmt.Sprint("guest ", id))
 	}
 	return ""
 }

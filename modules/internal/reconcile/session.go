@@ -129,8 +129,8 @@ func (s *Session) Planned(c *Collection, key string) (last *forecast.Change) {
 	return last
 }
 
-// Needs refuses unless objects exist when the earlier tasks of the plan are done. If one of these is deferred and
-// could add the object, the run decides.
+// Needs refuses unless objects exist when the earlier tasks of the plan are done. If one of these is deferred or
+// opaque and could add the object, the run decides.
 func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) error {
 	for _, key := range keys {
 		var all object.Objects
@@ -156,6 +156,8 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
 		case !exists && forecast.Of(s.Target).AwaitsKind(c.Name):
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that is planned later adds %s %s", c.Noun, key))
+		case !exists && forecast.Of(s.Target).MayAdd(0, key) != "":
+			s.Forecast = cmp.Or(s.Forecast, forecast.Of(s.Target).MayAdd(0, c.Noun+" "+key))
 		case !exists:
 			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))
 			return s.Refuse(fmt.Sprintf("there is no %s %s.%s", c.Noun, key, hint), want,

@@ -1,0 +1,84 @@
+package system
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
+func mayBring(t module.Target, missing string) string {
+	earlier := forecast.Of(t).On(t.Host().Name)
+	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) || earlier.Some(beyondEdits) {
+		return "an earlier task may create " + missing
+	}
+	return ""
+}
+
+func beyondEdits(c forecast.Change) bool {
+	_, known := forecast.Value[edit](c)
+	return !known
+}
+
+// mayBringName is mayBring for a user or a group. A service may bring one from a directory server.
+func mayBringName(t module.Target, more forecast.Effect, noun, name string) string {
+	host, what := t.Host().Name, "the "+noun+" "+name
+	earlier := forecast.Of(t).On(host)
+	if earlier.AwaitsKind("account") || earlier.Some(func(c forecast.Change) bool {
+		made, _ := forecast.Value[account](c)
+		return c.Action != module.Delete && (string(made) == name ||
+			slices.Contains([]string{"group " + name, "/etc/passwd", "/etc/group"}, strings.TrimPrefix(c.ID, host+"/")))
+	}) {
+		return "an earlier task may create " + what
+	}
+	return earlier.MayBring(more|forecast.Installs, what)
+}
+
+// mayAppear is the reason for a forecast if an earlier task may put something at a path where nothing is.
+func (a fileArgs) mayAppear(t module.Target, have state) string {
+	if have.kind != "absent" || module.SituationOf(t).Comparing {
+		return ""
+	}
+	earlier := forecast.Of(t).On(t.Host().Name)
+	for _, name := range forecast.Each[account](earlier) {
+		if strings.HasPrefix(a.Path+"/", accountArgs{Name: string(name)}.usualHome()+"/") {
+			return "an earlier task may create " + a.Path
+		}
+	}
+	return earlier.MayBring(forecast.Installs, a.Path)
+}
+
+// checkNeeds refuses a folder, an owner or a group that is missing and that no earlier task can bring.
+func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, todo fileWork) error {
+	if module.SituationOf(t).Comparing || todo.nothing() || todo.action == module.Delete {
+		return nil
+	}
+	r := &module.Refusal{Host: t.Host().Name, Gate: todo.summary(a), Fix: "correct the name, or create it with an earlier task"}
+	folder := path.Dir(path.Clean(a.Path))
+	// The folder may be on a file system that hosts share, so the tasks of all hosts count.
+	makes := func(c forecast.Change) bool { return beyondEdits(c) || strings.Contains(c.ID, folder+"/") }
+	if have.noFolder && !a.Parents && have.unmounted == "" && mayBring(t, folder) == "" && !forecast.Of(t).Some(makes) {
+		r.Saw, r.Override = "the directory "+folder+" does not exist", "parents = true"
+		return r
+	}
+	for _, n := range []struct{ noun, database, name string }{{"user", "passwd", a.Owner}, {"group", "group", a.Group}} {
+		if n.name == "root" || strings.Trim(n.name, "0123456789") == "" || !todo.replace && !todo.owner ||
+			mayBringName(t, forecast.Services, n.noun, n.name) != "" {
+			continue
+		}
+		found, err := lookAll(ctx, t, []transport.Command{{Argv: []string{"getent", n.database, n.name}}})
+		if err != nil {
+			return err
+		}
+		if found[0].Exit == 2 { // getent's status for an unknown name
+			r.Saw, r.Look = "the "+n.noun+" "+n.name+" does not exist", "getent "+n.database
+			return r
+		}
+	}
+	return nil
+}
