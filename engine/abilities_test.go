@@ -54,3 +54,27 @@ func TestAModuleThatNeedsNoAnswerWorksOnAHostThatIsAway(t *testing.T) {
 	slices.Sort(told)
 	require.Equal(t, []string{"a: one of a, b", "b: one of a, b"}, told)
 }
+
+func TestAChangeThatNoHostCanNoteIsMadeWithAWarning(t *testing.T) {
+	w := newWorld("a")
+	w.machines["a"].down = true
+	site, _ := w.site("lab")
+	made := 0
+	wake := module.Define(module.Spec{Name: "wake", Summary: "wake a host", MayBeAway: true}, module.Funcs[kv, kvOut]{
+		Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
+			apply := func(context.Context, module.Target) error { made++; return nil }
+			return []module.Change{{ID: "a/wake", Host: "a", Summary: "wake", Action: module.Run, Imperative: true, Apply: apply}}, nil
+		},
+		Read: func(context.Context, module.Target, kv) (kvOut, error) { return kvOut{}, nil },
+	})
+	g := w.engine(t)
+	_, err := g.apply(t, &engine.Runbook{Name: "site", Site: site, Steps: []engine.Step{
+		task("one", kv{}, on("a"), func(t *engine.Task) { t.Module = wake }),
+		task("two", kv{}, on("a"), func(t *engine.Task) { t.Module, t.Follows = wake, []string{"site/one"} }),
+	}})
+	require.NoError(t, err)
+	require.Equal(t, 2, made)
+	require.Contains(t, bodies[event.Warning](g.rec), event.Warning{
+		Text: "it cannot be noted that site/two must follow, so that is lost if this run is cut: no host is connected",
+	})
+}

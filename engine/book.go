@@ -227,7 +227,7 @@ func (e *Engine) wantedHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 		own = names
 	}
 	if n.block != nil {
-		over, unknown, problems := n.block.Over(s)
+		over, unknown, problems := b.over(n.block, s)
 		if unknown != nil || problems.HasErrors() || own == nil {
 			return over, unknown, problems
 		}

@@ -126,7 +126,7 @@ func (p *planner) leftovers(block *Rolling, works map[string]*hostWork) {
 
 // over gives the hosts of a block in their order; none and no error if that is not known yet: its tasks say so.
 func (p *planner) over(block *Rolling) ([]string, error) {
-	hosts, unknown, problems := block.Over(Scope{Results: p.results.view()})
+	hosts, unknown, problems := p.b.over(block, Scope{Results: p.results.view()})
 	p.collect(problems)
 	if problems.HasErrors() || unknown != nil {
 		return nil, nil

@@ -21,8 +21,9 @@ type debts struct {
 	earlier, own []owed.Note
 	payments     []owed.Note // of other processes
 	paid         map[payment]bool
-	tokens       map[string]string   // this process's, by the path of their task
-	keepers      map[string][]string // the tokens of which a host has a file
+	tokens       map[string]string        // this process's, by the path of their task
+	keepers      map[string][]string      // the tokens of which a host has a file
+	blocks       map[*Rolling][]owed.Note // those that were open when a block first asked
 }
 
 type payment struct{ token, by, host, item string }
@@ -31,7 +32,10 @@ func paymentOf(n owed.Note) payment { return payment{n.Token, n.By, n.Host, n.It
 
 // follow finds the follow-ups of a book, and lets their expressions see earlier debts as changes.
 func (b *book) follow() {
-	b.debts = &debts{followers: map[string][]*node{}, paid: map[payment]bool{}, tokens: map[string]string{}, keepers: map[string][]string{}}
+	b.debts = &debts{
+		followers: map[string][]*node{}, paid: map[payment]bool{}, tokens: map[string]string{},
+		keepers: map[string][]string{}, blocks: map[*Rolling][]owed.Note{},
+	}
 	for _, n := range b.nodes {
 		for _, path := range n.follows() {
 			b.debts.followers[path] = append(b.debts.followers[path], n)
@@ -41,16 +45,57 @@ func (b *book) follow() {
 		}
 		t, plain := *n.task, n.task
 		t.Hosts, t.Items, t.Args = reminded(b, n, t.Hosts), reminded(b, n, t.Items), reminded(b, n, t.Args)
-		if when := reminded(b, n, t.When); when != nil {
-			t.When = func(s Scope) (bool, *Unknown, diag.List) { // a debt never keeps a task from running
-				if yes, unknown, problems := plain.When(s); yes || unknown != nil || problems.HasErrors() {
-					return yes, unknown, problems
-				}
-				return when(s)
+		t.When = func(s Scope) (bool, *Unknown, diag.List) { // a debt never keeps a task from running
+			if yes, unknown, problems := b.calledFor(n, plain, s); yes || unknown != nil || problems.HasErrors() {
+				return yes, unknown, problems
 			}
+			return b.calledFor(n, plain, b.remind(n, s))
 		}
 		n.task = &t
 	}
+}
+
+// calledFor is the condition of a follow-up. Its hosts and items were chosen with the debts of all of them, so it asks
+// again whether the results of this scope lead to this host and item, and what each.value is then.
+func (b *book) calledFor(n *node, t *Task, s Scope) (bool, *Unknown, diag.List) {
+	b.debts.mu.Lock()
+	owing := slices.ContainsFunc(b.debts.earlier, func(debt owed.Note) bool { return slices.Contains(t.Follows, debt.Step) })
+	b.debts.mu.Unlock()
+	if owing && t.Hosts != nil && n.owner(s.Host.Name) != "" {
+		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
+		if hosts != nil && unknown == nil && !problems.HasErrors() && !slices.Contains(hosts, s.Host.Name) { // nil is all
+			return false, nil, nil
+		}
+	}
+	if owing && s.Item != nil {
+		items, unknown, problems := t.Items(Scope{Results: s.Results})
+		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
+			s.Item = &items[i]
+		} else if unknown == nil && !problems.HasErrors() {
+			return false, nil, nil
+		}
+	}
+	if t.When == nil {
+		return true, nil, nil
+	}
+	return t.When(s)
+}
+
+// over gives the hosts of a block, with those where one of its tasks has a debt to follow up. They stay in it when they pay.
+func (b *book) over(block *Rolling, s Scope) ([]string, *Unknown, diag.List) {
+	var open []owed.Note
+	for _, n := range b.nodes {
+		if n.block == block {
+			open = append(open, b.open(n, "", "")...)
+		}
+	}
+	b.debts.mu.Lock()
+	open = append(open, b.debts.blocks[block]...)
+	if len(open) > 0 && b.debts.blocks[block] == nil {
+		b.debts.blocks[block] = open
+	}
+	b.debts.mu.Unlock()
+	return block.Over(b.withDebts(s, open))
 }
 
 // follows are the paths of the tasks that a task follows up.
@@ -100,23 +145,30 @@ func reminded[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.L
 	if evaluate == nil {
 		return nil
 	}
-	return func(s Scope) (T, *Unknown, diag.List) {
-		var host, item string
-		if s.Host != nil {
-			host = s.Host.Name
-		}
-		if s.Item != nil {
-			item = s.Item.Key
-		}
-		for _, debt := range b.open(n, host, item) {
-			name := b.byPath(debt.Step).task.Name
-			if result, ran := s.Results[name]; ran {
-				s.Results = maps.Clone(s.Results)
-				s.Results[name] = withDebt(result, debt)
-			}
-		}
-		return evaluate(s)
+	return func(s Scope) (T, *Unknown, diag.List) { return evaluate(b.remind(n, s)) }
+}
+
+// remind adds to a scope the debts that are open for its host and item.
+func (b *book) remind(n *node, s Scope) Scope {
+	var host, item string
+	if s.Host != nil {
+		host = s.Host.Name
 	}
+	if s.Item != nil {
+		item = s.Item.Key
+	}
+	return b.withDebts(s, b.open(n, host, item))
+}
+
+func (b *book) withDebts(s Scope, open []owed.Note) Scope {
+	for _, debt := range open {
+		name := b.byPath(debt.Step).task.Name
+		if result, ran := s.Results[name]; ran {
+			s.Results = maps.Clone(s.Results)
+			s.Results[name] = withDebt(result, debt)
+		}
+	}
+	return s
 }
 
 // withDebt is a result as it was when the debt was made. A host that has failed since then stays as it is.

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -33,9 +35,18 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 	if err = cmp.Or(err, r.Err(owed.Read)); err != nil {
 		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read which follow-ups are still due: " + err.Error()})
 	}
+	notes := owed.Parse(r.Out())
+	for i, note := range notes {
+		first := i == 0 || notes[i-1].Token != note.Token
+		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
+			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
+				"now, so what had to follow will not run. Give the task its name back for one apply, or do the follow-up "+
+				"yourself and remove %s.* from pxrun/owed in /var/lib or ~/.local/state", note.Step, note.Run, note.Token)})
+		}
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, note := range owed.Parse(r.Out()) {
+	for _, note := range notes {
 		d.keepers[k.host.Name] = append(d.keepers[k.host.Name], note.Token)
 		if note.By != "" {
 			d.paid[paymentOf(note)], d.payments = true, append(d.payments, note)
@@ -52,7 +63,7 @@ func (t *target) hookDue(asked *call, host string) bool {
 	})
 }
 
-// borrow notes on the hosts what changes will owe. Without that note they are not made.
+// borrow notes on the hosts what changes will owe. If the hosts refuse that note, the changes are not made.
 func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module.Change) error {
 	d, path := r.b.debts, n.task.Path
 	if len(d.followers[path]) == 0 {
@@ -72,8 +83,12 @@ func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module
 		}
 		d.own = append(d.own, debt)
 		d.mu.Unlock()
-		if err := r.keep(ctx, c.Host, debt); err != nil {
-			return fmt.Errorf("nothing was changed, since it cannot be noted that %s must follow: %w", d.followers[path][0].task.Path, err)
+		follower := d.followers[path][0].task.Path
+		if err := r.keep(ctx, c.Host, debt); errors.Is(err, errNoKeeper) {
+			text := fmt.Sprintf("it cannot be noted that %s must follow, so that is lost if this run is cut: %v", follower, err)
+			r.e.tell(ctx, path, c.Host, event.Warning{Text: text})
+		} else if err != nil {
+			return fmt.Errorf("nothing was changed, since it cannot be noted that %s must follow: %w", follower, err)
 		}
 	}
 	return nil
@@ -100,8 +115,10 @@ func (r *run) pay(ctx context.Context, n *node, asked *call, at string) {
 	}
 }
 
-// keep writes notes of one task on a host, or else on the first other host that takes them. If no host answers, as
-// before machines are switched on, there is no place for them.
+// errNoKeeper says that there is no place for notes, as before machines are switched on.
+var errNoKeeper = errors.New("no host is connected")
+
+// keep writes notes of one task on a host, or else on the first other host that takes them.
 func (r *run) keep(ctx context.Context, host string, notes ...owed.Note) (err error) {
 	for _, name := range slices.Compact(append([]string{host}, r.b.hosts...)) {
 		asked, failure := r.runBeside(ctx, name, owed.Write(notes...))
@@ -118,7 +135,7 @@ func (r *run) keep(ctx context.Context, host string, notes ...owed.Note) (err er
 		}
 		err = cmp.Or(err, failure)
 	}
-	return err
+	return cmp.Or(err, errNoKeeper)
 }
 
 // runBeside runs a command on a host, if that is connected, and leaves the reads that were fetched ahead as they are.

@@ -377,7 +377,7 @@ func (g *rolling) fresh(ctx context.Context, host string) bool {
 
 // over gives the hosts of a block in their order, within the selection.
 func (r *run) over(b *Rolling, only []string) ([]string, error) {
-	hosts, unknown, problems := b.Over(Scope{Results: r.results.view()})
+	hosts, unknown, problems := r.b.over(b, Scope{Results: r.results.view()})
 	if problems.HasErrors() {
 		return nil, problems
 	}

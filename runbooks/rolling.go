@@ -73,6 +73,9 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	held, released := bu.bound(r)
 	done, made := bu.steps(steps, inner.with(passed))
 	r.Steps = slices.Concat(held, asked, done)
+	if over, ok := content.Attributes["over"]; ok {
+		bu.followOver(r, over.Expr)
+	}
 	maps.Copy(made, passed)
 	bu.between(r, between, inner.with(made))
 	r.Between = append(r.Between, released...)

@@ -56,11 +56,15 @@ func (s followUps) leavesNothing() {
 func TestAFollowUpIsOwedUntilItHasSucceededOnce(t *testing.T) {
 	t.Parallel()
 	for name, attribute := range map[string]string{
-		"when":   "when = task.conf.changed",
-		"status": `when = task.conf.status == "changed"`,
-		"item":   `when = task.conf.items["b"].changed`,
-		"result": "when = task.conf.results[self.name].changed",
-		"hosts":  "hosts = [for name, r in task.conf.results : name if r.changed]",
+		"when":            "when = task.conf.changed",
+		"status":          `when = task.conf.status == "changed"`,
+		"item":            `when = task.conf.items["b"].changed`,
+		"result":          "when = task.conf.results[self.name].changed",
+		"lookup":          `when = lookup(task.conf, "changed", false)`,
+		"each":            "for_each = { b = task.conf.results.pve1.items.b }\nwhen = each.value.changed",
+		"chosen items":    `for_each = { for k, v in task.conf.results.pve1.items : k => k if v.changed && k == "b" }`,
+		"hosts and items": "hosts = [for name, r in task.conf.results : name if r.changed]\nfor_each = [1]",
+		"hosts":           "hosts = [for name, r in task.conf.results : name if r.changed]",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -131,6 +135,23 @@ func TestWhatIsOwed(t *testing.T) {
 		"a renamed follow-up pays": func(s followUps) {
 			s.apply(0, "--skip-tags", "reload")
 			s.declareWith(`"1"`, strings.Replace(plain, `"command" "reload"`, `"command" "other"`, 1))
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"a renamed change is told": func(s followUps) {
+			s.apply(0, "--skip-tags", "reload")
+			s.declare(strings.NewReplacer("self_value", `"1"`, `"conf"`, `"app"`, "task.conf", "task.app").Replace(followed + plain))
+			require.Contains(s.t, s.apply(0), "site/conf made a change")
+			s.declareWith(`"1"`, plain)
+			s.apply(0)
+			require.Equal(s.t, "11", s.reloads())
+		},
+		"a rolling block over the changed nodes": func(s followUps) {
+			s.declareWith(`"1"`, "rolling \"changed\" {\nover = [for name, r in task.conf.results : name if r.changed]\n"+
+				"task \"command\" \"reload\" { "+reload+" }\n}")
+			s.shellOn("pve2", "touch /run/refuse")
+			s.apply(engine.ExitPartly)
+			s.shellOn("pve2", "rm /run/refuse")
 			s.apply(0)
 			require.Equal(s.t, "11", s.reloads())
 		},
