@@ -200,7 +200,9 @@ func checkBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, 
 	for _, id := range storage.Covered(config.Section{Values: step.Want.Values}, w.Guests, w.Pools) {
 		s.Forecast = cmp.Or(s.Forecast, w.earlier.Forecast(id, true))
 	}
-	w.warnUncovered(s.Target, a, config.Section{Values: step.Want.Values})
+	if a.Enabled == nil || *a.Enabled {
+		w.warnUncovered(ctx, s.Target, a, config.Section{Values: step.Want.Values})
+	}
 	if step.Action != "" {
 		return nil
 	}
@@ -250,8 +252,8 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 	return nil
 }
 
-// warnUncovered tells of guests that are named and not there, and of guests on nodes that cannot reach the storage.
-func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Section) {
+// warnUncovered tells of guests that are named and not there, and of guests on nodes that cannot back them up.
+func (w *world) warnUncovered(ctx context.Context, t module.Target, a backupJobArgs, wanted config.Section) {
 	report := func(what, host string, severity finding.Severity, text string) {
 		subject := what + " of backup job " + a.ID
 		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Failing, Severity: severity, Text: text})
@@ -270,11 +272,19 @@ func (w *world) warnUncovered(t module.Target, a backupJobArgs, wanted config.Se
 	if !there {
 		return
 	}
+	var nodes []string
 	for _, g := range w.Guests {
 		id, _ := strconv.Atoi(g.ID)
-		if slices.Contains(covered, id) && !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
+		if !slices.Contains(covered, id) {
+			continue
+		}
+		if nodes = append(nodes, g.Node); !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
 			report("guest "+g.ID, g.Node, finding.Critical,
 				fmt.Sprintf("guest %d lives here, and storage %s of backup job %s may not be used here", id, a.Storage, a.ID))
 		}
+	}
+	w.warnUnscheduled(t, nodes...)
+	if forecast.Of(t).Storage(a.Storage) == "" && wanted.Value("script") == "" { // a hook may wake the storage for the job
+		w.warnSilent(ctx, t, storageArgs{Type: s.Type, Server: s.Value("server")}, s, nodes, false)
 	}
 }

@@ -314,6 +314,7 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 			return nil
 		}
 	}
+	w.warnUnscheduled(t, d.source)
 	sync, err := syncOf(ctx, t, d.source, d.job)
 	if err != nil {
 		return err

@@ -19,9 +19,12 @@ const (
 	silence = time.Minute
 )
 
-// warnSilent tells of nodes on which a storage that is as wanted does not seem to work. It asks what can be asked without
-// waiting long: the mounts of shares, and what the nodes have told the cluster.
-func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, have config.Section, changing bool) {
+// warnSilent tells on which of some nodes a storage that is as wanted does not seem to work. It asks what can be asked
+// without waiting long: the mounts of shares, and what the nodes have told the cluster.
+func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, have config.Section, among []string, changing bool) {
+	if a.Disable != nil && *a.Disable {
+		finding.Intended(t, "storage "+have.ID, "")
+	}
 	if have.Is("disable") {
 		if a.Disable == nil {
 			finding.SwitchedOff(t, "storage "+have.ID, "disable = false")
@@ -30,7 +33,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 	}
 	var nodes []string
 	for _, node := range storage.NodesOf(have, w.Nodes) {
-		if w.View.Online(node) {
+		if w.View.Online(node) && slices.Contains(among, node) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -47,6 +50,18 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 			finding.Report(t, finding.Finding{
 				Subject: "storage " + have.ID, Host: node, State: finding.Unreachable,
 				Text: fmt.Sprintf("storage %s %s (look: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
+			})
+		}
+	}
+}
+
+// warnUnscheduled tells of those of some nodes that start no jobs.
+func (w *world) warnUnscheduled(t module.Target, among ...string) {
+	for _, s := range w.States {
+		if u, known := s.Units["pvescheduler"]; known && u.Installed() && !u.Running() && slices.Contains(among, s.Host) {
+			finding.Report(t, finding.Finding{
+				Subject: "pvescheduler", Host: s.Host, State: finding.Stopped,
+				Text: "pvescheduler does not run, so the node starts no backup and no replication", Fix: "systemctl start pvescheduler",
 			})
 		}
 	}

@@ -101,7 +101,7 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	}
 	changes, err := w.planUpdate(a, have, actor, stale)
 	if err == nil {
-		w.warnSilent(ctx, t, a, have, len(changes) > 0)
+		w.warnSilent(ctx, t, a, have, w.Nodes, len(changes) > 0)
 	}
 	return changes, err
 }
