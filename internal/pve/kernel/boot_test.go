@@ -72,6 +72,9 @@ func TestPlanAsksWhatTheNextBootWillDo(t *testing.T) {
 			"menu\ncmdline BOOT_IMAGE=/a modprobe.blacklist=a,softdog\n" + loaded,
 			files{"/etc/modules": "softdog", asked: "blacklist a\nblacklist softdog"}, load, "", "",
 		},
+		"a dependency loads it": {
+			byGrub + "loaded a c\nholder:a c", files{ownConf: "blacklist a", noteFile: "blacklist a earlier"}, one(Blacklist, "a", On), "", "depend on it: c",
+		},
 		"the initramfs loads it": {byGrub, files{ownConf: "blacklist a_b", "@initramfs": "a-b x=1"}, one(Blacklist, "a_b", On), "", "initramfs-tools"},
 		"an argument wins":       {byGrub + "grub kvm.ignore-msrs", files{ownConf: "options kvm ignore_msrs=0"}, msrs, "", "kvm.ignore-msrs"},
 		"an argument agrees":     {byGrub + "grub kvm.ignore_msrs=N", files{ownConf: "options kvm ignore_msrs=0"}, msrs, "", ""},

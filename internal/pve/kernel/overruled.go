@@ -62,6 +62,8 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 		return "the blacklist in " + s.source(blacklist), "take it out of load, and have the service that needs it run modprobe"
 	case k.Kind == Blacklist && valuesOf(loadDir, s.answers("initramfs"))[Setting{Load, k.Name}] != "":
 		return "/etc/initramfs-tools/modules, which loads it", remove
+	case have[k] != "" && s.holders(k) != "":
+		return "the modules that depend on it: " + s.holders(k), "blacklist those too, or name it in reset_modules"
 	}
 	return "", ""
 }

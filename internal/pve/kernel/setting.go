@@ -185,7 +185,7 @@ func List(all []Difference) string {
 func (s State) Differences() (all []Difference) {
 	have := s.configured()
 	for _, k := range s.note.boots.Sorted() {
-		if k.Kind == Option && byArgument(k, have) != "" { // no reboot would help
+		if k.Kind == Option && byArgument(k, have) != "" || s.holders(k) != "" { // no reboot would help
 			continue
 		}
 		if now, differs := s.running(k, have[k]); differs && (k.Kind != Argument || s.argumentsKnown()) {

@@ -48,6 +48,9 @@ sed 's|.*/|builtin |' "/lib/modules/$(uname -r)/modules.builtin" 2>/dev/null
 for m in zfs "$@" $(cat /etc/modprobe.d/*.conf 2>/dev/null | awk '$1 == "options" { print $2 }' | tr '-' _ | sort -u); do
 	grep -asH '' "/sys/module/$m/parameters/"*
 done
+for m in $(awk '$1 == "blacklist" { print $2 }' ` + noteFile + ` 2>/dev/null); do
+	for h in $(ls "/sys/module/$m/holders" 2>/dev/null); do echo "holder:$m $h"; done
+done
 for m in "$@"; do echo "module $(modinfo -F name "$m" 2>/dev/null)"; done
 for d in /sys/class/net/*; do
 	if [ -L "$d/device/driver/module" ] && [ "$(cat "$d/operstate")" = up ]; then
@@ -145,6 +148,14 @@ func (s State) builtIn(module string) bool { return slices.Contains(s.facts["bui
 
 func (s State) loaded(module string) bool {
 	return s.builtIn(module) || slices.Contains(strings.Fields(s.fact("loaded")), module)
+}
+
+// holders names the modules that have loaded a blacklisted one, although the node has booted since that was set.
+func (s State) holders(k Setting) string {
+	if k.Kind != Blacklist || s.note.boots[k] == s.fact("boot") {
+		return ""
+	}
+	return strings.Join(s.facts["holder:"+k.Name], ", ")
 }
 
 // drives returns a connected NIC that a module drives; "" if there is none.
