@@ -55,6 +55,40 @@ func TestSystemdIsAskedAboutTheNextBoot(t *testing.T) {
 	a.pxrun("plan", "site.hcl", "--detailed-exitcode").exits(2)
 }
 
+func TestWhatIsOnAndCannotWorkIsAFinding(t *testing.T) {
+	t.Parallel()
+	const dir = "/etc/systemd/system/"
+	h := newHost(t, hostSpec{name: "app", files: map[string]string{
+		dir + "web.service":                        webUnit + "[Unit]\nRequires=db.service\n",
+		"/usr/local/lib/systemd/system/db.service": "[Service]\nExecStart=/bin/sleep infinity\n",
+		dir + "job.service":                        webUnit,
+		dir + "job.timer":                          "[Timer]\nOnCalendar=yearly\n[Install]\nWantedBy=e2e.target\n",
+	}})
+	a := newAdmin(t, h)
+	a.site([]*host{h}, `
+runbook "r" {
+  hosts = host.app
+  task "service" "units" {
+    for_each = { web = true, job = false, "job.timer" = true }
+    name     = each.key
+    enabled  = each.value
+    state    = each.value ? "started" : "stopped"
+  }
+  task "account" "ann" {
+    name     = "ann"
+    ssh_keys = ["`+strings.TrimSpace(land.key.public)+`"]
+  }
+}
+`)
+	a.apply()
+	h.sh("chage -E 2999-01-01 ann")
+	a.pxrun("drift", "site.hcl").exits(0)
+	h.sh("systemctl mask db; chage -E 2020-01-01 ann")
+	a.pxrun("drift", "site.hcl").exits(2).says("web.service cannot start at boot: it requires db.service", "account ann has expired")
+	h.sh("systemctl unmask db; sed -i /ExecStart/d " + dir + "web.service; systemctl daemon-reload")
+	a.pxrun("drift", "site.hcl").exits(2).says("its file has an error")
+}
+
 func TestSystemdSysctlIsAskedForItsFiles(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, hostSpec{name: "app"})

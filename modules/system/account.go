@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -115,6 +116,12 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if a.Ensure == "absent" {
 		coming, err := a.checkHome(ctx, t, s)
 		return append(sudo, predict(a.removal(host, s), coming)...), err
+	}
+	if s.facts["expired"] != "" && (len(a.SSHKeys) > 0 || strings.HasPrefix(a.PasswordHash.Reveal(), "$")) {
+		finding.Report(t, finding.Finding{
+			Subject: "account " + a.Name, Host: host, State: finding.Disabled,
+			Text: "account " + a.Name + " has expired, and cannot log in", Fix: "chage -E -1 " + a.Name + " lifts that",
+		})
 	}
 	groups, coming, err := a.planNeeds(t, s)
 	if err != nil {

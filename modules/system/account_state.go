@@ -36,6 +36,8 @@ if [ "$1" = root ]; then echo nodes $(ls /etc/pve/nodes 2>/dev/null); fi
 entry=$(getent passwd "$1") || [ $? -eq 2 ] || { echo "getent passwd failed" >&2; exit 1; }
 if [ -n "$entry" ]; then
 	echo "passwd $entry"; echo "primary $(id -gn "$1")"; echo "groups $(id -Gn "$1")"
+	day=$(getent shadow "$1" | cut -d : -f 8)
+	if [ "${day:--1}" -ge 0 ] && [ $((day * 86400)) -le "$(date +%s)" ]; then echo "expired yes"; fi
 else
 	if getent group "$1" >/dev/null; then echo "group exists"; fi
 	if [ -e "/home/$1" ]; then echo "home exists"; fi

@@ -84,7 +84,7 @@ func (a serviceArgs) claim(t module.Target, unit string) {
 
 func (a sysctlArgs) claim(t module.Target) {
 	o := claim.OnHost(t, "sysctl")
-	o.Same = func(_, a, b string) bool { return words(a) == words(b) }
+	o.Same = func(_, a, b string) bool { return spelt(a) == spelt(b) }
 	for key, value := range a.Values {
 		o.Set(key, string(value))
 	}

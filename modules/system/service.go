@@ -82,8 +82,8 @@ func (a serviceArgs) reads() []transport.Command {
 
 func (a serviceArgs) show() transport.Command {
 	c := transport.Command{Script: askUnit, Argv: []string{a.unit()}}
-	if a.Enabled != nil && !*a.Enabled {
-		c.Argv = append(c.Argv, "starters")
+	if a.Enabled != nil {
+		c.Argv = append(c.Argv, map[bool]string{true: "needs", false: "starters"}[*a.Enabled])
 	}
 	return c
 }
@@ -102,11 +102,11 @@ func (a serviceArgs) unit() string {
 type unitState struct {
 	id, load, active, sub, file string
 	reload                      bool
-	own                         bool // its file is the admin's, not a package's
-	skipped                     bool // a condition kept it from its last start
-	blind                       bool // systemd restarts it, and cannot tell when it is ready
-	restarts, age               int  // age is that of its main process in seconds, if it has been restarted
-	starters                    []string
+	own                         bool     // its file is the admin's, not a package's
+	skipped                     bool     // a condition kept it from its last start
+	blind                       bool     // systemd restarts it, and cannot tell when it is ready
+	restarts, age               int      // age is that of its main process in seconds, if it has been restarted
+	starters, lacks             []string // see askUnit
 }
 
 func parseUnit(out string) (unitState, error) {
@@ -123,6 +123,7 @@ func parseUnit(out string) (unitState, error) {
 		skipped:  is["ConditionResult"] == "no" && is["ConditionTimestampMonotonic"] != "0",
 		blind:    (is["Type"] == "simple" || is["Type"] == "exec") && is["Restart"] != "no",
 		starters: strings.Fields(is["Starter"]),
+		lacks:    strings.Fields(is["Lacks"]),
 	}
 	u.restarts, _ = strconv.Atoi(is["NRestarts"])            // only services count them
 	u.age, _ = strconv.Atoi(cmp.Or(is["Age"], "2147483647")) // ps prints a number or nothing

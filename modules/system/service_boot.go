@@ -2,7 +2,6 @@ package system
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -10,7 +9,8 @@ import (
 )
 
 // askUnit prints the properties of the unit $1. is-enabled reads the disk, while UnitFileState is as of the last reload.
-// With $2, it lists the units that start this one, and that are enabled or run without a need to be.
+// With $2 "starters", it lists the units that start this one, and that are enabled or run without a need to be. With
+// "needs", it lists those that this one requires and that cannot be loaded.
 const askUnit = `# ask systemd about a unit
 all=$(systemctl show -p ` + unitProperties + ` "$1") || exit
 printf '%s\n' "$all"
@@ -19,7 +19,10 @@ echo "OnDisk=$(systemctl is-enabled "$(get Id)" 2>/dev/null)"
 case $(get NRestarts):$(get MainPID) in [1-9]*:[1-9]*) # ps exits with 1 if the process has just ended
 	echo "Age=$(ps -o etimes= -p "$(get MainPID)" 2>/dev/null || [ $? != 1 ] || echo 0)" ;;
 esac
-[ -n "$2" ] || exit 0
+[ "$2" != needs ] || for u in $(get Requires); do
+	case $(systemctl show -P LoadState -- "$u") in masked | not-found | bad-setting) echo "Lacks=$u" ;; esac
+done
+[ "$2" = starters ] || exit 0
 for u in $(get WantedBy) $(get RequiredBy) $(get BoundBy) $(get UpheldBy) $(get TriggeredBy); do
 	case $(systemctl is-enabled -- "$u" 2>/dev/null):$(systemctl is-active -- "$u") in
 	enabled:* | static:active | generated:active) echo "Starter=$u" ;;
@@ -28,7 +31,7 @@ done
 `
 
 const unitProperties = "Id,LoadState,ActiveState,SubState,UnitFileState,NeedDaemonReload,FragmentPath,Type,Restart,NRestarts," +
-	"MainPID,ConditionResult,ConditionTimestampMonotonic,WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy"
+	"MainPID,ConditionResult,ConditionTimestampMonotonic,WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,Requires"
 
 // steadySeconds is how long a program that systemd has restarted must run to count as started.
 const steadySeconds = 60
@@ -44,18 +47,33 @@ func (a serviceArgs) reportBoot(t module.Target, u unitState) {
 	report := func(state finding.State, text, fix string) {
 		finding.Report(t, finding.Finding{Subject: a.unit(), Host: t.Host().Name, State: state, Text: a.unit() + text, Fix: fix})
 	}
-	starters := slices.DeleteFunc(slices.Clone(u.starters), func(name string) bool {
-		return strings.HasPrefix(u.file, "enabled") && strings.HasSuffix(name, ".target") // by its own links
-	})
+	if (a.State == "started" || a.Enabled != nil && *a.Enabled) && !strings.HasSuffix(a.unit(), ".service") {
+		finding.Intended(t, "the start by "+a.unit(), t.Host().Name) // a timer or socket is on in order to start its service
+	}
 	switch {
 	case a.Enabled == nil || a.masks() || u.file == "masked":
-	case !*a.Enabled && len(starters) > 0:
-		report(finding.Overruled, " is started by "+strings.Join(starters, ", ")+" although it is not enabled",
-			"disable what starts it, or set masked = true")
-	case !*a.Enabled || a.State != "":
+	case !*a.Enabled:
+		a.reportStarters(t, u)
+	case u.load == "bad-setting" && !u.reload:
+		report(finding.Failing, " cannot start at boot: its file has an error", "see systemctl status "+a.unit())
+	case len(u.lacks) > 0 && !u.reload:
+		report(finding.Failing, " cannot start at boot: it requires "+strings.Join(u.lacks, ", "), "install, unmask or repair that")
+	case a.State != "":
 	case u.skipped:
 		report(finding.Overruled, " was skipped at its last start, because a condition was not met", "see systemctl status "+a.unit())
 	case u.active == "failed" || u.looping():
 		report(finding.Failing, fmt.Sprintf(" fails: it is %s (%s)", u.active, u.sub), "see journalctl -u "+a.unit())
+	}
+}
+
+// reportStarters says what starts a unit that is declared as not enabled.
+func (a serviceArgs) reportStarters(t module.Target, u unitState) {
+	for _, name := range u.starters {
+		if !strings.HasPrefix(u.file, "enabled") || !strings.HasSuffix(name, ".target") { // else by its own links
+			finding.Report(t, finding.Finding{
+				Subject: "the start by " + name, Host: t.Host().Name, State: finding.Overruled,
+				Text: a.unit() + " is started by " + name + " although it is not enabled", Fix: "disable what starts it, or set masked = true",
+			})
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -53,6 +54,17 @@ func (a sysctlArgs) keys() []string { return slices.Sorted(maps.Keys(a.Values)) 
 
 // words is a text with single spaces: the kernel separates numbers by tabs.
 func words(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// spelt is a value as the kernel prints it, which is in decimal also if it was given in hexadecimal.
+func spelt(value string) string {
+	fields := strings.Fields(value)
+	for i, field := range fields {
+		if n, err := strconv.ParseUint(field, 0, 64); err == nil && strings.HasPrefix(strings.ToLower(field), "0x") {
+			fields[i] = strconv.FormatUint(n, 10)
+		}
+	}
+	return strings.Join(fields, " ")
+}
 
 func newSysctl() module.Module {
 	return module.Define(module.Spec{
@@ -109,7 +121,7 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 	writes := bootWrites(append(files, textFile{path: sysctlFile, text: own.text}))
 	for _, key := range a.keys() {
 		const fix = "remove the setting from that file, for example with an earlier line task"
-		switch saw := overruling(writes, key, words(string(a.Values[key]))); {
+		switch saw := overruling(writes, key, spelt(string(a.Values[key]))); {
 		case saw != "" && len(lasting) > 0:
 			return nil, &module.Refusal{Host: t.Host().Name, Gate: "set " + key, Saw: saw, Want: "the same value after a boot", Fix: fix}
 		case saw != "":
@@ -136,7 +148,7 @@ func (a sysctlArgs) otherOwners(t module.Target, results []transport.Result) (ta
 			late, results = strings.TrimSpace(results[0].Out()), results[1:]
 		}
 		switch {
-		case value != "" && value != words(string(a.Values[key])):
+		case value != "" && value != spelt(string(a.Values[key])):
 			taken = append(taken, key)
 			reportOverruled(t, key, "the firewall of Proxmox VE sets "+key+" to "+value+" every 10 seconds",
 				"take it out of the task; the settings nf_conntrack_… are options of the node's firewall (host.fw)")
@@ -158,10 +170,10 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result, take
 			made = append(made, w)
 		}
 	}
-	declared := func(key string) write { return write{key: key, value: words(string(a.Values[key]))} }
+	declared := func(key string) write { return write{key: key, value: spelt(string(a.Values[key]))} }
 	for _, key := range broadFirst(a.keys(), declared) {
 		i := slices.Index(a.keys(), key)
-		now, want := words(values[i].Out()), declared(key).value
+		now, want := spelt(values[i].Out()), declared(key).value
 		c := module.Change{
 			ID: host + "/" + key, Host: host, Summary: "set " + key, Action: module.Update, After: want, Intent: edit{},
 			Apply: func(ctx context.Context, t module.Target) error {
@@ -199,7 +211,7 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result, take
 func setRunning(ctx context.Context, t module.Target, key, value string) error {
 	const script = `sysctl -w "$1=$2" >/dev/null && sysctl -n "$1"`
 	r, err := run(ctx, t, transport.Command{Script: script, Argv: []string{key, value}, Mutates: true})
-	if now := words(r.Out()); err == nil && now != value {
+	if now := spelt(r.Out()); err == nil && now != value {
 		return fmt.Errorf("%s is %q after it was set to %q: write a value that the kernel accepts, as sysctl -n prints it", key, now, value)
 	}
 	return err
@@ -209,7 +221,7 @@ func (a sysctlArgs) editFile(lines []string) ([]string, error) {
 	for _, key := range append(a.keys(), a.Unset...) {
 		line := ""
 		if value, set := a.Values[key]; set {
-			line = key + " = " + words(string(value))
+			line = key + " = " + spelt(string(value))
 		}
 		lines = keepLine(lines, func(l string) bool { name, _ := parseSetting(l); return name == key }, line)
 	}
@@ -228,5 +240,5 @@ func parseSetting(line string) (key, value string) {
 	if i := strings.IndexAny(key, "./"); i >= 0 && key[i] == '/' {
 		key = swapSeparators.Replace(key)
 	}
-	return key, words(value)
+	return key, spelt(value)
 }

@@ -14,6 +14,8 @@ func TestWhatOverrulesASysctlAtBoot(t *testing.T) {
 		{late + " -net/ipv4/conf/b.20/forwarding = 3\n", vlan, "0", "zzz.conf is read later at boot, and sets it to 3"},
 		{late + "\n# /etc/sysctl.d/10-copied.conf\nvm.a=2\n", "vm.a", "1", "zzz.conf is read later"},
 		{late + "vm.a=2\n\n# /etc/sysctl.d/zzzz.conf\nvm.a=1\n", "vm.a", "1", ""},
+		{late + "vm.a=0x01B6\n", "vm.a", "438", ""},
+		{late + "vm.a=0x10\n", "vm.a", "10", "sets it to 16"},
 		{late + "-vm.a\n", "vm.a", "1", "excludes it"},
 		{late + "vm.*=2\n", "vm.a", "1", ""},
 		{late + "net.ipv4.conf.*.forwarding=1\n", vlan, "0", "which makes it 1"},
