@@ -13,8 +13,8 @@ type Problem struct {
 	Saw, Want, Fix string
 	// Allow is the word that lets it pass; "" if nothing does.
 	Allow string
-// Missing is the interface whose absence is the problem.
-Missing string
+	// Missing is the interface whose absence is the problem.
+	Missing string
 }
 
 // judge checks a configuration for the NICs of a node.
@@ -67,8 +67,8 @@ func (j *judge) exists(i Interface) {
 		}
 		p := Problem{
 			Saw: "there is no interface " + lower.Name, Want: "interfaces that the node has or the task declares",
-Missing: lower.Name,
-			Fix: "correct the name; the node has " + strings.Join(j.cards(), ", "),
+			Missing: lower.Name,
+			Fix:     "correct the name; the node has " + strings.Join(j.cards(), ", "),
 		}
 		if !slices.Contains(j.problems, p) {
 			j.problems = append(j.problems, p)

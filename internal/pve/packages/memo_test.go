@@ -151,7 +151,9 @@ func TestAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 func TestAPlanReadsEachKindOfChangeAsASimulationDoes(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
-	depends := func(stanza, more string) string { return strings.Replace(stanza, "Description", more+"\nDescription", 1) }
+	depends := func(stanza, more string) string {
+		return strings.Replace(stanza, "Description", more+"\nDescription", 1)
+	}
 	h.write(listOfRoot, depends(offer("one", "1:2.0~rc1+b1"), "Depends: new\nBreaks: old")+offer("new", "1")+offer("held", "2"))
 	h.write(statusOfRoot, have("one", "1.0", "install")+have("old", "1.0", "install")+have("held", "1", "hold"))
 	h.write("etc/apt/apt.conf.d/purge", "APT::Get::Purge \"1\";\n")
