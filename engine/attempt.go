@@ -39,12 +39,12 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	look.key = approvedKey{n.task.Path, subject, c.item}
 	r.warm(ctx, n, c, on)
-	changes, err := n.planSettled(ctx, look, c)
+	changes, err := n.planPastHook(ctx, look, c)
 	if err == nil && len(changes) > 0 && len(n.task.Checks) > 0 {
 		if err := n.pass(ctx, look, c, changes); err != nil {
 			return err
 		}
-		changes, err = n.plan(ctx, look, c) // the checks may have been waited for
+		changes, err = n.planPastHook(ctx, look, c) // the checks may have been waited for
 	}
 	if err != nil {
 		return err

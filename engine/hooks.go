@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,6 +36,9 @@ func (h *Hook) within(ctx context.Context) (context.Context, context.CancelFunc)
 func (t *Task) hooks() []*Hook {
 	return slices.DeleteFunc(append(slices.Clone(t.Checks), t.Before, t.After), func(h *Hook) bool { return h == nil })
 }
+
+// hookModule is the module of the task's before and after hooks, as which later tasks see them.
+func (t *Task) hookModule() string { return cmp.Or(t.Before, t.After).Module.Spec().Name }
 
 // evaluateHooks makes the arguments of a task's hooks.
 func (n *node) evaluateHooks(s Scope, c *call) {
@@ -94,6 +98,27 @@ func (n *node) planHook(ctx context.Context, t *target, h *Hook, asked *call) (c
 	return changes, cause(ctx, err)
 }
 
+// planPastHook plans a task. If that fails for lack of what its before hook may create, its changes are a forecast,
+// and the run plans it again after the hook.
+func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]module.Change, error) {
+	t.needsHook = false
+	changes, err := n.planSettled(ctx, t, asked)
+	if n.task.Before == nil || err == nil || len(awayOf(err)) > 0 || n.spec.Purpose != module.State || t.e.cfg.Compare {
+		return changes, err
+	}
+	deferred, sheet := t.deferred, t.sheet // which has the task's claims already
+	t.deferred, t.sheet = append(slices.Clip(deferred), n.task.hookModule()), nil
+	changes, still := n.plan(ctx, t, asked)
+	t.deferred, t.sheet = deferred, sheet
+	if t.needsHook = len(changes) > 0; !t.needsHook {
+		return nil, cmp.Or(still, err)
+	}
+	for i := range changes {
+		changes[i].Predicted = "its before hook may create what it lacks"
+	}
+	return changes, nil
+}
+
 // around makes what the hooks of a task do before and after its changes. owed are hosts that were changed earlier in the run and
 // for which what comes afterwards has not been done yet.
 func (n *node) around(ctx context.Context, t *target, asked *call, changes []module.Change, owed func(host string) bool) (before, after []module.Change, err error) {
@@ -110,6 +135,9 @@ func (n *node) around(ctx context.Context, t *target, asked *call, changes []mod
 	})
 	if before, err = n.hookChanges(ctx, t, asked, n.task.Before, begun, module.Before); err != nil {
 		return nil, nil, err
+	}
+	if t.needsHook && len(before) > 0 {
+		before[len(before)-1].Invalidates = func() bool { return true }
 	}
 	after, err = n.hookChanges(ctx, t, asked, n.task.After, ended, module.After)
 	return before, after, err

@@ -139,6 +139,10 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
 		p.deferred, p.unsure = append(p.deferred, n.spec.Name), p.unsure || n.whole()
 	}
+	hooked := func(c module.Change) bool { return c.Hook != "" }
+	if slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, hooked) }) {
+		p.deferred = append(p.deferred, n.task.hookModule()) // what it does is not known
+	}
 	p.trace(n, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
@@ -281,7 +285,7 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, subject string, on []
 
 // changes are those of a task with what its hooks do around them, if its checks let them pass.
 func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.planSettled(ctx, t, c)
+	changes, err := n.planPastHook(ctx, t, c)
 	if p.e.cfg.Compare {
 		return changes, err
 	}

@@ -23,6 +23,8 @@ import (
 type target struct {
 	// madeBefore says that the last plan is empty because of madeBeforeRestart: for later tasks, the task has changed its host.
 	madeBefore bool
+	// needsHook says that the last plan holds only if the task's before hook creates something.
+	needsHook bool
 
 	e       *Engine
 	b       *book
