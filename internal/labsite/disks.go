@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/runbooks"
@@ -16,6 +17,7 @@ import (
 func addDisks(spec *lab.Spec, doc *runbooks.Document) {
 	type localDisk struct {
 		Pool  string
+		Type  string
 		Disks []string
 	}
 	for _, task := range onNodes[localDisk](doc, "local_disk") {
@@ -24,6 +26,13 @@ func addDisks(spec *lab.Spec, doc *runbooks.Document) {
 			addDisk(h, diskAt(path), 1)
 		}
 		created := func(name string) bool { return strings.HasPrefix(name+"/", pool+"/") }
+		// If no storage lies on a new ZFS pool, a similar name is a typo and no second pool.
+		if task.args.Type == "zfspool" && !slices.ContainsFunc(h.Pools, created) {
+			h.Pools = slices.DeleteFunc(h.Pools, func(name string) bool {
+				name, _, _ = strings.Cut(name, "/")
+				return name != "rpool" && diag.DidYouMean(name, []string{pool}) != ""
+			})
+		}
 		h.Pools, h.Groups = slices.DeleteFunc(h.Pools, created), slices.DeleteFunc(h.Groups, created)
 	}
 	type multipath struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // needs are what a node must have for a guest, or for a change of it.
@@ -152,7 +153,12 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 		return lack{}
 	}
 	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
-	l.coming = forecast.Of(p.t).MayBring(forecast.Rewires|forecast.AppliesSDN, "the bridge "+name)
+	earlier, what := forecast.Of(p.t), "the bridge "+name
+	l.coming = cmp.Or(earlier.MayBring(forecast.AppliesSDN, what), earlier.MayAdd(forecast.Rewires, what))
+	network, _ := members.PlannedNetwork(p.t, node.Name)
+	if _, planned := network.Links.Get(name); planned {
+		l.coming = "an earlier task creates " + what
+	}
 	return l
 }
 

@@ -121,8 +121,12 @@ func TestStorageTypes(t *testing.T) {
 		target.Must("pve1", "pvesm set vg --disable 1")
 		require.Empty(t, target.Converge(m, "id = \"vg\"\ntype = \"lvm\"\nvgname = \"pve\""))
 		require.Contains(t, strings.Join(target.Warnings(), "\n"), "storage vg is disabled; disable = false enables it")
+		const noPool = "id = \"gone\"\ntype = \"zfspool\"\npool = \"other\""
+		_, refused := target.Plan(m, noPool)
+		require.ErrorContains(t, refused, "there is no ZFS pool other")
+		_, refused = target.Plan(m, noPool+"\ndisable = true")
+		require.NoError(t, refused, "Proxmox VE does not activate it")
 		for src, want := range map[string]string{
-			"id = \"gone\"\ntype = \"zfspool\"\npool = \"other\"":                                                                 "no such pool available (look: zpool list; zfs list other)",
 			"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.9\"\nexport = \"/export/nope\"":                                    "reason given by server: No such file or directory",
 			"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.77\"\nexport = \"/export/nope\"":                                   "storage 'gone' is not online (look: timeout 10 showmount -e 192.0.2.77)",
 			"id = \"gone\"\ntype = \"cifs\"\nserver = \"192.0.2.9\"\nshare = \"backup\"\nusername = \"u\"\npassword = secret.bad": "Permission denied",

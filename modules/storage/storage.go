@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -83,6 +85,9 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		return nil, refusals
 	}
 	if !there {
+		if err := w.checkPool(ctx, t, a, actor); err != nil {
+			return nil, err
+		}
 		params := precheck.Params(a.wanted(), nil)
 		params["storage"], params["type"] = []string{a.ID}, []string{a.Type}
 		precheck.Ask(t, precheck.Post(actor, gateOf(a.ID), "/storage", params))
@@ -115,6 +120,39 @@ func awaited(earlier forecast.Earlier, a storageArgs) string {
 		}
 	}
 	return ""
+}
+
+// poolNames prints the imported ZFS pools, and the labels of the disks: Proxmox VE imports a pool that it finds there.
+var poolNames = transport.Command{Script: "zpool list -H -o name && lsblk -n -l -o LABEL", Timeout: time.Minute}
+
+// checkPool refuses a new storage on a ZFS pool that the node which activates it lacks.
+func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, actor string) error {
+	if a.Type != "zfspool" || w.forecast != "" || a.Disable != nil && *a.Disable || module.SituationOf(t).Comparing ||
+		len(a.Nodes) > 0 && !slices.Contains(a.Nodes, actor) {
+		return nil
+	}
+	conn, err := t.Conn(ctx, actor)
+	if err != nil {
+		return err
+	}
+	r, err := conn.Run(ctx, poolNames)
+	pool, _, _ := strings.Cut(a.Pool, "/")
+	if err != nil || r.Exit != 0 || slices.Contains(strings.Fields(string(r.Stdout)), pool) {
+		return err // without an answer of ZFS, pvesm decides
+	}
+	const effects = forecast.Opaque | forecast.Devices
+	if earlier := forecast.Of(t); earlier.Awaits(effects|forecast.Storages) || earlier.Some(func(c forecast.Change) bool {
+		_, otherPool := forecast.Value[forecast.Disks](c)
+		s, _ := forecast.Value[forecast.Storage](c)
+		return c.Does(effects) && !otherPool || s.Options["type"] == "iscsi"
+	}) {
+		w.forecast = "an earlier task may bring the pool " + pool
+		return nil
+	}
+	return &module.Refusal{
+		Host: actor, Gate: gateOf(a.ID), Saw: "there is no ZFS pool " + pool, Look: "zpool list; zpool import",
+		Fix: "correct pool or nodes, or create the pool with an earlier local_disk task",
+	}
 }
 
 // checkNodes refuses names that are no nodes of the cluster.
