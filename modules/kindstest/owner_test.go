@@ -33,7 +33,10 @@ func (s *site) planOf(tasks string) (int, string) {
 	return code, flat(out)
 }
 
-const two = "for_each = [1, 2]; "
+const (
+	two     = "for_each = [1, 2]; "
+	scratch = `mount path = "/mnt/y"; source = "tmpfs"; type = "tmpfs"`
+)
 
 func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 	t.Parallel()
@@ -43,31 +46,35 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		config  = `api_object path = "/nodes/pve1/qemu/210/config"; values = `
 	)
 	cases := map[string]string{
-		"firewall of the cluster": terse(`firewall ` + two + `rule {; action = "accept"; protocol = "tcp"; ports = [each.value]; }`),
-		"firewall of node pve1":   terse(`firewall node = "pve1"`, `firewall node = "pve1"; enabled = false`),
-		"aliases/office":          terse(`firewall enabled = false`, `api_object path = "/cluster/firewall/aliases/office"; key = "name"`),
-		`state = "running"`:       terse(stopped, `ha_resource resources = ["vm:210"]; state = "started"`),
-		`memory = "512"`:          terse(stopped, config+`{ memory = 512 }`),
-		`net0 (tag) = "5"`:        terse(stopped, config+`{ net0 = "virtio,bridge=vmbr0" }`),
-		`pool = "q"`:              terse(stopped, `pool id = "q"; guests = [210]`),
-		`vms = "100"`:             terse(`pool id = "p"; guests = [100]`, stopped),
-		"user ann@pve":            terse(`user ` + two + `id = "ann@pve"; comment = "c${each.value}"`),
-		"/cluster/backup/j":       terse(`backup_job id = "j"; schedule = "1:00"; storage = "local"; all = true`, `api_object path = "/cluster/backup/j"; values = { schedule = "2:00" }`),
-		"/storage/local":          terse(`storage id = "local"; type = "dir"; path = "/var/lib/vz"; content = ["iso"]`, `api_object path = "/storage/local"; values = { content = "backup" }`),
-		"ha (shutdown_policy)":    terse(`datacenter ha = { shutdown_policy = "migrate" }`, `api_object path = "/cluster/options"; values = { ha = "shutdown_policy=freeze" }`),
-		`timezone = "UTC"`:        terse(`node_options timezone = "Europe/Berlin"`, `api_object path = "/nodes/pve1/time"; values = { timezone = "UTC" }`),
-		"HA rule near":            terse(`ha_rule ` + two + `name = "near"; type = "node-affinity"; resources = ["vm:100"]; nodes = { pve1 = each.value }`),
-		`content (a line) = "b"`:  terse(motd, `line path = "/etc/motd"; line = "b"`),
-		`(a line) = "a=2"`:        terse(`line ` + two + `path = "/etc/hosts"; match = "^a="; line = "a=${each.value}"`),
-		"block m":                 terse(`line ` + two + `path = "/etc/hosts"; marker = "m"; block = "# ${each.value}"`),
-		"for pve2":                terse(`file path = "/etc/pve/notes"; content = self.name`),
-		"vm.swappiness":           terse(`sysctl ` + two + `values = { "vm.swappiness" = each.value }`),
-		"package chrony":          terse(`package names = ["chrony"]; state = "absent"`, `time_sync servers = ["192.0.2.1"]`),
-		"unit cron.service":       "parallel {\n" + terse(`service name = "cron"; state = "stopped"`, `service name = "cron.service"; state = "started"`) + "}",
-		"interface vmbr7":         terse(`network ` + two + `bridge "vmbr7" { mtu = 1400 + each.value }`),
-		"argument iommu":          terse(`kernel ` + two + `arguments = ["iommu=${each.value}"]`),
-		"multipath":               terse(`multipath ` + two + `wwids = ["36001405a1b2c3d4e5f60718293a4b5c${each.value}d"]`),
-		"account ops":             terse(`account ` + two + `name = "ops"; sudo = each.value == 1`),
+		"firewall of the cluster":    terse(`firewall ` + two + `rule {; action = "accept"; protocol = "tcp"; ports = [each.value]; }`),
+		"firewall of node pve1":      terse(`firewall node = "pve1"`, `firewall node = "pve1"; enabled = false`),
+		"aliases/office":             terse(`firewall enabled = false`, `api_object path = "/cluster/firewall/aliases/office"; key = "name"`),
+		`state = "running"`:          terse(stopped, `ha_resource resources = ["vm:210"]; state = "started"`),
+		`memory = "512"`:             terse(stopped, config+`{ memory = 512 }`),
+		`net0 (tag) = "5"`:           terse(stopped, config+`{ net0 = "virtio,bridge=vmbr0" }`),
+		`pool = "q"`:                 terse(stopped, `pool id = "q"; guests = [210]`),
+		`vms = "100"`:                terse(`pool id = "p"; guests = [100]`, stopped),
+		"user ann@pve":               terse(`user ` + two + `id = "ann@pve"; comment = "c${each.value}"`),
+		"/cluster/backup/j":          terse(`backup_job id = "j"; schedule = "1:00"; storage = "local"; all = true`, `api_object path = "/cluster/backup/j"; values = { schedule = "2:00" }`),
+		"/storage/local":             terse(`storage id = "local"; type = "dir"; path = "/var/lib/vz"; content = ["iso"]`, `api_object path = "/storage/local"; values = { content = "backup" }`),
+		"ha (shutdown_policy)":       terse(`datacenter ha = { shutdown_policy = "migrate" }`, `api_object path = "/cluster/options"; values = { ha = "shutdown_policy=freeze" }`),
+		`timezone = "UTC"`:           terse(`node_options timezone = "Europe/Berlin"`, `api_object path = "/nodes/pve1/time"; values = { timezone = "UTC" }`),
+		"HA rule near":               terse(`ha_rule ` + two + `name = "near"; type = "node-affinity"; resources = ["vm:100"]; nodes = { pve1 = each.value }`),
+		`content (a line) = "b"`:     terse(motd, `line path = "/etc/motd"; line = "b"`),
+		`(a line) = "a=2"`:           terse(`line ` + two + `path = "/etc/hosts"; match = "^a="; line = "a=${each.value}"`),
+		"block m":                    terse(`line ` + two + `path = "/etc/hosts"; marker = "m"; block = "# ${each.value}"`),
+		"for pve2":                   terse(`file path = "/etc/pve/notes"; content = self.name`),
+		"vm.swappiness":              terse(`sysctl ` + two + `values = { "vm.swappiness" = each.value }`),
+		"package chrony":             terse(`package names = ["chrony"]; state = "absent"`, `time_sync servers = ["192.0.2.1"]`),
+		"unit cron.service":          "parallel {\n" + terse(`service name = "cron"; state = "stopped"`, `service name = "cron.service"; state = "started"`) + "}",
+		"interface vmbr7":            terse(`network ` + two + `bridge "vmbr7" { mtu = 1400 + each.value }`),
+		`vlan_aware = "true"`:        terse(`network ` + two + `bridge "vmbr7" { vlan_aware = each.value == 1 }`),
+		"argument iommu":             terse(`kernel ` + two + `arguments = ["iommu=${each.value}"]`),
+		"multipath":                  terse(`multipath ` + two + `wwids = ["36001405a1b2c3d4e5f60718293a4b5c${each.value}d"]`),
+		"wants its own content task": terse(`file path = "/etc/fstab"; content = "# none\n"`, scratch),
+		"size=1M":                    terse(`line path = "/etc/fstab"; line = "tmpfs /mnt/y tmpfs size=1M 0 0"`, scratch),
+		"wants no content (a line)":  terse(scratch, `line path = "/etc/fstab"; match = "/mnt/y"; ensure = "absent"`),
+		"account ops":                terse(`account ` + two + `name = "ops"; sudo = each.value == 1`),
 	}
 	places := regexp.MustCompile(`task \S+ \(\S*site\.hcl:\d+\) wants .* task \S+ \(\S*site\.hcl:\d+\) wants `)
 	synctest.Test(t, func(t *testing.T) {
@@ -89,7 +96,13 @@ func TestTasksThatAgreeShareAnObjectInSilence(t *testing.T) {
 		defer s.close()
 		code, out := s.planOf(terse(
 			`file path = "/etc/motd"; content = "a=1\n"`, `line path = "/etc/motd"; match = "^a="; line = "a=1"`,
-			`file path = "/etc/own"; content = self.name`, `file path = "/etc/own"; mode = "0600"`,
+			`line path = "/etc/motd"; match = "^$"; ensure = "absent"`,
+			`file path = "/etc/own"; content = self.name; owner = "root"`, `file path = "/etc/own"; mode = "0600"; owner = "0"`,
+			`kernel zfs_arc_max = "1G"`, `kernel zfs_arc_max = "1024M"`,
+			`network bridge "vmbr7" {; vlan_aware = true; vlans = ["2-3"]; }`,
+			`network bridge "vmbr7" {; vlan_aware = true; vlans = ["3", "2"]; }`,
+			`line path = "/etc/fstab"; line = "tmpfs  /mnt/y  tmpfs  nofail  0 0"`, scratch,
+			`line path = "/etc/fstab"; match = "/mnt/old"; ensure = "absent"`, `mount path = "/mnt/z"; source = "tmpfs"; type = "tmpfs"`,
 			`line `+two+`path = "/etc/hosts"; line = "# ${each.value}"`,
 			`sysctl for_each = ["vm.swappiness", "net.ipv4.ip_forward"]; values = { (each.value) = 1 }`,
 			`storage id = "local"; type = "dir"; path = "/var/lib/vz"; content = ["iso", "backup"]`,
@@ -194,6 +207,7 @@ func TestASiteLeavesAloneWhatAProcedureHolds(t *testing.T) {
 			s.shell(fmt.Sprintf("mkdir -p /var/lib/pxrun; echo '%s' >%s; %s", c.record, c.file, c.touch))
 			require.Contains(t, apply(), c.says)
 			require.Equal(t, c.left, flat(s.shell(seen)))
+			require.Contains(t, flat(s.expect(engine.ExitChanges, "drift", "site", "-i", s.dir)), c.says)
 			s.shell("rm " + c.file)
 			apply()
 			require.Equal(t, "status: running 1 1", flat(s.shell(seen)))

@@ -219,9 +219,16 @@ func (a *networkArgs) Validate() error {
 
 func (b Block) block() Block { return b }
 
+// sameSetting reports whether two values of an argument mean the same to ifupdown2.
+func sameSetting(argument, a, b string) bool {
+	option := map[string]string{"vlans": "bridge-vids", "mode": "bond-mode", "hash_policy": "bond-xmit-hash-policy"}[argument]
+	return interfaces.Same(option, a, b)
+}
+
 func claimBlocks[B interface{ block() Block }](t module.Target, blocks []B) {
 	for _, b := range blocks {
 		if o := claim.OnHost(t, "interface "+b.block().Name); o.Ensure(b.block().Ensure) {
+			o.Same = sameSetting
 			o.Arguments(b, "address", "gateway", "address6", "gateway6", "mtu", "comment", "options", "members", "mode",
 				"hash_policy", "primary", "ports", "vlan_aware", "vlans", "parent", "tag")
 		}

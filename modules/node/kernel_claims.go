@@ -6,10 +6,16 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/input"
 )
 
 func (a kernelArgs) claim(t module.Target) {
 	o := claim.OnHost(t, "kernel")
+	o.Same = func(field, x, y string) bool {
+		first, err := input.Size(x)
+		second, _ := input.Size(y) // 0 if it is no size, and Validate refuses that size
+		return strings.HasPrefix(field, "zfs_arc_") && err == nil && first == second
+	}
 	o.Arguments(a, "zfs_arc_max", "zfs_arc_min", "pin", "module_options", "grub_menu")
 	values := map[string]string{}
 	for _, argument := range a.Remove {

@@ -27,11 +27,16 @@ func pathOf(t module.Target, path string) claim.Object {
 	return claim.OnHost(t, path)
 }
 
+func numeric(name string) bool { return strings.Trim(name, "0123456789") == "" }
+
 // claim takes the path that links lead to.
 func (a fileArgs) claim(t module.Target, path string, want content) {
 	o := pathOf(t, path)
 	if !o.Ensure(a.State) {
 		return
+	}
+	o.Same = func(field, x, y string) bool { // only the host knows the number of a name
+		return (field == "owner" || field == "group") && numeric(x) != numeric(y)
 	}
 	o.Arguments(a, "state", "target", "mode", "owner", "group")
 	if o.Hidden = true; want.local != "" {
@@ -58,7 +63,7 @@ func (a lineArgs) claim(t module.Target, path string) {
 	match := regexp.MustCompile(a.Match) // Validate has compiled it
 	o.Part("content", part, value, func(by claim.Claim) bool {
 		if by.Part == "" {
-			lines, change := strings.Split(by.Value, "\n"), a.editLine
+			lines, change := strings.Split(strings.TrimSuffix(by.Value, "\n"), "\n"), a.editLine
 			if a.Marker != "" {
 				change = a.editBlock
 			}
@@ -66,7 +71,29 @@ func (a lineArgs) claim(t module.Target, path string) {
 			return refusal != nil || !slices.Equal(edited, lines)
 		}
 		hit := a.Marker != "" || by.Value != "" && (by.Value == line || a.Match != "" && match.MatchString(by.Value))
+		if by.Part == mountEntry {
+			return a.Marker == "" && value == "" && hit
+		}
 		return by.Part == part && by.Value != value && hit
+	})
+}
+
+const mountEntry = "a mount"
+
+// claim also covers the entry in /etc/fstab. That contradicts a content, a line or a block that the task would edit.
+func (a mountArgs) claim(t module.Target) {
+	entry := ""
+	if o := claim.OnHost(t, "mount "+a.Path); o.Ensure(a.Ensure) {
+		o.Arguments(a, "source", "type", "options")
+		entry = strings.Join(a.entry(), " ")
+	}
+	pathOf(t, fstab).Part("content", mountEntry, entry, func(by claim.Claim) bool {
+		lines := strings.Split(by.Value, "\n")
+		if by.Part == mountEntry || by.Part != "" && !slices.ContainsFunc(lines, a.lists) {
+			return false
+		}
+		edited, err := a.editTable(slices.Clone(lines))
+		return err != nil || !slices.Equal(edited, lines)
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -72,9 +71,7 @@ func newMount() module.Module {
 }
 
 func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Change, error) {
-	if o := claim.OnHost(t, "mount "+a.Path); o.Ensure(a.Ensure) {
-		o.Arguments(a, "source", "type", "options")
-	}
+	a.claim(t)
 	s, err := readMount(ctx, t, a)
 	if err != nil {
 		return nil, err

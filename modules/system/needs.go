@@ -67,7 +67,7 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 		return r
 	}
 	for _, n := range []struct{ noun, database, name string }{{"user", "passwd", a.Owner}, {"group", "group", a.Group}} {
-		if n.name == "root" || strings.Trim(n.name, "0123456789") == "" || !todo.replace && !todo.owner ||
+		if n.name == "root" || numeric(n.name) || !todo.replace && !todo.owner ||
 			mayBringName(t, forecast.Services, n.noun, n.name) != "" {
 			continue
 		}

@@ -272,3 +272,6 @@ func normal(key, value string) string {
 	}
 	return value
 }
+
+// Same reports whether two values of an option mean the same.
+func Same(key, a, b string) bool { return normal(key, a) == normal(key, b) }
