@@ -146,7 +146,7 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 	defer from.Close() //nolint:errcheck // only read
 	f := transport.File{Path: a.Path, Mode: a.newMode(w, want), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
 	if want.secret && (f.Mode == 0 || f.Mode&0o004 != 0) && !onPmxcfs(a.Path) {
-		mark := transport.Command{Script: markSecret, Argv: []string{path.Clean(a.Path)}, Mutates: true}
+		mark := transport.Command{Script: setMark, Argv: []string{path.Clean(a.Path)}, Mutates: true}
 		if _, err := run(ctx, t, mark); err != nil {
 			return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", a.Path, err))
 		}

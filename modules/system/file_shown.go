@@ -23,16 +23,16 @@ const (
 	noDiff       = " (binary or too large for a diff; fetch the file to compare it)"
 )
 
-// secretMark names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
-const secretMark = `if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
+// markOfFile names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
+const markOfFile = `if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
 `
 
-// markSecret precedes the writing of a secret to a file that all users may be able to read.
-const markSecret = secretMark + `umask 077 && mkdir -p "$mark"`
+// setMark precedes the writing of a secret to a file that all users may be able to read.
+const setMark = markOfFile + `umask 077 && mkdir -p "$mark"`
 
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, or "secret",
 // and with $2 its content.
-const readOldFile = "# read a file for the diff\n" + secretMark + `[ -f "$1" ] || exit 0
+const readOldFile = "# read a file for the diff\n" + markOfFile + `[ -f "$1" ] || exit 0
 p=$1 d=$1 LC_ALL=C
 while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
 [ -z "$d" ] || p=$(readlink -f -- "$1") || exit
