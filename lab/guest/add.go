@@ -99,7 +99,9 @@ func (a *actor) addToPool(pool string, id int) error {
 	if at < 0 {
 		lines = append(lines, fmt.Sprintf("pool:%s::%d::", pool, id))
 	} else if fields := strings.Split(lines[at], ":"); len(fields) > 3 {
-		fields[3] = strings.Trim(fields[3]+","+strconv.Itoa(id), ",")
+		members := append(strings.Fields(strings.ReplaceAll(fields[3], ",", " ")), strconv.Itoa(id))
+		slices.Sort(members) // as texts, as Proxmox VE writes them
+		fields[3] = strings.Join(members, ",")
 		lines[at] = strings.Join(fields, ":")
 	}
 	return a.view.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o640)
