@@ -18,7 +18,7 @@ const hooksScript = `called() {
 		*) set -- "/usr/local/bin/$w" "/usr/local/sbin/$w";; esac
 		for f in "$@"; do
 			[ -f "$f" ] || continue
-			case $f in *.sh) echo "$f";; *) if head -c 2 "$f" | grep -q '^#!'; then echo "$f"; fi;; esac
+			case $f in *.sh) echo "$f";; *) read -r first <"$f"; case $first in '#!'*) echo "$f";; esac;; esac
 		done
 	done
 }
@@ -28,7 +28,12 @@ sourced=$(awk '$1 == "source" { print $2 }' /etc/network/interfaces 2>/dev/null)
 cat /etc/network/interfaces /etc/network/interfaces.new /etc/network/interfaces.d/* $sourced 2>/dev/null |
 	grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]]' | called)
 [ -n "$all" ] || exit 0
-for level in 2 3; do all=$({ echo "$all"; cat $all 2>/dev/null | called; } | sort -u); done
+new=$all
+for level in 2 3; do
+	new=$(cat $new 2>/dev/null | called | grep -vxF -e "$all") || break
+	all=$(printf '%s\n' "$all" "$new")
+done
+all=$(echo "$all" | sort -u)
 for f in $(grep -l frr $all 2>/dev/null); do awk -v f="$f" '{ print "hook", f, $0 }' "$f"; done
 if [ -f /etc/network/interfaces.new ]; then
 	awk '$1 ~ /^(pre-|post-)?up$/ { print "hook /etc/network/interfaces.new", $0 }' /etc/network/interfaces.new

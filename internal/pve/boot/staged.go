@@ -17,8 +17,9 @@ edited() { for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}"
 const interfaceFiles = "/etc/network/interfaces /etc/network/interfaces.d /etc/network/interfaces.d/*"
 
 // stagedScript finds settings that only a boot puts into effect. It starts no interpreter: status runs it too.
-const stagedScript = editedFunc + `echo "unit $(systemctl is-enabled networking.service 2>/dev/null)"
-for u in systemd-networkd NetworkManager; do
+const stagedScript = editedFunc + `unit=$(systemctl is-enabled networking.service 2>/dev/null)
+echo "unit $unit"
+[ "$unit" = enabled ] || for u in systemd-networkd NetworkManager; do
 	if [ "$(systemctl is-enabled $u.service 2>/dev/null)" = enabled ]; then echo "manager $u"; fi
 done
 i=/etc/network/interfaces
