@@ -72,6 +72,7 @@ func TestServices(t *testing.T) {
 	h.sh("rm /etc/systemd/system/web.service; systemctl mask web")
 	service("name = \"web\"\n state = \"started\"")
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("masked")
+	a.pxrun("drift", "site.hcl").exits(2).says("web.service is masked")
 	service("name = \"ssh\"\n state = \"stopped\"")
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(6).says("ssh")
 	require.Equal(t, "active\n", h.sh("systemctl is-active ssh"))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -179,6 +180,10 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	changes, err := a.decide(t.Host().Name, u)
+	if err != nil && u.load == "masked" && module.SituationOf(t).Comparing {
+		finding.Report(t, finding.Finding{Subject: unit, Host: t.Host().Name, State: finding.Disabled, Text: err.Error()})
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
