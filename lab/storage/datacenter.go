@@ -133,7 +133,7 @@ func readDatacenter(v *vfs.View) map[string]string {
 	var description []string
 	for line := range strings.SplitSeq(string(text), "\n") {
 		if comment, ok := strings.CutPrefix(line, "#"); ok {
-			description = append(description, comment)
+			description = append(description, pvetool.DecodeText(comment))
 			continue
 		}
 		if key, value, ok := strings.Cut(line, ":"); ok {
@@ -187,7 +187,7 @@ func (n *Node) setDatacenter(ctx context.Context, p *machine.Proc, values map[st
 		var b strings.Builder
 		if text := strings.TrimRight(now["description"], "\n"); text != "" {
 			for line := range strings.SplitSeq(text, "\n") {
-				b.WriteString("#" + line + "\n")
+				b.WriteString("#" + pvetool.EncodeText(line) + "\n")
 			}
 		}
 		for _, key := range slices.Sorted(maps.Keys(now)) {
