@@ -103,7 +103,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 		changes, power, env.Running = power, nil, false
 	}
 	if edit.Writes() || len(edit.Resize) > 0 || p.comparing && !edit.Empty() && len(edit.Destroy) == 0 {
-		changes = append(changes, p.editing(d.Guest, env, edit))
+		changes = append(changes, p.editing(d.Guest, env, edit, d.Running() && !env.Running))
 	}
 	for _, v := range edit.Destroy {
 		changes = append(changes, p.destroying(d.Guest, v))
@@ -192,13 +192,18 @@ func withWholeKeys(fields map[string]string) any {
 	return secret.ShowAs(compared, fields)
 }
 
-func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit) module.Change {
+func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit, afterStop bool) module.Change {
 	names, before, after := differences(edit)
 	l, have := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID])
 	c := module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Update, Before: before, After: after, Slots: nodeSlots(g.Node),
 		Summary: fmt.Sprintf("change %s of %s", strings.Join(names, ", "), g), Facts: []any{g.String()},
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			if afterStop { // the stop has applied what was pending, and so changed the digest
+				if left, refusals := guestconf.Compare(now.config(), l.want, env); len(refusals) == 0 && within(left, edit) {
+					return l.write(ctx, t, now.Guest, now.config().Digest, env, left)
+				}
+			}
 			return l.write(ctx, t, now.Guest, have.Digest, env, edit)
 		}),
 	}
@@ -214,6 +219,13 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 		guestconf.NoteInterruptions(&c, g, have, edit.Set, edit.Delete)
 	}
 	return c
+}
+
+// within reports whether an edit changes no other fields than the planned one.
+func within(edit, planned guestconf.Edit) bool {
+	return !slices.ContainsFunc(edit.Fields, func(f guestconf.Field) bool {
+		return !slices.ContainsFunc(planned.Fields, func(p guestconf.Field) bool { return p.Name == f.Name })
+	})
 }
 
 func parameters(set map[string]string) url.Values {
