@@ -122,6 +122,7 @@ var needs = map[string]need{
 	},
 	"Proxmox VE 9":  {probe: `pveversion | grep ^pve-manager/9`},
 	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},
+	"VLANs":         {probe: `modinfo 8021q`},
 	"chrony":        {probe: `chronyc tracking`},
 	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
 	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
