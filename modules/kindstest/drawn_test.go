@@ -75,6 +75,9 @@ func (b *broken) Error() string { return b.property + "\n" + b.seen }
 
 var errRefused = errors.New("the plan does not pass")
 
+// hoped matches a plan that lacks something which only a command could bring. The drawn commands bring nothing.
+var hoped = regexp.MustCompile(`an earlier task (that is planned later may create|may create .*: run )`)
+
 // drawnSite is a lab whose every command comes from a machine that knows nothing of the others.
 type drawnSite struct {
 	*site
@@ -285,7 +288,7 @@ func (w twins) play(r round) error {
 	code, plan := s.pxrun(0, s.planning()...)
 	reads := s.packets
 	switch {
-	case code == engine.ExitRefused, code == engine.ExitInvalid:
+	case code == engine.ExitRefused, code == engine.ExitInvalid, hoped.MatchString(plan):
 		return fmt.Errorf("%w\n%s", errRefused, plan)
 	case code == 0 && certain:
 		return &broken{"the plan finds what was deleted", plan}
