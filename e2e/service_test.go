@@ -106,7 +106,7 @@ runbook "r" {
   }
 }
 `)
-	a.pxrun("plan", "site.hcl").exits(0).says("e2e-web", "may create it")
+	a.pxrun("plan", "site.hcl").exits(0).says("e2e-web", "an earlier task may create the unit")
 	a.apply()
 	require.Equal(t, "start\n", h.read("/run/web"))
 	h.write("/etc/e2e-web.conf", "drift\n")
