@@ -90,6 +90,10 @@ func Compare(have Config, want Want, env Env) (Edit, module.Refusals) {
 		c.cloudInit()
 		c.bootOrder()
 	}
+	if len(c.Destroy) > 0 && config.Bool(c.Set["protection"]) { // volumes are destroyed after the edit
+		c.refuse("the task protects the guest and destroys "+c.Destroy[0].ID, "Proxmox VE destroys no volume of a protected guest",
+			"run with protection = false first, and protect the guest afterwards")
+	}
 	c.pending()
 	return c.Edit, c.refusals
 }

@@ -137,6 +137,7 @@ func TestRefusals(t *testing.T) {
 		{ct, rootfs, `unprivileged = true`, "pct restore --unprivileged 1"},
 		{ct, "rootfs: a:100/subvol-100-disk-0.subvol,size=0T", `rootfs { size = "8G" }`, "remove size"},
 		{ct, rootfs + mp0, `mount "mp0" { ensure = "absent" }`, "pct shutdown 100"},
+		{vm, scsi0, `protection = true|disk "scsi0" { ensure = "absent" }`, "protect the guest afterwards"},
 		{ct, rootfs + mp0 + "protection: 1", `mount "mp0" { backup = true }`, "protection = false first"},
 		{ct, rootfs, `mount "mp0" { volume = "/srv" }`, "set path"},
 	} {
