@@ -46,7 +46,8 @@ func (s shape) drawGuest(r *rand.Rand, id int, ha bool) placed {
 	case 2:
 		g.Disks[0].Storage = "local-lvm"
 	case 3:
-		g.Options, g.Tags, g.mayStop = map[string]string{"hostpci0": "0000:01:00.0"}, []string{"batch"}, true
+		device := fmt.Sprintf("0000:%02x:00.0", id-99) // two running VMs cannot share one
+		g.Options, g.Tags, g.mayStop = map[string]string{"hostpci0": device}, []string{"batch"}, true
 	case 4:
 		g.Running = false
 	case 5:
