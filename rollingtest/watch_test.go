@@ -176,7 +176,7 @@ func (v *watch) nodes() []string {
 		if fell := v.up[h.Name] && !up || v.boot[h.Name] != "" && boot != v.boot[h.Name] && up; fell && !v.sent[h.Name] && !sent {
 			v.fault, v.faultAt = true, v.w.lab.Clock().Elapsed()
 			for id, nodes := range v.runs {
-				if slices.Contains(nodes, h.Name) {
+				if slices.Contains(nodes, h.Name) || v.arriving(id, h.Name) {
 					v.excused[id] = h.Name + " went down"
 				}
 			}
@@ -209,10 +209,21 @@ func (v *watch) guests() {
 	}
 }
 
-// hangsUnder reports whether pmxcfs hangs on the node where a VM ran last.
+// arriving reports whether a migration has given a VM to a node, which has not let it run yet.
+func (v *watch) arriving(id int, node string) bool {
+	if len(v.now[id]) > 0 || len(v.runs[id]) == 0 {
+		return false
+	}
+	fs, enough := v.w.files(v.runs[id][0])
+	defer enough()
+	_, err := fs.ReadFile(fmt.Sprintf("/etc/pve/nodes/%s/qemu-server/%d.conf", node, id))
+	return err == nil
+}
+
+// hangsUnder reports whether pmxcfs hangs on the node where a VM ran last, or where it is arriving.
 func (v *watch) hangsUnder(g placed) bool {
 	return g.Type != "lxc" && slices.ContainsFunc(v.w.lab.Faults(), func(f lab.Fault) bool {
-		return f.Kind == "pmxcfs-hang" && f.Hits > 0 && slices.Contains(v.runs[g.ID], f.Target)
+		return f.Kind == "pmxcfs-hang" && f.Hits > 0 && (slices.Contains(v.runs[g.ID], f.Target) || v.arriving(g.ID, f.Target))
 	})
 }
 
