@@ -134,6 +134,8 @@ func wishes(was, now owned) string {
 // contest says how to end the contradiction of two claims; "" if the later one may override the earlier.
 func (b *book) contest(was, now owned) string {
 	first, second := was.by.n, now.by.n
+	oneModule := first.spec.Name == second.spec.Name
+	needsFirst := func(n *node) bool { return n.works() && (oneModule || !n.followsOnlyOthers(first)) }
 	switch {
 	case first == second && was.by.host != now.by.host:
 		return "the hosts share it: give all the same value, or set run_once = true"
@@ -141,7 +143,7 @@ func (b *book) contest(was, now owned) string {
 		return "give each item its own object, or declare all of it in one task without for_each"
 	case atOnce(b.rb.Steps, first.task, second.task):
 		return "the tasks run at the same time: keep the value in one of them"
-	case first.spec.Name == second.spec.Name && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], (*node).works):
+	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
 		return ""
 	}
 	return "keep it in one of the tasks. If the first value is meant for a while, put the command, pause or other work " +
@@ -152,6 +154,11 @@ func (b *book) contest(was, now owned) string {
 func (n *node) works() bool {
 	_, works := n.task.Module.NewArgs().(claim.Work)
 	return works || n.spec.Purpose != module.State
+}
+
+// followsOnlyOthers reports whether a task is a follow-up that has nothing to do with another, unconditional task.
+func (n *node) followsOnlyOthers(other *node) bool {
+	return len(n.task.Follows) > 0 && other.task.When == nil && !slices.Contains(n.task.Follows, other.task.Path)
 }
 
 // atOnce reports whether two tasks are in different branches of a parallel block.

@@ -44,12 +44,15 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		motd    = `file path = "/etc/motd"; content = "a=1\n"`
 		stopped = `vm id = 210; state = "stopped"; memory = 256; pool = "p"; nic "net0" { vlan = 5 }`
 		config  = `api_object path = "/nodes/pve1/qemu/210/config"; values = `
+
+		followUp = `command run = "true"; when = task.ta.changed`
 	)
 	cases := map[string]string{
 		"firewall of the cluster":    terse(`firewall ` + two + `rule {; action = "accept"; protocol = "tcp"; ports = [each.value]; }`),
 		"firewall of node pve1":      terse(`firewall node = "pve1"`, `firewall node = "pve1"; enabled = false`),
 		"aliases/office":             terse(`firewall enabled = false`, `api_object path = "/cluster/firewall/aliases/office"; key = "name"`),
 		`state = "running"`:          terse(stopped, `ha_resource resources = ["vm:210"]; state = "started"`),
+		`wants state = "stopped"`:    terse(motd, stopped, followUp, `ha_resource resources = ["vm:210"]; state = "started"`),
 		`memory = "512"`:             terse(stopped, config+`{ memory = 512 }`),
 		`net0 (tag) = "5"`:           terse(stopped, config+`{ net0 = "virtio,bridge=vmbr0" }`),
 		`pool = "q"`:                 terse(stopped, `pool id = "q"; guests = [210]`),
@@ -129,6 +132,20 @@ func TestAValueCanBeSetForAWhile(t *testing.T) {
 		out := flat(s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir))
 		require.Regexp(t, `state = "started" overrides state = "stopped" of task \S*ta \(\S*site.hcl:\d+\)`, out)
 		require.Equal(t, "job inactive active", flat(s.shell("cat /root/done && ! test -e /root/job && systemctl is-active cron")))
+	})
+}
+
+func TestAFollowUpOfTheFirstValueIsWorkThatNeedsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		code, out := s.planOf(terse(
+			`vm id = 210; state = "stopped"`, `command run = "true"; when = task.ta.changed`,
+			`ha_resource resources = ["vm:210"]; state = "started"`,
+		))
+		require.Zero(t, code, out)
+		require.Contains(t, out, `overrides state = "stopped"`)
 	})
 }
 
