@@ -75,6 +75,7 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 		options.Kernel = "6.12.57+deb13-amd64"
 	}
 	options.Scripts, options.Keys = &l.common.scripts, &l.common.keys
+	options.NotTried = func(what string) { l.untried.add(spec.Name, what) }
 	h.machine = machine.New(options)
 	l.put(h)
 	if spec.Guest != 0 {

@@ -55,6 +55,7 @@ type Lab struct {
 	faults       faults
 	writes       audit
 	costs        costs
+	untried      untried
 	advanced     atomic.Int64 // nanoseconds that AdvanceTo has added to the time of day
 	skipped      atomic.Int64 // nanoseconds that the time of day is ahead
 

@@ -101,6 +101,8 @@ type Options struct {
 	Scripts *Scripts
 	// Keys makes the RSA keys of sshd; nil is one for this machine alone.
 	Keys *RSAKeys
+	// NotTried hears what Machine.NotTried is told; it may be nil.
+	NotTried func(what string)
 }
 
 func (o *Options) setDefaults() {
