@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/words"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -29,6 +31,7 @@ func (a *arguments) explain(diags diag.List) diag.List {
 func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 	args := a.module.Args()
 	p := bodyPlace{what: fmt.Sprintf("The module %q", a.module.Spec().Name), body: a.body, schema: hcldec.ImpliedSchema(args.Spec()), at: a.body.MissingItemRange()}
+	p.words = words.In(a.module.Spec().Name, args)
 	if len(p.schema.Attributes) > 12 {
 		p.more = fmt.Sprintf(" See `pxrun modules show %s`.", a.module.Spec().Name)
 	}
@@ -47,7 +50,10 @@ func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 			break
 		}
 		syntax, args = inner.Body, f.Body
-		p = bodyPlace{what: "The " + inner.Type + " block", body: inner.Body, schema: hcldec.ImpliedSchema(args.Spec()), at: inner.DefRange()}
+		p = bodyPlace{
+			what: "The " + inner.Type + " block", body: inner.Body, schema: hcldec.ImpliedSchema(args.Spec()), at: inner.DefRange(),
+			words: p.words.Block(inner.Type),
+		}
 	}
 	return p
 }
@@ -77,15 +83,22 @@ func (a *arguments) follows(e *schema.Error, diags diag.List) bool {
 		}
 		name, isBlock, ok := p.nameAt(d)
 		last, isAttr := e.Path[len(e.Path)-1].(cty.GetAttrStep)
-		if ok && isAttr && (name == last.Name || intended(name, p.known(isBlock)) == last.Name) {
+		if ok && isAttr && (name == last.Name || slices.Contains(p.intended(name, isBlock), last.Name)) {
 			return true
 		}
 	}
 	return false
 }
 
-// detail adds to a secret in the wrong place which arguments take one.
+// detail adds to a secret in the wrong place which arguments take one, and to a wrong value what other tools mean by
+// the argument's name: template = "local:…" is an image.
 func (a *arguments) detail(e *schema.Error) string {
+	if (e.Summary == "Wrong type" || e.Summary == "Invalid value") && len(e.Path) == 1 && !strings.Contains(e.Detail, "Did you mean") {
+		step, _ := e.Path[0].(cty.GetAttrStep)
+		if m, _ := words.In(a.module.Spec().Name, a.module.Args()).Listed(step.Name); m.Form != "" && m.Name != step.Name {
+			return e.Detail + didYouMean(m.Form, "")
+		}
+	}
 	if e.Summary != "Secret in a plain argument" {
 		return e.Detail
 	}

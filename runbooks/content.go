@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,12 +8,13 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/words"
 )
 
 // contentOf reads a block by its schema. What does not fit is told in the words of this language.
 func contentOf(b *hcl.Block, schema *hcl.BodySchema) (*hcl.BodyContent, diag.List) {
 	content, diags := b.Body.Content(schema)
-	place := bodyPlace{what: "The " + b.Type + " block", body: b.Body, schema: schema, at: b.DefRange}
+	place := bodyPlace{what: "The " + b.Type + " block", body: b.Body, schema: schema, at: b.DefRange, words: words.In(b.Type, nil)}
 	return content, place.explain(diags)
 }
 
@@ -25,6 +25,7 @@ type bodyPlace struct {
 	schema *hcl.BodySchema
 	at     hcl.Range // where to say that something is missing
 	more   string    // where to look when there is too much to list
+	words  *words.Place
 }
 
 // explain makes HCL's complaints about names, labels and missing things name what was meant, or what there is. A missing
@@ -54,7 +55,7 @@ func (p bodyPlace) meant(diags diag.List) []string {
 	var names []string
 	for _, d := range diags {
 		if name, isBlock, ok := p.nameAt(d); ok {
-			names = append(names, intended(name, p.known(isBlock)))
+			names = append(names, p.intended(name, isBlock)...)
 		}
 	}
 	return names
@@ -100,20 +101,14 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 	}
 	switch {
 	case isBlock && slices.Contains(p.known(false), name):
-		return problem("%q is an argument, not a block: write %s = ….", name, name)
+		return problem("%q is an argument, not a block: write %s = ….%s", name, name, p.contents(*d.Subject))
 	case !isBlock && slices.Contains(p.known(true), name):
 		return problem("%q is a block, not an argument: write %s, without an equals sign.", name, p.header(name))
 	}
 	if home, exists := homes[name]; exists && isBlock {
 		return problem("A %s block is not allowed here: it belongs %s.", name, home)
 	}
-	hint := cmp.Or(p.equivalent(name), diag.DidYouMean(name, p.known(isBlock)))
-	if other := diag.Suggest(name, p.known(!isBlock)); hint == "" && other != "" {
-		hint = fmt.Sprintf(" Did you mean %s?", p.form(other, !isBlock))
-	}
-	if hint == "" {
-		hint = p.list(isBlock)
-	}
+	hint := p.hint(name, isBlock) + p.contents(*d.Subject)
 	if p.at == (hcl.Range{}) {
 		return problem("There is no %s %q at the top of a file.%s", kind, name, hint)
 	}
@@ -165,6 +160,7 @@ func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
 	if extra {
 		what = "There is an extra label."
 	}
+	what += p.contents(*d.Subject)
 	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s block is written %s. %s", name, p.header(name), what), *d.Subject)[0]
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
 )
 
@@ -48,17 +47,6 @@ var keywordEquivalents = equivalents{
 	"dynamic":                                                            "Write each block out, or repeat the task with for_each.",
 }
 
-var moduleEquivalents = equivalents{
-	"shell raw exec remote-exec": `Use task "command" with run = "…".`,
-	"copy":                       `Use task "file" with path, and source or content.`,
-	"apt yum dnf":                `Use task "package" with names = [ … ].`,
-	"apt_repository":             `Use task "repository".`,
-	"systemd systemd_service":    `Use task "service".`,
-	"lineinfile blockinfile":     `Manage the whole file with task "file" or "template", or use task "command" with unless.`,
-	"set_fact":                   "Use a locals block, or the result of an earlier task: task.<name>.",
-	"fail":                       `Use task "assert".`,
-}
-
 var referenceEquivalents = equivalents{
 	"yes no on off True False":       "Booleans are true and false; a string needs quotes.",
 	"item count":                     "In a task with for_each, the item is each.value and its key or index is each.key.",
@@ -77,19 +65,9 @@ var synonyms = map[string]string{
 	"environment": "env", "no_log": "sensitive", "serial": "max_unavailable", "retries": "attempts", "hosts": "over",
 }
 
-// intended is the known name that was probably meant, or "".
-func intended(name string, known []string) string {
-	if ours := synonyms[name]; slices.Contains(known, ours) {
-		return ours
-	}
-	return diag.Suggest(name, known)
-}
-
 // equivalent is the hint for an unknown argument or block that another tool has, or "".
 func (p bodyPlace) equivalent(name string) string {
 	switch {
-	case slices.Contains(p.known(false), synonyms[name]):
-		return fmt.Sprintf(" Did you mean %q?", synonyms[name])
 	case slices.Contains(p.known(true), "ssh") && slices.Contains(bodyPlace{schema: sshSchema}.known(false), name):
 		return fmt.Sprintf(" It belongs in an ssh block: ssh { %s = … }.", name)
 	case name == "source" && slices.Contains(p.known(true), "task"):

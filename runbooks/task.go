@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/words"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -87,8 +88,13 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 		return nil, false // what is wrong with it was said at its block
 	}
 	known := slices.Concat(bu.l.opts.Modules.Names(), bu.l.decls.modules.order, stockNames())
-	short := strings.TrimPrefix(name, "ansible.builtin.")
-	hint := cmp.Or(moduleEquivalents.hint(short), diag.DidYouMean(short, known))
+	ours, sentence := words.Module(name, known)
+	hint := diag.DidYouMean(strings.TrimPrefix(name, "ansible.builtin."), known)
+	if ours = cmp.Or(diag.Slip(name, known), ours); ours != "" {
+		hint = fmt.Sprintf(" Did you mean %q?", ours)
+	} else if sentence != "" {
+		hint = " " + sentence
+	}
 	if hint == "" {
 		hint = " The command `pxrun modules` lists the available ones."
 	}

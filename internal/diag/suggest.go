@@ -30,6 +30,26 @@ func Suggest(given string, among []string) string {
 	return best
 }
 
+// Slip is the name from which given differs by one slip of the finger, or "". Suggest also takes wider guesses.
+func Slip(given string, among []string) string {
+	for _, name := range slices.Sorted(slices.Values(among)) {
+		if name != given && len(name) > 1 && (levenshtein.Distance(strings.ToLower(given), name, nil) <= 1 || swapped(given, name)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// swapped reports whether two texts differ in the order of two neighbouring letters.
+func swapped(a, b string) bool {
+	for i := 1; i < len(a); i++ {
+		if a[:i-1]+a[i:i+1]+a[i-1:i]+a[i+1:] == b {
+			return true
+		}
+	}
+	return false
+}
+
 // DidYouMean is Suggest as a sentence that starts with a space, or "". It never suggests the given name itself.
 func DidYouMean(given string, among []string) string {
 	among = slices.DeleteFunc(slices.Clone(among), func(name string) bool { return name == given })

@@ -13,9 +13,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// value converts one attribute, strictly: a number is no string and a string is no number.
+// value converts one attribute, strictly: a number is no string and a string is no number. Only Proxmox VE's own
+// spellings are translated.
 func (d *decoder) value(f *Field, v cty.Value, into reflect.Value, path cty.Path) {
 	k := kindOf(into.Type())
+	if k != kindPointer {
+		v = f.respell(v, into.Type())
+	}
 	switch k {
 	case kindPointer:
 		into.Set(reflect.New(into.Type().Elem()))

@@ -2,10 +2,12 @@ package schema
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // Error is a problem with one attribute. RangeOf turns its path into a place in a file.
@@ -126,8 +128,14 @@ func typeHint(k kind, v cty.Value) string {
 		return ` Write a number and a unit in quotes, such as "30s".`
 	case textual && (t == cty.Number || t == cty.Bool):
 		return " Write it in quotes."
+	case k == kindBool && t == cty.String:
+		if slices.Contains(strings.Fields("true false yes no on off 1 0"), strings.ToLower(v.AsString())) {
+			return " Write true or false, without quotes."
+		}
 	case !textual && t == cty.String:
-		return " Write it without quotes."
+		if _, err := convert.Convert(v, cty.Number); err == nil {
+			return " Write it without quotes."
+		}
 	case t.IsTupleType() || t.IsListType():
 		return " It takes one value."
 	}

@@ -14,6 +14,8 @@ import (
 // Field is one attribute, label or nested block of a Body.
 type Field struct {
 	Name string
+	// API is its name in Proxmox VE, if the tag pve gives one.
+	API string
 	// Type is the type for people: "string", "list of string", "duration".
 	Type     string
 	Required bool
@@ -37,6 +39,7 @@ type Field struct {
 	typ       reflect.Type
 	kind      kind
 	literalOK bool
+	spelling  spelling
 	bounds    bounds
 	each      bounds
 	def       cty.Value // NilVal for none
@@ -64,6 +67,7 @@ func newField(owner reflect.Type, sf reflect.StructField, index []int, outer []r
 		EachMin: sf.Tag.Get("each_min"), EachMax: sf.Tag.Get("each_max"),
 		literalOK: sf.Tag.Get("literal") == "ok", index: index, typ: sf.Type,
 	}
+	f.readSpelling(sf.Tag)
 	switch how {
 	case "":
 		f.Required = true

@@ -12,6 +12,8 @@
 //	min:"1" max:"32"      bounds of numbers, lengths of lists and strings, durations
 //	each_min:"0" each_max:"9"  bounds of each element of a list or map
 //	example:"…"           shown in the docs
+//	pve:"name,…"          its name in Proxmox VE (see package object); a list or props map may then be written as one text
+//	also:"on=true"        further spellings of values. Words of oneof are taken in any case, and 0 and 1 as booleans
 //	literal:"ok"          a secret.String may be written into the files after all
 //
 // Field types: string, bool, int, float64, time.Duration (written "2m"), netip.Addr, netip.Prefix, fs.FileMode (written

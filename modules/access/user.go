@@ -32,7 +32,7 @@ type userArgs struct {
 	Comment   *string       `hcl:"comment,optional" pve:"comment" max:"2048" doc:"A description."`
 	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"All its groups." example:"[\"ops\"]"`
 	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether it may sign in."`
-	Expires   *string       `hcl:"expires,optional" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
+	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
 	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, of 8 to 64 characters. Only for the realm pve."`
 	Guard
 	object.Presence

@@ -33,14 +33,14 @@ var datacenterDoc string
 type parts = map[string]config.Scalar
 
 type datacenterArgs struct {
-	HA             parts       `hcl:"ha,optional" doc:"What happens to HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
-	Migration      parts       `hcl:"migration,optional" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
-	Replication    parts       `hcl:"replication,optional" doc:"How replication data is sent, as for migration (pve-cluster 9.0.1)."`
-	CRS            parts       `hcl:"crs,optional" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
+	HA             parts       `hcl:"ha,optional" pve:"ha,props" doc:"What happens to HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
+	Migration      parts       `hcl:"migration,optional" pve:"migration,props=type" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
+	Replication    parts       `hcl:"replication,optional" pve:"replication,props=type" doc:"How replication data is sent, as for migration (pve-cluster 9.0.1)."`
+	CRS            parts       `hcl:"crs,optional" pve:"crs,props" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
 	Fencing        string      `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
 	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates at once."`
-	BWLimit        parts       `hcl:"bwlimit,optional" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
-	NextID         parts       `hcl:"next_id,optional" doc:"The range that new guests' ids are taken from: lower, upper."`
+	BWLimit        parts       `hcl:"bwlimit,optional" pve:"bwlimit,props" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
+	NextID         parts       `hcl:"next_id,optional" pve:"next-id,props" doc:"The range that new guests' ids are taken from: lower, upper."`
 	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"The prefix of guests' MAC addresses." example:"\"BC:24:11\""`
 	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard layout of consoles." example:"\"en-us\""`
 	Language       string      `hcl:"language,optional" doc:"The language of the web interface."`
@@ -50,7 +50,7 @@ type datacenterArgs struct {
 	Notify         parts       `hcl:"notify,optional" doc:"When notifications are sent: package-updates, fencing, replication, and target-… of each."`
 	TagStyle       parts       `hcl:"tag_style,optional" doc:"How tags are shown: shape, color-map, ordering, case-sensitive."`
 	UserTagAccess  parts       `hcl:"user_tag_access,optional" doc:"Which tags users may set: user-allow, user-allow-list."`
-	RegisteredTags []string    `hcl:"registered_tags,optional" doc:"Tags that only administrators may set."`
+	RegisteredTags []string    `hcl:"registered_tags,optional" pve:"registered-tags" doc:"Tags that only administrators may set."`
 	WebAuthn       parts       `hcl:"webauthn,optional" doc:"The relying party of WebAuthn: rp, origin, id, allow-subdomains."`
 	U2F            parts       `hcl:"u2f,optional" doc:"The application of U2F: appid, origin."`
 	Location       parts       `hcl:"location,optional" doc:"Where the cluster is: latitude, longitude, name (pve-cluster 9.1.4)."`

@@ -51,15 +51,15 @@ type groupBlock struct {
 type ruleBlock struct {
 	Action      string          `hcl:"action,optional" oneof:"accept drop reject" doc:"What happens to a packet that matches. Required unless group is set."`
 	Group       string          `hcl:"group,optional" doc:"The security group whose rules stand in this place."`
-	Direction   string          `hcl:"direction,optional" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies forward rules."`
+	Direction   string          `hcl:"direction,optional" pve:"type" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies forward rules."`
 	Macro       string          `hcl:"macro,optional" doc:"A macro of Proxmox VE, which sets protocol and ports." example:"\"SSH\""`
-	Protocol    string          `hcl:"protocol,optional" doc:"The protocol." example:"\"tcp\""`
-	Ports       []config.Scalar `hcl:"ports,optional" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
-	SourcePorts []config.Scalar `hcl:"source_ports,optional" doc:"The source ports and ranges."`
+	Protocol    string          `hcl:"protocol,optional" pve:"proto" doc:"The protocol." example:"\"tcp\""`
+	Ports       []config.Scalar `hcl:"ports,optional" pve:"dport" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
+	SourcePorts []config.Scalar `hcl:"source_ports,optional" pve:"sport" doc:"The source ports and ranges."`
 	ICMPType    string          `hcl:"icmp_type,optional" doc:"The ICMP type." example:"\"echo-request\""`
 	Source      string          `hcl:"source,optional" doc:"An alias, a +set, a range FIRST-LAST, or addresses and networks with commas between them." example:"\"+management\""`
 	Dest        string          `hcl:"dest,optional" doc:"The destination, written like source."`
-	Interface   string          `hcl:"interface,optional" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
+	Interface   string          `hcl:"interface,optional" pve:"iface" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
 	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The level at which matches are logged."`
 	Comment     string          `hcl:"comment,optional" doc:"A comment."`
 	Enabled     bool            `hcl:"enabled,optional" default:"true" doc:"Whether the rule is in effect."`

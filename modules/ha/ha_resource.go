@@ -22,8 +22,8 @@ import (
 var haResourceDoc string
 
 type haResourceArgs struct {
-	Resources   []string      `hcl:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
-	State       string        `hcl:"state,optional" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. keep adopts a guest's current state when it is added and does not change it later: nothing is started or stopped."`
+	Resources   []string      `hcl:"resources" pve:"sid" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
+	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. keep adopts a guest's current state when it is added and does not change it later: nothing is started or stopped."`
 	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How often a guest that failed is started again on its node (default: unchanged; 1 for a new one)."`
 	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How often it is then tried on another node (default: unchanged; 1 for a new one)."`
 	Failback    *bool         `hcl:"failback,optional" doc:"Whether it returns to a better node that comes back (Proxmox VE 9; on 8 this is a setting of ha_group)."`

@@ -43,7 +43,7 @@ type nicBlock struct{ Block }
 
 type bondBlock struct {
 	Block
-	Members    []string `hcl:"members,optional" doc:"Its NICs. Required." example:"[\"eno1\", \"eno2\"]"`
+	Members    []string `hcl:"members,optional" pve:"slaves" doc:"Its NICs. Required." example:"[\"eno1\", \"eno2\"]"`
 	Mode       string   `hcl:"mode,optional" oneof:"lacp active-backup 802.3ad balance-rr balance-xor broadcast balance-tlb balance-alb" doc:"The mode; lacp is 802.3ad. Required."`
 	HashPolicy string   `hcl:"hash_policy,optional" oneof:"layer2 layer2+3 layer3+4" doc:"How traffic is spread over the members."`
 	Primary    string   `hcl:"primary,optional" doc:"The preferred member of an active-backup bond."`
@@ -51,9 +51,9 @@ type bondBlock struct {
 
 type bridgeBlock struct {
 	Block
-	Ports     *[]string `hcl:"ports,optional" doc:"Its NICs, bonds or VLANs." example:"[\"bond0\"]"`
+	Ports     *[]string `hcl:"ports,optional" pve:"bridge_ports" doc:"Its NICs, bonds or VLANs." example:"[\"bond0\"]"`
 	VLANAware *bool     `hcl:"vlan_aware,optional" doc:"Whether it filters by VLAN tags."`
-	VLANs     []string  `hcl:"vlans,optional" doc:"The tags and ranges that a VLAN-aware bridge carries; at first 2-4094." example:"[\"10\", \"20-30\"]"`
+	VLANs     []string  `hcl:"vlans,optional" pve:"bridge_vids" doc:"The tags and ranges that a VLAN-aware bridge carries; at first 2-4094." example:"[\"10\", \"20-30\"]"`
 }
 
 type vlanBlock struct {

@@ -28,7 +28,7 @@ type Life struct {
 	Full            bool              `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
 	Storage         string            `hcl:"storage,optional" doc:"The storage of a full clone's disks (default: those of its source)."`
 	Template        *bool             `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
-	State           string            `hcl:"state,optional" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
+	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
 	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
 	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
 	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`

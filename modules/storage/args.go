@@ -35,7 +35,7 @@ type storageArgs struct {
 	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of rbd or pbs."`
 	Datastore     string                   `hcl:"datastore,optional" doc:"The datastore of pbs. Fixed."`
 	FSName        string                   `hcl:"fs_name,optional" doc:"The name of the CephFS, where there are several."`
-	Monhost       []string                 `hcl:"monhost,optional" doc:"The monitors of a Ceph cluster that is not this one."`
+	Monhost       []string                 `hcl:"monhost,optional" pve:"monhost" doc:"The monitors of a Ceph cluster that is not this one."`
 	Username      string                   `hcl:"username,optional" doc:"The user of cifs, pbs, or of an external Ceph cluster." example:"\"backup@pbs\""`
 	Domain        string                   `hcl:"domain,optional" doc:"The domain of cifs."`
 	SMBVersion    string                   `hcl:"smbversion,optional" doc:"The version of SMB that cifs speaks."`
@@ -44,7 +44,7 @@ type storageArgs struct {
 	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The key with which backups on pbs are encrypted: the JSON text of its file."`
 	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring of rbd or the secret of cephfs, for a Ceph cluster that is not this one."`
 	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"What the storage holds (default: what it has; at creation what Proxmox VE takes for the type)." example:"[\"images\", \"iso\"]"`
-	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" doc:"The nodes that may use it (default: unchanged; at creation all). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
+	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use it (default: unchanged; at creation all). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
 	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. It does not make the storage shared."`
 	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`
 	PruneBackups  string                   `hcl:"prune_backups,optional" doc:"Which backups are kept." example:"\"keep-last=3,keep-daily=7\""`

@@ -28,7 +28,7 @@ import (
 var repositoryDoc string
 
 type repositoryArgs struct {
-	PVE         string   `hcl:"pve,optional" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
+	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	Ceph        string   `hcl:"ceph,optional" doc:"Which repository of Ceph is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer; on arm64, tentacle)." example:"\"squid\""`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`

@@ -87,7 +87,7 @@ func TestArgumentsThatMakeNoSenseAreRefused(t *testing.T) {
 		{"wait_for", `port = 70000`, `port: port must be between 1 and 65535, and is 70000`},
 		{"wait_for", `port = 1` + "\n" + `address = "-x"`, `address: it must be an address or a name.`},
 		{"assert", `that = []`, `that: that must have at least 1 element, and has none`},
-		{"assert", `that = ["yes"]`, `that[0]: that[0] must be a bool, not a string. Write it without quotes.`},
+		{"assert", `that = ["yes"]`, `that[0]: that[0] must be a bool, not a string. Write true or false, without quotes.`},
 		{"pause", ``, `give either duration or prompt.`},
 		{"pause", `duration = "1m"` + "\n" + `prompt = "x"`, `give either duration or prompt.`},
 	} {

@@ -83,7 +83,7 @@ type Disk struct {
 	Space
 	Image    string `hcl:"image,optional" doc:"The disk image to copy into a new disk. It is not used afterwards."`
 	Format   string `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of a new disk on a storage that keeps files."`
-	Discard  *bool  `hcl:"discard,optional" pve:"discard" doc:"Whether freed blocks go back to the storage (default for a new disk: true)."`
+	Discard  *bool  `hcl:"discard,optional" also:"on=true ignore=false" pve:"discard" doc:"Whether freed blocks go back to the storage (default for a new disk: true)."`
 	IOThread *bool  `hcl:"iothread,optional" pve:"iothread" doc:"Whether it has its own I/O thread (default for a new disk: true, if the controller can)."`
 	SSD      *bool  `hcl:"ssd,optional" pve:"ssd" doc:"Whether the guest sees it as an SSD."`
 	Cache    string `hcl:"cache,optional" pve:"cache" oneof:"none writethrough writeback unsafe directsync" doc:"The cache mode."`

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
 )
 
 var sizeForm = lazy.Compile(`^(\d{1,15}(?:\.\d+)?) ?([KMGT])(?:i?B)?$`)
@@ -52,8 +53,8 @@ func (*MiB) CtyTypeName() string { return "size or number of MiB" }
 
 // FromCty reads it.
 func (m *MiB) FromCty(v cty.Value) error {
-	if v.Type() == cty.Number {
-		v = cty.StringVal(v.AsBigFloat().Text('f', -1) + "M")
+	if n, err := convert.Convert(v, cty.Number); err == nil { // the API has it as a text
+		v = cty.StringVal(n.AsBigFloat().Text('f', -1) + "M")
 	}
 	var size Size
 	if size.FromCty(v) != nil || size.bytes()%(1<<20) != 0 {

@@ -1,0 +1,104 @@
+package runbooks
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/words"
+)
+
+// hint says what an unknown name may have been meant to be. A slip in one of our own names comes first, then what other
+// tools call so, and a wider guess only after these: sport is source_ports, although it looks like ports.
+func (p bodyPlace) hint(name string, isBlock bool) string {
+	var forms []string
+	if slip := diag.Slip(name, p.known(isBlock)); slip != "" {
+		forms = append(forms, strconv.Quote(slip))
+	}
+	m := p.meaning(name)
+	if m.Form != "" && !slices.Contains(forms, strconv.Quote(m.Name)) {
+		forms = append(forms, m.Form)
+	}
+	if len(forms) > 0 || m.Remark != "" {
+		return didYouMean(strings.Join(forms, " or "), m.Remark)
+	}
+	if hint := p.equivalent(name); hint != "" {
+		return hint
+	}
+	guess := diag.DidYouMean(name, p.known(isBlock))
+	if other := diag.Suggest(name, p.known(!isBlock)); guess == "" && other != "" {
+		guess = didYouMean(p.form(other, !isBlock), "")
+	}
+	if guess = cmp.Or(guess, p.list(isBlock)); p.words.Open() {
+		guess += fmt.Sprintf(" A further option of Proxmox VE is written options = { %s = … }.", name)
+	}
+	return guess
+}
+
+func didYouMean(form, remark string) string {
+	if form != "" {
+		form = " Did you mean " + form + "?"
+	}
+	return strings.TrimSuffix(form+" "+remark, " ")
+}
+
+// meaning is what other tools mean by a name here.
+func (p bodyPlace) meaning(name string) words.Meaning {
+	m, found := p.words.Meaning(name)
+	if ours := synonyms[name]; !found && slices.Contains(p.known(false), ours) {
+		return words.Meaning{Name: ours, Form: strconv.Quote(ours)}
+	}
+	return m
+}
+
+// intended are the known names that the hint offers.
+func (p bodyPlace) intended(name string, isBlock bool) []string {
+	known := p.known(isBlock)
+	return []string{diag.Slip(name, known), cmp.Or(p.meaning(name).Name, diag.Suggest(name, known))}
+}
+
+// contents translates the arguments of a block that cannot be read, so that they do not take another attempt.
+func (p bodyPlace) contents(at hcl.Range) string {
+	body, _ := p.body.(*hclsyntax.Body)
+	if body == nil {
+		return ""
+	}
+	i := slices.IndexFunc(body.Blocks, func(b *hclsyntax.Block) bool { return b.Range().Overlaps(at) })
+	if i < 0 {
+		return ""
+	}
+	inside := p.words.Block(body.Blocks[i].Type)
+	if m, _ := p.words.Meaning(body.Blocks[i].Type); inside == nil {
+		inside = m.Inside
+	}
+	if all := translations(body.Blocks[i], p.words, cmp.Or(inside, p.words)); len(all) > 0 {
+		return " Of what it holds, " + strings.Join(all, "; ") + "."
+	}
+	return ""
+}
+
+// translations are for the arguments of a block and of those in it. They belong into inside, or around it.
+func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string) {
+	for _, name := range slices.Sorted(maps.Keys(b.Body.Attributes)) {
+		m, ok := inside.Listed(b.Type + "." + name)
+		if !ok {
+			m, ok = around.Listed(b.Type + "." + name)
+		}
+		if !ok {
+			m, _ = inside.Meaning(name)
+		}
+		if m.Form != "" && (m.Form != strconv.Quote(name) || inside == around) {
+			all = append(all, name+" is "+m.Form)
+		}
+	}
+	for _, inner := range b.Body.Blocks {
+		all = append(all, translations(inner, around, inside)...)
+	}
+	return all
+}
