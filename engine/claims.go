@@ -137,6 +137,8 @@ func (b *book) contest(was, now owned) string {
 	oneModule := first.spec.Name == second.spec.Name
 	needsFirst := func(n *node) bool { return n.works() && (oneModule || !n.followsOnlyOthers(first)) }
 	switch {
+	case was.Fix != "":
+		return was.Fix
 	case first == second && was.by.host != now.by.host:
 		return "the hosts share it: give all the same value, or set run_once = true"
 	case first == second:

@@ -35,6 +35,8 @@ type Object struct {
 	Same func(field, a, b string) bool
 	// Hidden values are not shown. Sole says that two tasks of one module cannot manage it one after the other.
 	Hidden, Sole bool
+	// Fix, if set, says how to end a contradiction with a later task.
+	Fix string
 
 	sheet *Sheet
 }

@@ -75,6 +75,9 @@ func (b *broken) Error() string { return b.property + "\n" + b.seen }
 
 var errRefused = errors.New("the plan does not pass")
 
+// procedure matches the plan of tasks that set a value and later set another. That is allowed, and has no state of rest.
+var procedure = regexp.MustCompile(` overrides .* of task `)
+
 // hoped matches a plan that lacks something which only a command could bring. The drawn commands bring nothing.
 var hoped = regexp.MustCompile(`an earlier task (that is planned later may create|may create .*: run )`)
 
@@ -288,7 +291,7 @@ func (w twins) play(r round) error {
 	code, plan := s.pxrun(0, s.planning()...)
 	reads := s.packets
 	switch {
-	case code == engine.ExitRefused, code == engine.ExitInvalid, hoped.MatchString(plan):
+	case code == engine.ExitRefused, code == engine.ExitInvalid, hoped.MatchString(plan), procedure.MatchString(plan):
 		return fmt.Errorf("%w\n%s", errRefused, plan)
 	case code == 0 && certain:
 		return &broken{"the plan finds what was deleted", plan}

@@ -57,6 +57,8 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		`net0 (tag) = "5"`:           terse(stopped, config+`{ net0 = "virtio,bridge=vmbr0" }`),
 		`pool = "q"`:                 terse(stopped, `pool id = "q"; guests = [210]`),
 		`vms = "100"`:                terse(`pool id = "p"; guests = [100]`, stopped),
+		"task with tag_style before": terse(`vm id = 210; tags = ["web", "db"]`, `datacenter tag_style = { ordering = "config" }`),
+		"tag-style (case-sensitive)": terse(`vm id = 210; tags = ["Web"]`, `datacenter tag_style = { case-sensitive = 1 }`),
 		"user ann@pve":               terse(`user ` + two + `id = "ann@pve"; comment = "c${each.value}"`),
 		"/cluster/backup/j":          terse(`backup_job id = "j"; schedule = "1:00"; storage = "local"; all = true`, `api_object path = "/cluster/backup/j"; values = { schedule = "2:00" }`),
 		"/storage/local":             terse(`storage id = "local"; type = "dir"; path = "/var/lib/vz"; content = ["iso"]`, `api_object path = "/storage/local"; values = { content = "backup" }`),
@@ -115,6 +117,21 @@ func TestTasksThatAgreeShareAnObjectInSilence(t *testing.T) {
 		))
 		require.Zero(t, code, out)
 		require.NotRegexp(t, "overrides|the same", out)
+	})
+}
+
+func TestTheStyleOfTagsMayComeFirstOrLeaveThemAsTheyAre(t *testing.T) {
+	t.Parallel()
+	const tagged = `vm id = 210; state = "stopped"; tags = ["web", "db"]`
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		code, out := s.planOf(terse(tagged, `datacenter tag_style = { ordering = "alphabetical", case-sensitive = 1 }`))
+		require.Zero(t, code, out)
+		s.declare(terse(`datacenter tag_style = { ordering = "config" }`, tagged))
+		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
+		require.Contains(t, s.shell("qm config 210"), "tags: web;db")
+		s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
@@ -24,6 +25,25 @@ func (l *lifecycle) claim(t module.Target) {
 		claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool).Part("vms", "a member", id, func(by claim.Claim) bool {
 			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), id)
 		})
+	}
+}
+
+// claimTagStyle keeps a later task from giving meaning to an order or a case of tags that Proxmox VE has just dropped.
+func (p *planning) claimTagStyle() {
+	parse := func(whole string) map[string]string { return config.ParseProperties(whole, "") }
+	keeps := func(value string) bool { return value == "config" || config.Bool(value) }
+	_, declared := p.want.Without("tags")
+	tags := strings.Split(strings.ToLower(declared), ";")
+	for part, dropped := range map[string]bool{"ordering": !slices.IsSorted(tags), "case-sensitive": declared != strings.ToLower(declared)} {
+		key := "claim of tag-style " + part // one claim is enough for all guests
+		if !dropped || keeps(parse(p.TagStyle)[part]) || module.Noted(p.t, key) || forecast.Of(p.t).Changes("datacenter/options") {
+			continue
+		}
+		module.Note(p.t, key)
+		o := claim.Of(p.t, "/cluster/options", "datacenter options")
+		o.Same = func(_, a, b string) bool { return keeps(a) == keeps(b) }
+		o.Fix = "put the task with tag_style before those that give guests their tags"
+		o.Property("tag-style", part, "", parse)
 	}
 }
 

@@ -64,6 +64,7 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 	if p.guests, err = lookAtGuests(ctx, t, p.gate, e.joins, l.ids()...); err != nil {
 		return nil, err
 	}
+	p.claimTagStyle()
 	changes, err := p.decide()
 	for i := range changes {
 		changes[i].Predicted = cmp.Or(p.coming, p.forecast)
