@@ -18,7 +18,7 @@ func newPlanCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what a runbook would change", GroupID: groupRun,
 		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
-default is -i, or else the current folder. RUNBOOK is needed if the files have more than one.
+default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
 
   pxrun plan site.hcl
   pxrun plan site.hcl --out site.plan && pxrun apply site.plan

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
 )
@@ -15,17 +16,17 @@ import (
 func newRunbooksCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "runbooks", Short: "List the built-in runbooks, or show one", GroupID: groupLook,
-		Long: long(`Lists the built-in runbooks. They are written in the same language as your own, with nothing hidden: "pxrun runbooks
-show NAME" prints one. Run it by its name, or use it in a task of a runbook of yours.
+		Use: "runbooks", Short: "List the runbooks, or show a built-in one", GroupID: groupLook,
+		Long: long(`Lists the runbooks of the site and the built-in ones. Those are written in the same language as your own, with nothing
+hidden: "pxrun runbooks show NAME" prints one. Run it by its name, or use it in a task of a runbook of yours.
 
   pxrun apply rolling_upgrade -i site.hcl`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
 	list := &cobra.Command{
-		Use: "list", Short: "List the built-in runbooks",
-		Long: long("Lists the built-in runbooks with one sentence each, and with -i the site's own.", exitOK),
+		Use: "list", Short: "List the runbooks",
+		Long: long("Lists the runbooks of the site in -i or the current folder, then the built-in ones.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
@@ -53,18 +54,29 @@ type stockObject struct {
 	BuiltIn     bool   `json:"built_in"`
 }
 
-// listedRunbooks are those of the site that -i names, then the built-in ones that it does not replace.
+// listedRunbooks are those of the site, then the built-in ones that it does not replace. Files that merely lie in the
+// current folder may be wrong or lack variables: their runbooks are listed as far as they are known.
 func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject, error) {
 	var all []stockObject
-	if len(a.global.inventory) > 0 {
-		doc, err := a.load(ctx, o, false)
+	named := len(a.global.inventory) > 0
+	if own, _ := runbooks.Peek(o.files(a)); named || len(own) > 0 {
+		doc, problems, err := a.read(ctx, o, false)
+		if err == nil && named {
+			err = a.tell(problems)
+		}
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range doc.Runbooks {
-			if !r.BuiltIn {
-				all = append(all, stockObject{Type: "runbook", Name: r.Name, Description: a.secrets.Redact(r.Description)})
+		descriptions := map[string]string{}
+		if doc != nil {
+			for _, r := range doc.Runbooks {
+				if descriptions[r.Name] = a.secrets.Redact(r.Description); !r.BuiltIn && !slices.Contains(own, r.Name) {
+					own = append(own, r.Name) // it came through a pipe
+				}
 			}
+		}
+		for _, name := range own {
+			all = append(all, stockObject{Type: "runbook", Name: name, Description: descriptions[name]})
 		}
 	}
 	for _, name := range stock.Names() {

@@ -166,7 +166,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		own: bu.own,
 	}
 	inner.objectPrefix, inner.plainNames = bu.objectPrefix, l.plainNames(called, content)
-	if !bu.plainNames {
+	if bu.plainNames == nil || !*bu.plainNames {
 		inner.objectPrefix += label + "."
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
@@ -185,6 +185,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	steps, _ := inner.steps(content.Blocks, position{})
 	inner.hooksDone()
+	bu.warnOfPrefix(b, steps)
 	bu.checks = append(bu.checks, func() {
 		defer l.relocate(len(l.diags), call)
 		for _, check := range inner.checks {
@@ -236,8 +237,12 @@ func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Ra
 }
 
 // plainNames reports whether the runbooks that b uses name their objects as they do when they run alone.
-func (l *loader) plainNames(b *hcl.Block, content *hcl.BodyContent) bool {
+// It is nil if b does not say.
+func (l *loader) plainNames(b *hcl.Block, content *hcl.BodyContent) *bool {
 	plain := l.isBuiltIn(b.DefRange.Filename)
+	if !plain && content.Attributes["plain_names"] == nil {
+		return nil
+	}
 	l.attributes(content, scope{constant: true}).flag("plain_names", &plain)
-	return plain
+	return &plain
 }

@@ -92,8 +92,14 @@ func (d *Document) RunbookNames() []string {
 	return valuesOf(d.Runbooks, func(r RunbookInfo) string { return r.Name })
 }
 
-// DefaultRunbook is the first runbook of the files; "" if they hold none.
+// SiteRunbook is the name of the runbook that a command takes from several when it is given none.
+const SiteRunbook = "site"
+
+// DefaultRunbook is SiteRunbook, or else the first runbook of the files; "" if they hold none.
 func (d *Document) DefaultRunbook() string {
+	if slices.Contains(d.RunbookNames(), SiteRunbook) {
+		return SiteRunbook
+	}
 	if len(d.Runbooks) == 0 {
 		return ""
 	}

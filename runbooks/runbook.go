@@ -60,9 +60,9 @@ type builder struct {
 	// calls are the runbooks that this one stands inside of, itself included.
 	calls []string
 	// objectPrefix precedes the names of objects that are named after their tasks. With plainNames it does not grow
-	// for the runbooks that this one uses.
+	// for the runbooks that this one uses; that is nil if the runbook does not say.
 	objectPrefix string
-	plainNames   bool
+	plainNames   *bool
 }
 
 func (l *loader) loadRunbooks() {

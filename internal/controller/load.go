@@ -72,6 +72,12 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 
 // prepare loads the site and finds the runbook.
 func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
+	if r.Runbook == "" { // the loader needs the name, to take its arguments and to read only its secrets
+		names, _ := runbooks.Peek(r.Paths())
+		if slices.Contains(names, runbooks.SiteRunbook) && len(names)+len(r.Arguments) > 1 {
+			r.Runbook = runbooks.SiteRunbook
+		}
+	}
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
@@ -121,7 +127,7 @@ func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 	return nil
 }
 
-// chooseRunbook returns the named runbook, or the only one.
+// chooseRunbook returns the named runbook, or the only one, or the one named site.
 func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine.Runbook, error) {
 	if name == "" {
 		switch names := doc.RunbookNames(); len(names) {
@@ -130,10 +136,10 @@ func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine
 				return nil, Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
 			}
 			return nil, Fail(engine.ExitInvalid, ErrNoRunbook)
-		case 1:
-			name = names[0]
 		default:
-			return nil, Fail(engine.ExitInvalid, &AmbiguousError{names})
+			if name = doc.DefaultRunbook(); len(names) > 1 && name != runbooks.SiteRunbook {
+				return nil, Fail(engine.ExitInvalid, &AmbiguousError{names})
+			}
 		}
 	}
 	book, problems := doc.Runbook(name)

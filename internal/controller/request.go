@@ -35,7 +35,7 @@ type Request struct {
 	// optionalNotify and withoutGates are those of runbooks.Options.
 	optionalNotify, withoutGates bool
 
-	// Runbook may be "" if the site has only one.
+	// Runbook may be "" if the site has only one, or one named site.
 	Runbook               string
 	Limit, Tags, SkipTags []string
 	Parallelism           int

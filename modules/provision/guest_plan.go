@@ -147,6 +147,13 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 	}
 	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct id or name")
 	r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
+	switch {
+	case g.Kind != p.kind || p.named:
+	case strings.HasSuffix(p.name, "."+name):
+		r.Fix = "write plain_names = true in the runbook that uses this one, which leaves the prefix out"
+	case strings.HasSuffix(name, "."+p.name):
+		r.Fix = fmt.Sprintf("apply the runbook that uses this one, with plain_names = false; or write name = %q", name)
+	}
 	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
 		r.Override = fmt.Sprintf("rename_from = %q", name)
 	}

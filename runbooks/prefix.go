@@ -1,0 +1,73 @@
+package runbooks
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+)
+
+// namedBy are the arguments whose default is the task's name, for the modules that have no key in their pve tags.
+var namedBy = map[string]string{
+	"vm": "name", "container": "name", "ha_group": "name", "ha_rule": "name", "ceph_pool": "name", "ceph_fs": "name",
+	"storage": "id", "local_disk": "pool", "acme": "account",
+}
+
+// nameArgument is the argument of a module whose default is the task's name; "" if it has none.
+func nameArgument(m module.Module) string {
+	if t := reflect.TypeOf(m.NewArgs()); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+		for _, f := range reflect.VisibleFields(t.Elem()) {
+			name, optional := strings.CutSuffix(f.Tag.Get("hcl"), ",optional")
+			if optional && strings.Contains(f.Tag.Get("pve"), ",key") {
+				return name
+			}
+		}
+	}
+	if _, has := m.Args().Field(namedBy[m.Spec().Name]); has {
+		return namedBy[m.Spec().Name]
+	}
+	return ""
+}
+
+// namedAfterTask reports whether the task leaves the name of its object to its own.
+func (a *arguments) namedAfterTask() bool {
+	name := nameArgument(a.module)
+	if name == "" {
+		return false
+	}
+	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
+	if attr := content.Attributes[name]; attr != nil {
+		v, diags := a.env.eval(attr.Expr)
+		return !diags.HasErrors() && v.IsNull()
+	}
+	return true
+}
+
+// warnOfPrefix tells a runbook that has not chosen plain_names which objects its task renames.
+func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
+	if bu.plainNames != nil {
+		return
+	}
+	var named []*engine.Task
+	for _, t := range (&engine.Runbook{Steps: steps}).Tasks() {
+		if bu.l.argumentsOf[t].namedAfterTask() {
+			named = append(named, t)
+		}
+	}
+	if len(named) == 0 {
+		return
+	}
+	first, more := named[0], ""
+	if len(named) > 1 {
+		more = fmt.Sprintf(" The same holds for %d more.", len(named)-1)
+	}
+	alone := strings.TrimPrefix(first.Label, bu.objectPrefix+call.Labels[1]+".")
+	bu.l.report(diag.Warning("Names get a prefix", fmt.Sprintf(
+		"The %s %q of the runbook %q is named %q when it is used here.%s To leave the prefix out, write "+
+			"plain_names = true in the runbook %q. To keep it, as for objects that exist already, write plain_names = false.",
+		first.Module.Spec().Name, alone, call.Labels[0], first.Label, more, bu.hooksOf), call.DefRange))
+}
