@@ -57,7 +57,7 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		err = o.arguments(a, args)
 		return o.request(a), err
 	}
-	for _, flag := range []string{"limit", "tags", "skip-tags"} {
+	for _, flag := range []string{"limit", "tags", "skip-tags", "only"} {
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)
 		}

@@ -145,6 +145,22 @@ func (c complete) tags(cmd *cobra.Command, args []string) []string {
 	return tags
 }
 
+// tasks are the tasks and items of the runbook that is named, or of the default one.
+func (c complete) tasks(cmd *cobra.Command, args []string) []string {
+	doc := c.site(cmd, args)
+	if doc == nil {
+		return nil
+	}
+	name := doc.DefaultRunbook()
+	if len(args) > 0 && slices.Contains(doc.RunbookNames(), args[0]) {
+		name = args[0]
+	}
+	if book, _ := doc.Runbook(name); book != nil { // one that needs an argument offers nothing
+		return book.Selectors()
+	}
+	return nil
+}
+
 // modules are the built-in ones and those of the site that -i names.
 func (c complete) modules(cmd *cobra.Command) []string {
 	if len(c.app.global.inventory) > 0 {
@@ -237,7 +253,7 @@ func completions(a *app, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for flag, list := range map[string]cobra.CompletionFunc{
 			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.words(c.clusters, false),
-			"example": c.words(exampleNames, false),
+			"example": c.words(exampleNames, false), "only": c.words(c.tasks, false),
 		} {
 			if cmd.Flags().Lookup(flag) != nil {
 				_ = cmd.RegisterFlagCompletionFunc(flag, list) // it fails only for a flag that is not there, or has one already

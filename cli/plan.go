@@ -22,6 +22,7 @@ default is -i, or else the current folder. RUNBOOK is needed if the files have s
 
   pxrun plan site.hcl
   pxrun plan site.hcl --out site.plan && pxrun apply site.plan
+  pxrun plan --only 'guests[web]'
   pxrun plan rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(a, args); err != nil {

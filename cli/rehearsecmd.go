@@ -53,7 +53,7 @@ func newRehearseCommand(a *app) *cobra.Command {
 		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Run a runbook on a simulated copy of a cluster", GroupID: groupRun,
 		Long: long(`Builds a lab from a cluster and runs the runbook there, as "pxrun apply --auto-approve" would, with the faults that you choose.
 The cluster is that of the site in -i, of the node USER@HOST, or of a file from "pxrun snapshot". It is not changed. RUNBOOK is a
-built-in one or one of the site; the default is rolling_upgrade.
+built-in one or one of the site; the default is rolling_upgrade, and with --only that of plan.
 
 A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/rehearse.md the
 triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
@@ -74,6 +74,7 @@ triggers. Rehearsals are recorded apart from real runs. Each begins with a list 
 	}
 	f := cmd.Flags()
 	o.source.flags(f)
+	o.run.onlyFlag(f)
 	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
 	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	f.StringArrayVar(&o.faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
@@ -94,7 +95,7 @@ func (o *rehearseOptions) arguments(args []string) error {
 		}
 		o.run.Runbook = arg
 	}
-	if o.run.Runbook == "" {
+	if o.run.Runbook == "" && len(o.run.Only) == 0 {
 		o.run.Runbook = rehearsedRunbook
 	}
 	o.source.minor = o.run.Runbook == rehearsedRunbook

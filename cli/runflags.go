@@ -30,6 +30,7 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 	o.network.flags(f)
 	o.argFlag(f)
 	o.limitFlag(f)
+	o.onlyFlag(f)
 	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
 	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "leave out tasks that have one of these `TAGS`")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
@@ -37,6 +38,10 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 
 func (o *runOptions) argFlag(f *pflag.FlagSet) {
 	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
+}
+
+func (o *runOptions) onlyFlag(f *pflag.FlagSet) {
+	f.StringArrayVar(&o.Only, "only", nil, "only this `TASK` or 'TASK[KEY]', with what it refers to; may be given more than once")
 }
 
 func (o *runOptions) limitFlag(f *pflag.FlagSet) {
@@ -91,6 +96,9 @@ func (a *app) commandsWith(names []string, o runOptions) string {
 	}
 	if len(o.Limit) > 0 {
 		files += " --limit " + shellescape.Quote(strings.Join(o.Limit, ","))
+	}
+	for _, selector := range o.Only {
+		files += " --only " + shellescape.Quote(selector)
 	}
 	if o.network.lab {
 		files += " --lab"

@@ -282,6 +282,9 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 		}
 		return true
 	case *Rolling:
+		if r.b.passesOver(s) {
+			return r.steps(ctx, slices.Concat(s.Steps, s.Between), only)
+		}
 		return r.rolling(ctx, s, only)
 	case *Checkpoint:
 		return r.checkpoint(ctx, s)

@@ -33,7 +33,9 @@ type node struct {
 	spec  module.Spec
 	index int
 	block *Rolling // the rolling block that it stands in
-	left  string   // why tags leave it out
+	left  string   // why tags or the selection leave it out
+	// narrowed says that the selection has only some of its items.
+	narrowed bool
 
 	mu    sync.Mutex
 	hosts []string // once known; nil before
@@ -73,6 +75,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 		if n.left = e.leftOut(n.task.Tags); n.left == "" && e.cfg.Compare {
 			n.left = n.notCompared()
 		}
+		b.narrow(n)
 		if seen[n.task.Path] {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}

@@ -218,12 +218,12 @@ func (r *run) repaid() (tokens []string) {
 	return tokens
 }
 
-// endedWell reports whether a task is through on all of its hosts, and neither tags nor the limit have left it out.
+// endedWell reports whether a task is through on all of its hosts, and nothing of it was left out.
 func (r *run) endedWell(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts
 	n.mu.Unlock()
-	if n.left != "" || hosts == nil || len(hosts) == 0 && len(r.e.cfg.Limit) > 0 {
+	if n.left != "" || n.narrowed || hosts == nil || len(hosts) == 0 && len(r.e.cfg.Limit) > 0 {
 		return false
 	}
 	rec := r.records[n.index]

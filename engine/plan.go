@@ -26,6 +26,8 @@ type Plan struct {
 	Blocks []BlockPlan `json:"blocks,omitempty"`
 	// Findings are declared and not in effect. They are no part of what is approved.
 	Findings []finding.Finding `json:"findings,omitempty"`
+	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.
+	Partial *event.Partial `json:"partial,omitempty"`
 	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
 	ErrorsCaught bool `json:"-"`
 

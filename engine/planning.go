@@ -39,7 +39,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	p.steps(ctx, rb.Steps, nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
-	p.plan.Findings = b.listFindings()
+	p.plan.Findings, p.plan.Partial = b.listFindings(), b.partial(p.plan.changing())
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -102,9 +102,12 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 			}
 			p.beside = outer
 		case *Rolling:
-			if p.e.cfg.Compare {
+			switch {
+			case p.e.cfg.Compare:
 				planned = p.steps(ctx, s.Steps, planned, wanted)
-			} else {
+			case p.b.passesOver(s):
+				planned = p.steps(ctx, slices.Concat(s.Steps, s.Between), planned, wanted)
+			default:
 				planned = p.rolling(ctx, s, planned)
 			}
 		}
@@ -488,7 +491,7 @@ func (h HostPlan) status() event.Status {
 func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 	done := event.RunDone{Status: event.Cancelled, Duration: e.cfg.Clock.Now().Sub(start)}
 	if p != nil {
-		done.Status, done.Summary.Findings = event.OK, p.Findings
+		done.Status, done.Summary.Findings, done.Summary.Partial = event.OK, p.Findings, p.Partial
 		for _, t := range p.Tasks {
 			for _, h := range t.Hosts {
 				done.Status = worse(done.Status, h.status())

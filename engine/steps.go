@@ -17,6 +17,8 @@ type Runbook struct {
 	Site    *inventory.Site
 	Steps   []Step
 	Range   diag.Range
+
+	only *selection // nil for all of it
 }
 
 // Step is one thing to do in a runbook: a *Task, a *Parallel or a *Rolling.
@@ -115,6 +117,12 @@ type Task struct {
 	// Follows are the paths of the earlier tasks of which an expression asks whether they have changed. The answer is
 	// yes until this task has succeeded after such a change, in whichever run.
 	Follows []string
+	// Refers gives the earlier tasks and items whose results an item uses; for nil, those that any may use. May be nil.
+	Refers func(*Item) []Ref
+	// ItemsOf is the path of the task whose items are this one's for_each, or "".
+	ItemsOf string
+	// Procedure is the path of the built-in runbook that the task is part of, or "". That runs whole or not at all.
+	Procedure string
 	// NeedsFacts says that an expression uses self.facts.
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.

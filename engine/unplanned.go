@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/depends"
@@ -20,12 +21,15 @@ type unplanned struct {
 
 // trace takes from the plans of a task the problems that follow from earlier tasks, so that one mistake gives one message.
 func (p *planner) trace(n *node, hosts []HostPlan) {
-	tasks := map[int]depends.Task{}
+	tasks, left := map[int]depends.Task{}, sync.OnceValue(func() []unplanned { return p.leftBefore(n) })
 	for i := range hosts {
 		if h := &hosts[i]; h.args != nil {
 			h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
 			if tasks[i] = p.dependent(n, h); !h.Unreachable {
 				p.explain(tasks[i], h)
+			}
+			if !h.Unreachable && h.Follows == "" {
+				h.suggestLeft(tasks[i], left())
 			}
 		}
 	}

@@ -25,10 +25,11 @@ func (bu *builder) follows(body hcl.Body) (paths []string) {
 }
 
 // followOver makes the tasks of a block follow up those whose changes choose its hosts.
-func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression) {
+func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression, p position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
 			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.askedBy(syntax, nil), t.Follows...))))
+			bu.refer(t, syntax, p)
 		}
 	}
 }

@@ -74,7 +74,7 @@ var languageDocs = map[string]string{
 
 	"runbook":             "A procedure: steps that run in the order of the file.",
 	"runbook.cluster":     "The cluster that it is for: cluster.lab. Its nodes are the hosts of tasks that name none.",
-	"runbook.plain_names": "Whether the runbooks that it uses name their objects as they do alone: web, not guests.web.",
+	"runbook.plain_names": "Whether the runbooks that it uses name their objects as they do alone: web, not guests.web. Without it, a prefix gets a warning.",
 	"runbook.drift":       "Whether pxrun drift compares it when no runbook is named. By default it does, except for a procedure such as an upgrade.",
 	"runbook.description": "What it does, for lists.",
 	"runbook.hosts":       "The hosts of tasks that name none.",

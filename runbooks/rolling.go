@@ -74,7 +74,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	done, made := bu.steps(steps, inner.with(passed))
 	r.Steps = slices.Concat(held, asked, done)
 	if over, ok := content.Attributes["over"]; ok {
-		bu.followOver(r, over.Expr)
+		bu.followOver(r, over.Expr, p)
 	}
 	maps.Copy(made, passed)
 	bu.between(r, between, inner.with(made))

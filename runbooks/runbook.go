@@ -59,6 +59,8 @@ type builder struct {
 	points  []string
 	// calls are the runbooks that this one stands inside of, itself included.
 	calls []string
+	// procedure is engine.Task.Procedure.
+	procedure string
 	// objectPrefix precedes the names of objects that are named after their tasks. With plainNames it does not grow
 	// for the runbooks that this one uses; that is nil if the runbook does not say.
 	objectPrefix string
@@ -152,6 +154,9 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	declared := l.declareArguments(content)
 	info.Arguments = argumentsOf(declared)
 	_, info.BuiltIn = l.stock[rb.Name]
+	if l.isBuiltIn(b.DefRange.Filename) {
+		bu.procedure = bu.name
+	}
 	at := hcl.Range{}
 	if l.opts.Runbook == rb.Name {
 		at = b.DefRange

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hcldec"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -52,7 +53,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	bu.l.report(bodyPlace{what: "The task block", body: b.Body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + b.Labels[1], Module: m,
-		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true,
+		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Procedure: bu.procedure,
 	}
 	bu.constants(t, content)
 	t.Advise = bu.adviceFor(b, m, p)
@@ -64,7 +65,7 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	t.Hosts = bu.taskHosts(t, content, p)
 	bu.keepToCluster(t, p.rolling)
 	if each, ok := content.Attributes["for_each"]; ok {
-		t.Items = bu.itemsFunc(each, sc, p)
+		t.Items, t.ItemsOf = bu.itemsFunc(each, sc, p), bu.itemsSource(each.Expr)
 		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
 	}
 	sc.self = true
@@ -72,6 +73,9 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	args := bu.arguments(t, b, rest, sc, p)
 	t.Args, bu.l.argumentsOf[t] = args.evaluate, args
 	t.NeedsFacts, t.Follows = when.facts || args.uses.facts, bu.follows(b.Body)
+	if body, ok := b.Body.(*hclsyntax.Body); ok {
+		bu.refer(t, body, p)
+	}
 	bu.around(t, content.Blocks, sc, p)
 	bu.gated(t)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })

@@ -312,6 +312,18 @@ type Summary struct {
 	Left []module.Undo `json:"left,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
+	// Partial is nil unless --only chose a part of the runbook.
+	Partial *Partial `json:"partial,omitempty"`
+}
+
+// Partial is what --only has made of a runbook. Tasks and items are written as that flag takes them.
+type Partial struct {
+	// Only were asked for. Added are referred to by those, or protect them.
+	Only  []string `json:"only"`
+	Added []string `json:"added,omitempty"`
+	// LeftOut counts the other tasks. Owed are the follow-ups that are left out and due.
+	LeftOut int      `json:"left_out"`
+	Owed    []string `json:"owed,omitempty"`
 }
 
 // StepSummary is one task.

@@ -25,9 +25,15 @@ func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, sign
 	if len(r.Arguments) > 0 && r.Runbook == "" {
 		return nil, Invalid("--arg is for a runbook that is named: pxrun drift RUNBOOK --arg NAME=VALUE")
 	}
+	if len(r.Only) > 0 && undeclared {
+		return nil, Invalid("--undeclared needs all tasks, so it cannot be combined with --only")
+	}
 	report := &drift.Report{Time: c.Now()}
 	if r.SecretsOf, report.LeftOut, err = c.driftRunbooks(ctx, r, undeclared); err != nil {
 		return nil, err
+	}
+	if len(r.Only) > 0 {
+		r.Runbook = r.SecretsOf[0]
 	}
 	s := &session{c: c, req: r, signals: signals}
 	if s.doc, err = c.Load(ctx, r, true); err != nil {
@@ -68,10 +74,13 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		return nil, nil, c.check(problems)
 	}
 	names, cluster := []string{}, ""
-	if r.Runbook != "" {
+	if r.Runbook != "" || len(r.Only) > 0 {
 		book, err := c.chooseRunbook(doc, r.Runbook)
-		if names = append(names, r.Runbook); err != nil || !undeclared || book.Cluster == nil {
-			return names, nil, err
+		if err != nil {
+			return nil, nil, err
+		}
+		if names = append(names, book.Name); !undeclared || book.Cluster == nil {
+			return names, nil, nil
 		}
 		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
 	}
@@ -138,6 +147,9 @@ func (s *session) compare(ctx context.Context, report *drift.Report) (all []drif
 		}
 		p := drift.Planned{Runbook: book}
 		if slices.Contains(s.req.SecretsOf, info.Name) {
+			if book, err = s.req.part(book); err != nil {
+				return nil, err
+			}
 			if p.Plan, err = s.planToCompare(ctx, book); err != nil {
 				return nil, err
 			}

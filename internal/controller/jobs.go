@@ -146,7 +146,7 @@ func (s *session) clearOutdatedJobs(ctx context.Context) {
 		}
 		if status := event.Status(r.Status()); status != event.OK && status != event.Changed {
 			cut = append(cut, r.ID)
-		} else if len(r.Limit)+len(r.Tags)+len(r.SkipTags) == 0 {
+		} else if len(r.Limit)+len(r.Tags)+len(r.SkipTags)+len(r.Only) == 0 {
 			break
 		}
 	}

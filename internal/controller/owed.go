@@ -143,7 +143,7 @@ func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rollin
 
 // settlesNothing reports whether a run did nothing, or succeeded with only a part of its runbook.
 func settlesNothing(m journal.Meta) bool {
-	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags) > 0
+	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
 	return m.Ended != nil && (!m.Ended.Began || partial && wentWell(m.Ended.Status) && m.Ended.Changes == 0)
 }
 

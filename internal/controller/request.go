@@ -38,8 +38,10 @@ type Request struct {
 	// Runbook may be "" if the site has only one, or one named site.
 	Runbook               string
 	Limit, Tags, SkipTags []string
-	Parallelism           int
-	AutoApprove           bool
+	// Only are the selectors of engine.Runbook.Only.
+	Only        []string
+	Parallelism int
+	AutoApprove bool
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
@@ -116,7 +118,7 @@ func (r Request) resuming(m journal.Meta) Request {
 		m.Files = nil // they only say where the site was when the record was read
 	}
 	r = r.onSite(m)
-	r.Limit, r.Tags, r.SkipTags = m.Limit, m.Tags, m.SkipTags
+	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
 	if m.Command != "run" {
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
@@ -146,6 +148,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	m := journal.Meta{
 		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
 		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
+		Only: s.req.Only,
 	}
 	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name

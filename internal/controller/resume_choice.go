@@ -131,7 +131,8 @@ func sameSite(a, b journal.Meta) bool {
 
 func sameInvocation(a, b journal.Meta) bool {
 	return sameSite(a, b) && a.Runbook == b.Runbook && a.Cluster == b.Cluster && slices.Equal(a.Arguments, b.Arguments) &&
-		slices.Equal(a.Limit, b.Limit) && slices.Equal(a.Tags, b.Tags) && slices.Equal(a.SkipTags, b.SkipTags)
+		slices.Equal(a.Limit, b.Limit) && slices.Equal(a.Tags, b.Tags) && slices.Equal(a.SkipTags, b.SkipTags) &&
+		slices.Equal(a.Only, b.Only)
 }
 
 // givenUp tells a run that ended before its first task: refused, not approved, or not to be planned.

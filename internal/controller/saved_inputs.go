@@ -46,6 +46,9 @@ func (p SavedPlan) describe() string {
 	selection("--limit", p.Limit)
 	selection("--tags", p.Tags)
 	selection("--skip-tags", p.SkipTags)
+	for _, selector := range p.Only {
+		words = append(words, "--only", shellescape.Quote(selector))
+	}
 	if p.Lab {
 		words = append(words, "--lab")
 	}

@@ -22,7 +22,7 @@ const urgentDial = 8 * time.Second
 // hurry makes a run urgent if its runbook is: it takes no lease and leaves no record on nodes, so that neither another run
 // nor a node can hold it up, and no controller takes it over when the power is back.
 func (s *session) hurry(began time.Time) {
-	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags) == 0 && s.book.Urgent()
+	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0 && s.book.Urgent()
 	if s.urgent && len(s.book.Steps) == 1 {
 		s.req.AutoApprove = true
 	}

@@ -71,6 +71,18 @@ func (t Task) Explains(later Task, saw string) bool {
 	})
 }
 
+// Provides is Explains for a task that is left out, and has most often done its work in an earlier run. With byName,
+// the later task must name something that it makes.
+func (t Task) Provides(later Task, saw string, byName bool) bool {
+	t.Unreached = byName || makers[t.Module].all && !strings.Contains(saw, "cluster")
+	return t.Explains(later, saw)
+}
+
+// Guards reports whether the tasks of a module stop a run, lest later tasks do harm.
+func Guards(module string) bool {
+	return slices.Contains([]string{"gate", "assert", "preflight", "health", "upgrade_check", "major_check"}, module)
+}
+
 // values are the texts and numbers in the attributes of some names, at any depth. With nil they are all, and the keys
 // of maps too.
 func values(v cty.Value, attributes []string) (all []string) {

@@ -56,7 +56,7 @@ func Procedure(rb *engine.Runbook) string {
 
 // Compare adds what the plan of a runbook shows.
 func (r *Report) Compare(p Planned, redact func(string) string) {
-	r.Runbooks = append(r.Runbooks, p.Runbook.Name)
+	r.Runbooks, r.Partial = append(r.Runbooks, p.Runbook.Name), p.Plan.Partial
 	for _, f := range p.Plan.Findings {
 		r.Findings = append(r.Findings, f.Map(redact))
 	}
@@ -65,7 +65,7 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 	for _, t := range p.Plan.Tasks {
 		spec, at := modules[t.Step].Spec(), Place{Cluster: p.cluster(), Task: t.Step, Module: t.Module}
 		switch {
-		case spec.Purpose != module.State:
+		case spec.Purpose != module.State, t.Skipped == engine.NotSelected:
 		case t.Skipped != "":
 			r.LeftOut = append(r.LeftOut, fmt.Sprintf("task %s: %s", t.Step, t.Skipped))
 		case t.Deferred != "":

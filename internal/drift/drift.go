@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/secret"
 )
@@ -30,6 +31,8 @@ type Report struct {
 	Unknown  []Unknown         `json:"unknown,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
+	// Partial is nil unless --only chose the tasks.
+	Partial *event.Partial `json:"partial,omitempty"`
 }
 
 // Kind is the way in which something differs.

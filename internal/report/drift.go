@@ -29,9 +29,12 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "Drift: "+r.Summary()+"."))
 	case len(r.Unknown) > 0:
 		v.heading(l.Title("Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared.", event.Failed))
+	case r.Partial != nil:
+		v.heading(l.Title("The selected tasks match the configuration.", event.OK))
 	default:
 		v.heading(l.Title("No drift.", event.OK))
 	}
+	v.lines = append(v.lines, l.partial(r.Partial)...)
 	if len(r.Runbooks) > 0 {
 		v.text(2, dim, fmt.Sprintf("Compared %s of %s. Nothing was changed.", Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", ")))
 	}

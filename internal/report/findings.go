@@ -1,6 +1,7 @@
 package report
 
 import (
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -34,7 +35,10 @@ func (v *planView) notInEffect() {
 }
 
 // unchanged is what follows "No changes."
-func unchanged(all []finding.Finding) string {
+func unchanged(all []finding.Finding, part *event.Partial) string {
+	if len(all) == 0 && part != nil {
+		return "The selected tasks match the configuration."
+	}
 	if len(all) == 0 {
 		return "Everything matches the configuration."
 	}

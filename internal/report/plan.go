@@ -34,6 +34,11 @@ type planView struct {
 
 func (v *planView) write(w io.Writer) error {
 	v.heading()
+	if v.plan.Partial != nil {
+		selected := *v.plan
+		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Skipped == engine.NotSelected })
+		v.plan = &selected
+	}
 	if v.short {
 		v.shortTasks()
 	} else {
@@ -47,6 +52,10 @@ func (v *planView) write(w io.Writer) error {
 	v.lists()
 	v.warnings()
 	v.notInEffect()
+	if lines := v.partial(v.plan.Partial); lines != nil {
+		v.paragraph()
+		v.line("%s", strings.Join(lines, "\n"))
+	}
 	v.problems()
 	v.total()
 	_, err := io.WriteString(w, v.String())
@@ -419,7 +428,7 @@ func (v *planView) total() {
 	}
 	if changes == 0 && unknown == 0 {
 		if v.plan.Empty() {
-			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings))
+			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings, v.plan.Partial))
 		}
 		return
 	}

@@ -75,7 +75,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		return append(t.hang(t.verdict(b, tallies)), t.notInEffect(b.Summary.Findings, "")...)
+		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.notInEffect(b.Summary.Findings, ""))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
 	if why := recordedReason(b); t.Replay && why != "" {
@@ -85,6 +85,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return lines // nothing was begun: why follows, with what to do
 	}
 	lines = append(lines, t.table(tallies)...)
+	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
 	lines = append(lines, t.left(b.Summary)...)
@@ -143,7 +144,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}
 		if done == 0 {
-			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings) + tail
+			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings, b.Summary.Partial) + tail
 		}
 		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + ", checked." + tail
 	default:

@@ -1,0 +1,269 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// NotSelected is TaskPlan.Skipped of the tasks that Runbook.Only leaves out.
+const NotSelected = "left out by --only"
+
+// Ref is a task by its path, or one of its items.
+type Ref struct {
+	Path string
+	// Key is that of the item; "" for the whole task.
+	Key string
+}
+
+// selection is the part of a runbook that runs. It has nodes of its own, which are never planned.
+type selection struct {
+	b *book
+	// asked were named by the user. has are those and what they need; tasks has the path of each.
+	asked []Ref
+	named []string // asked, in short
+	has   map[Ref]bool
+	tasks map[string]bool
+}
+
+// Only returns the runbook with all tasks left out but those that the selectors name, and what those need (ADR 87).
+// A selector is TASK or TASK[KEY]. TASK may also be a used runbook or a rolling block.
+func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
+	if len(selectors) == 0 {
+		return rb, nil
+	}
+	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}, has: map[Ref]bool{}, tasks: map[string]bool{}}
+	s.b.flatten(rb.Steps, nil)
+	for _, text := range selectors {
+		if err := s.ask(text); err != nil {
+			return nil, fmt.Errorf("--only %s: %w", text, err)
+		}
+	}
+	for size := 0; size < len(s.has); {
+		size = len(s.has)
+		s.pull()
+	}
+	for _, n := range s.b.nodes {
+		if unit := n.task.Procedure; unit != "" && !s.tasks[n.task.Path] && s.any(func(o *node) bool { return o.task.Procedure == unit }) {
+			way := "run it without --only"
+			if unit != rb.Name {
+				way = "select all of it: --only " + s.name(Ref{Path: unit})
+			}
+			return nil, fmt.Errorf("--only cannot take a built-in runbook apart, since its tasks protect each other.\nInstead, %s", way)
+		}
+	}
+	part := *rb
+	part.only = s
+	return &part, nil
+}
+
+// Selectors are the names that Only takes for the tasks of a runbook, and for the items that are known before a run.
+func (rb *Runbook) Selectors() (names []string) {
+	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}}
+	s.b.flatten(rb.Steps, nil)
+	for _, n := range s.b.nodes {
+		names = append(names, s.name(Ref{Path: n.task.Path}))
+		items, _ := s.items(n)
+		for _, item := range items {
+			names = append(names, s.name(Ref{n.task.Path, item.Key}))
+		}
+	}
+	return names
+}
+
+// name is a reference as a selector.
+func (s *selection) name(r Ref) string {
+	if r.Key != "" {
+		r.Path += "[" + r.Key + "]"
+	}
+	return strings.TrimPrefix(r.Path, s.b.rb.Name+"/")
+}
+
+// flag is the flag that adds a reference, for a shell.
+func (s *selection) flag(r Ref) string {
+	return "--only " + shellescape.Quote(s.name(r))
+}
+
+var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
+
+func (s *selection) ask(text string) error {
+	parts := selectorForm.FindStringSubmatch(strings.TrimSpace(text))
+	if parts == nil {
+		return errors.New("write TASK or 'TASK[KEY]'")
+	}
+	nodes, err := s.find(parts[1])
+	if err != nil {
+		return err
+	}
+	key := cmp.Or(parts[2:]...)
+	if key != "" && (len(nodes) > 1 || nodes[0].task.Items == nil) {
+		return fmt.Errorf("%s has no for_each, so it has no items", parts[1])
+	}
+	for _, n := range nodes {
+		r := Ref{n.task.Path, key}
+		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
+			return noItem(key, items)
+		}
+		s.asked = append(s.asked, r)
+		s.add(r)
+	}
+	name := parts[1]
+	if len(nodes) == 1 {
+		name = s.name(Ref{nodes[0].task.Path, key})
+	}
+	if !slices.Contains(s.named, name) {
+		s.named = append(s.named, name)
+	}
+	return nil
+}
+
+// find returns the tasks that a name stands for, by the first rule that gives any.
+func (s *selection) find(given string) ([]*node, error) {
+	root, name := s.b.rb.Name+"/", strings.Trim(strings.ReplaceAll(strings.TrimPrefix(given, "task."), ".", "/"), "/")
+	where := func(is func(*node) bool) []*node {
+		return slices.DeleteFunc(slices.Clone(s.b.nodes), func(n *node) bool { return !is(n) })
+	}
+	for _, full := range []string{root + name, name} {
+		if n := s.b.byPath(full); n != nil {
+			return []*node{n}, nil
+		}
+		if nodes := where(func(n *node) bool {
+			return strings.HasPrefix(n.task.Path, full+"/") || n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
+		}); len(nodes) > 0 {
+			return nodes, nil
+		}
+	}
+	names := func(nodes []*node) (all []string) {
+		for _, n := range nodes {
+			all = append(all, s.name(Ref{Path: n.task.Path}))
+		}
+		return all
+	}
+	inner := where(func(n *node) bool {
+		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
+	})
+	switch {
+	case len(inner) > 1:
+		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
+	case len(inner) == 0:
+		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, among(name, names(s.b.nodes)))
+	}
+	return inner, nil
+}
+
+func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
+
+func noItem(key string, items []Item) error {
+	var keys []string
+	for _, item := range items {
+		keys = append(keys, item.Key)
+	}
+	return fmt.Errorf("the task has no item %q.%s", key, among(key, keys))
+}
+
+// among suggests a name, and lists the first that exist.
+func among(given string, names []string) string {
+	const most = 30
+	hint := diag.DidYouMean(given, names)
+	if len(names) > most {
+		names = append(names[:most:most], fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return hint + "\nIt has: " + cmp.Or(strings.Join(names, ", "), "none")
+}
+
+// items are those of a task as far as they are known before a run.
+func (s *selection) items(n *node) (items []Item, known bool) {
+	if n.task.ItemsOf != "" {
+		items, known = s.items(s.b.byPath(n.task.ItemsOf))
+		for i := range items {
+			items[i].Value = cty.DynamicVal
+		}
+		return items, known
+	}
+	if n.task.Items == nil {
+		return nil, false
+	}
+	items, unknown, problems := n.task.Items(Scope{})
+	return items, unknown == nil && !problems.HasErrors()
+}
+
+// parts yields what a task consists of: its items where they are known, or else itself with a nil item.
+func (s *selection) parts(n *node) iter.Seq2[Ref, *Item] {
+	return func(yield func(Ref, *Item) bool) {
+		items, _ := s.items(n)
+		if len(items) == 0 {
+			yield(Ref{Path: n.task.Path}, nil)
+		}
+		for i := 0; i < len(items) && yield(Ref{n.task.Path, items[i].Key}, &items[i]); {
+			i++
+		}
+	}
+}
+
+func (s *selection) add(r Ref) { s.has[r], s.tasks[r.Path] = true, true }
+
+func (s *selection) covers(r Ref) bool { return s.has[r] || s.has[Ref{Path: r.Path}] }
+
+// any reports whether a selected task meets a condition.
+func (s *selection) any(is func(*node) bool) bool {
+	return slices.ContainsFunc(s.b.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
+}
+
+// pull adds what the selected tasks refer to, and what protects them. References lead backwards.
+func (s *selection) pull() {
+	for _, n := range slices.Backward(s.b.nodes) {
+		if s.protects(n) {
+			s.add(Ref{Path: n.task.Path})
+		}
+		if !s.tasks[n.task.Path] {
+			continue
+		}
+		s.tasks[n.task.Path] = false // a reference in try() may name an item that does not exist
+		for part, item := range s.parts(n) {
+			if item == nil || s.covers(part) {
+				s.tasks[n.task.Path] = true
+				for _, r := range n.task.refers(item) {
+					s.add(r)
+				}
+			}
+		}
+	}
+}
+
+func (t *Task) refers(item *Item) []Ref {
+	if t.Refers == nil {
+		return nil
+	}
+	return t.Refers(item)
+}
+
+// protects reports whether a selected task must not run without n: in a rolling block its checks, hooks, drain and
+// release; elsewhere a gate before it, in its runbook, in a caller, or in a runbook of nothing but gates.
+func (s *selection) protects(n *node) bool {
+	if n.block != nil {
+		return (n.yields() || n.spec.Purpose == module.Check) && s.any(func(o *node) bool { return o.block == n.block })
+	}
+	if !depends.Guards(n.spec.Name) {
+		return false
+	}
+	// A check of what a left-out task declares verifies that task.
+	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return !s.tasks[r.Path] && !s.b.byPath(r.Path).works() }) {
+		return false
+	}
+	inside := func(o *node) bool { return strings.HasPrefix(o.task.Path, path.Dir(n.task.Path)+"/") }
+	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !depends.Guards(o.spec.Name) })
+	return s.any(func(o *node) bool {
+		return o.index > n.index && (onlyGates || inside(o)) && !atOnce(s.b.rb.Steps, n.task, o.task)
+	})
+}

@@ -1,0 +1,159 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/owed"
+)
+
+// narrow leaves out of a task what the runbook's selection does not have.
+func (b *book) narrow(n *node) {
+	s, t := b.rb.only, n.task
+	switch {
+	case s == nil || s.covers(Ref{Path: t.Path}):
+	case !s.tasks[t.Path]:
+		n.left = NotSelected
+	case t.Items != nil:
+		narrowed := *t
+		narrowed.Items = func(scope Scope) ([]Item, *Unknown, diag.List) {
+			all, unknown, problems := t.Items(scope)
+			for _, r := range s.asked {
+				if r.Path == t.Path && unknown == nil && !problems.HasErrors() && !slices.ContainsFunc(all, hasKey(r.Key)) {
+					problems = diag.Error("Unknown item", fmt.Sprintf("%s: %v", s.flag(r), noItem(r.Key, all)), t.Range)
+				}
+			}
+			return slices.DeleteFunc(all, func(item Item) bool { return !s.has[Ref{t.Path, item.Key}] }), unknown, problems
+		}
+		n.task, n.narrowed = &narrowed, true
+	}
+}
+
+// passesOver reports whether the selection has no task of a block. Its hosts then get no turn, pause or soak.
+func (b *book) passesOver(block *Rolling) bool {
+	return b.rb.only != nil && !b.rb.only.any(func(n *node) bool { return n.block == block })
+}
+
+// partial describes the selection; nil without one. changed are the tasks and items that change something.
+func (b *book) partial(changed []Ref) *event.Partial {
+	s := b.rb.only
+	if s == nil {
+		return nil
+	}
+	p, changes := &event.Partial{Only: s.named}, map[Ref]bool{}
+	for _, r := range changed {
+		changes[r], changes[Ref{Path: r.Path}] = true, true
+	}
+	for _, n := range b.nodes {
+		if n.left != "" {
+			p.LeftOut++
+		}
+		whole := Ref{Path: n.task.Path}
+		if s.has[whole] {
+			if n.left == "" && !slices.Contains(s.asked, whole) {
+				p.Added = append(p.Added, s.name(whole))
+			}
+			continue
+		}
+		if n.left != "" && len(n.task.Follows) == 0 {
+			continue
+		}
+		for part, item := range s.parts(s.b.nodes[n.index]) {
+			switch {
+			case slices.Contains(s.asked, part):
+			case s.has[part]:
+				p.Added = append(p.Added, s.name(part))
+			case b.awaits(n, item, changes):
+				p.Owed = append(p.Owed, s.name(part))
+			}
+		}
+	}
+	return p
+}
+
+// awaits reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
+func (b *book) awaits(n *node, item *Item, changes map[Ref]bool) bool {
+	open := b.open(n, "", cmp.Or(item, &Item{}).Key)
+	return slices.ContainsFunc(n.task.refers(item), func(r Ref) bool {
+		return slices.Contains(n.task.Follows, r.Path) && (changes[r] || slices.ContainsFunc(open, func(debt owed.Note) bool {
+			return debt.Step == r.Path && (r.Key == "" || r.Key == debt.Item)
+		}))
+	})
+}
+
+// changing are the tasks and items of a plan that have changes.
+func (p *Plan) changing() (all []Ref) {
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			if len(acts(h.Changes)) > 0 {
+				all = append(all, Ref{t.Step, h.Item})
+			}
+		}
+	}
+	return all
+}
+
+// borrowed are the tasks and items for whose changes this process has noted a debt.
+func (d *debts) borrowed() (all []Ref) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, debt := range d.own {
+		all = append(all, Ref{debt.Step, debt.Item})
+	}
+	return all
+}
+
+// leftBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
+func (p *planner) leftBefore(n *node) (all []unplanned) {
+	s := p.b.rb.only
+	if s == nil {
+		return nil
+	}
+	for _, o := range s.b.nodes[:n.index+1] {
+		for part, item := range s.parts(o) {
+			if s.covers(part) || o.index == n.index && item == nil {
+				continue
+			}
+			h := &HostPlan{args: o.task.Module.NewArgs()}
+			if args, _, _ := o.task.Args(Scope{Item: item}); args != nil {
+				h.args = args
+			}
+			all = append(all, unplanned{p.dependent(o, h), s.flag(part)})
+		}
+	}
+	return all
+}
+
+// suggestLeft adds to the problems of a plan the task that --only leaves out and that may make what they lack.
+func (h *HostPlan) suggestLeft(t depends.Task, left []unplanned) {
+	hint := func(saw string) string {
+		var flags []string
+		for _, byName := range []bool{true, false} {
+			for _, u := range left {
+				if u.Provides(t, saw, byName) {
+					flags = append(flags, u.step)
+				}
+			}
+			if len(flags) > 0 {
+				return "a task that is left out may provide it: add " + strings.Join(flags, " ")
+			}
+		}
+		return ""
+	}
+	if text := hint(h.Error); len(h.Refused) == 0 && text != "" {
+		h.Error += "; " + text
+	}
+	for i, r := range h.Refused {
+		if text := hint(r.Saw); text != "" {
+			own := *r
+			own.Fix = strings.TrimSuffix(text+"; or "+r.Fix, "; or ")
+			h.Refused[i] = &own
+			h.Error = h.Refused.Error()
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package report
+
+import (
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// partial says what --only has made of a runbook; nothing for nil.
+func (l Look) partial(p *event.Partial) (lines []string) {
+	if p == nil {
+		return nil
+	}
+	say := func(r role, text string) {
+		for _, line := range wrap(Clean(text), l.Width) {
+			lines = append(lines, l.paint(r, line))
+		}
+	}
+	say(caution, "Partial: only "+strings.Join(p.Only, ", ")+"; "+Count(p.LeftOut, "other task")+" left out.")
+	if len(p.Added) > 0 {
+		say(plain, "Included, since they are referred to or protect it: "+strings.Join(p.Added, ", ")+".")
+	}
+	if len(p.Owed) > 0 {
+		say(caution, "Follow-ups that are left out stay owed. They run with the next whole apply, or with:")
+		var flags []string
+		for _, name := range p.Owed {
+			flags = append(flags, "--only "+shellescape.Quote(Clean(name)))
+		}
+		lines = append(lines, "  "+strings.Join(flags, " "))
+	}
+	return lines
+}

@@ -1,0 +1,99 @@
+package runbooks
+
+import (
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// refer adds the references in a task's body, or in the hosts of its block, to Task.Refers.
+func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
+	before, env := t.Refers, bu.env
+	t.Refers = func(item *engine.Item) (refs []engine.Ref) {
+		if before != nil {
+			refs = before(item)
+		}
+		keys := map[hcl.Range]hcl.Expression{} // of task.NAME.items[KEY], by the place of task.NAME.items
+		_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
+			switch n := n.(type) {
+			case *hclsyntax.Attribute:
+				if n.Name == "for_each" && t.ItemsOf != "" && item != nil && forEachOf(node) == n {
+					keys[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
+				}
+			case *hclsyntax.IndexExpr:
+				keys[n.Collection.Range()] = n.Key
+			case *hclsyntax.ScopeTraversalExpr:
+				if n.Traversal.RootName() != "task" {
+					break
+				}
+				key, used := env.itemKey(n.Traversal, keys[n.Range()], item)
+				names := p.visible.names()
+				if name, named := step(n.Traversal, 1); named {
+					names = []string{name}
+				}
+				for _, name := range names {
+					if shape := env.tasks[name]; used && shape != nil && shape.items {
+						refs = append(refs, engine.Ref{Path: shape.task.Path, Key: key})
+					} else if used && shape != nil {
+						refs = append(refs, engine.Ref{Path: shape.task.Path})
+					}
+				}
+			}
+			return nil
+		})
+		return slices.Compact(refs)
+	}
+}
+
+func forEachOf(node hclsyntax.Node) *hclsyntax.Attribute {
+	if body, ok := node.(*hclsyntax.Body); ok {
+		return body.Attributes["for_each"]
+	}
+	return nil
+}
+
+// itemKey is the key in task.NAME.items[KEY]; "" if the reference may mean any item. index is KEY if that is computed.
+// A null key is not used: it stands in a branch that is not taken.
+func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engine.Item) (key string, used bool) {
+	if part, _ := step(t, 2); part != "items" {
+		return "", true
+	}
+	v := cty.DynamicVal
+	if len(t) > 3 {
+		if key, ok := step(t, 3); ok {
+			return key, true
+		}
+		if at, ok := t[3].(hcl.TraverseIndex); ok {
+			v = at.Key
+		}
+	} else if index != nil {
+		if computed, diags := index.Value(e.context(moment{Scope: engine.Scope{Item: item}}, usesOf(index.Variables()))); !diags.HasErrors() {
+			v = computed
+		}
+	}
+	text, err := convert.Convert(v, cty.String)
+	switch {
+	case err != nil || text.IsMarked() || !text.IsKnown():
+		return "", true
+	case text.IsNull():
+		return "", false
+	}
+	return text.AsString(), true
+}
+
+// itemsSource is the path of NAME in for_each = task.NAME.items; "" for any other expression.
+func (bu *builder) itemsSource(forEach hcl.Expression) string {
+	t, diags := hcl.AbsTraversalForExpr(forEach)
+	if diags.HasErrors() || len(t) != 3 || t.RootName() != "task" {
+		return ""
+	}
+	name, _ := step(t, 1)
+	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil && bu.env.tasks[name].items {
+		return bu.env.tasks[name].task.Path
+	}
+	return ""
+}
