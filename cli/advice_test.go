@@ -199,6 +199,7 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 		i := slices.IndexFunc(own, func(f *schema.Field) bool { return f.Name == name })
 		switch {
 		case name == "" || slices.Contains(commonAttributes, name):
+		case name == "plain_names" && strings.Contains(a.text, "the runbook that uses"):
 		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
 			c.lacks(m.Spec().Name, name, a)
 		case i >= 0 && value != "" && value != unknownPart && len(own[i].OneOf) > 0:

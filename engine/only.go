@@ -257,10 +257,6 @@ func (s *selection) protects(n *node) bool {
 	if !depends.Guards(n.spec.Name) {
 		return false
 	}
-	// A check of what a left-out task declares verifies that task.
-	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return !s.tasks[r.Path] && !s.b.byPath(r.Path).works() }) {
-		return false
-	}
 	inside := func(o *node) bool { return strings.HasPrefix(o.task.Path, path.Dir(n.task.Path)+"/") }
 	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !depends.Guards(o.spec.Name) })
 	return s.any(func(o *node) bool {

@@ -127,6 +127,9 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	for i, f := range s.Findings {
 		s.Findings[i] = f.Map(redact)
 	}
+	if p := s.Partial; p != nil {
+		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
+	}
 	for i := range s.Left {
 		s.Left[i] = redactUndo(s.Left[i], redact)
 	}
