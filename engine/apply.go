@@ -267,6 +267,10 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 	switch s := s.(type) {
 	case *Task:
 		n := r.b.byTask[s]
+		if n.left == NotSelected { // without events: a large site would bury the few tasks that run
+			r.results.put(n.task.Name, nil)
+			return true
+		}
 		return r.task(ctx, n, only) && (!n.spec.Wakes || r.relock())
 	case *Parallel:
 		goesOn := make([]bool, len(s.Steps))

@@ -19,7 +19,7 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 	}
 	say(caution, "Partial: only "+strings.Join(p.Only, ", ")+"; "+Count(p.LeftOut, "other task")+" left out.")
 	if len(p.Added) > 0 {
-		say(plain, "Included, since they are referred to or protect it: "+strings.Join(p.Added, ", ")+".")
+		say(plain, "Also included, as references or guards: "+strings.Join(p.Added, ", ")+".")
 	}
 	if len(p.Owed) > 0 {
 		say(caution, "Follow-ups that are left out stay owed. They run with the next whole apply, or with:")
