@@ -57,7 +57,7 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		`net0 (tag) = "5"`:           terse(stopped, config+`{ net0 = "virtio,bridge=vmbr0" }`),
 		`pool = "q"`:                 terse(stopped, `pool id = "q"; guests = [210]`),
 		`vms = "100"`:                terse(`pool id = "p"; guests = [100]`, stopped),
-		"task with tag_style before": terse(`vm id = 210; tags = ["web", "db"]`, `datacenter tag_style = { ordering = "config" }`),
+		"the datacenter task before": terse(`vm id = 210; tags = ["web", "db"]`, `datacenter tag_style = { ordering = "config" }`),
 		"tag-style (case-sensitive)": terse(`vm id = 210; tags = ["Web"]`, `datacenter tag_style = { case-sensitive = 1 }`),
 		"user ann@pve":               terse(`user ` + two + `id = "ann@pve"; comment = "c${each.value}"`),
 		"/cluster/backup/j":          terse(`backup_job id = "j"; schedule = "1:00"; storage = "local"; all = true`, `api_object path = "/cluster/backup/j"; values = { schedule = "2:00" }`),

@@ -42,7 +42,7 @@ func (p *planning) claimTagStyle() {
 		module.Note(p.t, key)
 		o := claim.Of(p.t, "/cluster/options", "datacenter options")
 		o.Same = func(_, a, b string) bool { return keeps(a) == keeps(b) }
-		o.Fix = "put the task with tag_style before those that give guests their tags"
+		o.Fix = "put the datacenter task before those that give guests their tags"
 		o.Property("tag-style", part, "", parse)
 	}
 }
