@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +42,8 @@ func (s *Startup) startNetwork() error {
 	return err
 }
 
+var hookLine = regexp.MustCompile(`(?m)^\s*(pre-|post-)?up\s`)
+
 // ifreload applies the configuration. Like the real one, it keeps what it could do when it fails, and its syntax check only
 // warns of devices that do not exist.
 func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
@@ -55,7 +58,8 @@ func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
 			return p.Fail(1, "%s is not simulated", arg)
 		}
 	}
-	switch _, err := p.View().ReadFile(interfacesFile); {
+	text, err := p.View().ReadFile(interfacesFile)
+	switch {
 	case !all:
 		return p.Fail(2, "error: one of the arguments -a/--all -c/--currently-up --allow is required")
 	case p.UID != 0:
@@ -74,6 +78,9 @@ func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
 		return 1
 	}
 	s.around.Reloading()
+	if hookLine.Match(text) {
+		s.m.NotTried("the hooks of network interfaces, such as post-up")
+	}
 	messages, err := s.apply(s.configured(), true)
 	for _, line := range messages {
 		fmt.Fprintln(p.Stderr, line)

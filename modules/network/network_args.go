@@ -28,15 +28,15 @@ type networkArgs struct {
 
 // Block is what every kind of interface has.
 type Block struct {
-	Name     string                   `hcl:"name,label" doc:"Its name."`
-	Ensure   string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the file has it."`
-	Address  *string                  `hcl:"address,optional" doc:"The IPv4 address with its prefix length; \"\" removes all, and the gateway." example:"\"192.0.2.11/24\""`
-	Gateway  *string                  `hcl:"gateway,optional" doc:"The IPv4 default gateway; \"\" removes it."`
-	Address6 *string                  `hcl:"address6,optional" doc:"The IPv6 address with its prefix length; \"\" removes all, and the gateway."`
-	Gateway6 *string                  `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
-	MTU      int                      `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
-	Comment  *string                  `hcl:"comment,optional" doc:"One line, which the web interface shows."`
-	Options  map[string]config.Scalar `hcl:"options,optional" doc:"Further options of ifupdown2; \"\" removes one. A hook such as post-up is added to existing ones." example:"{ bridge-ageing = 150 }"`
+	Name     string                     `hcl:"name,label" doc:"Its name."`
+	Ensure   string                     `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the file has it."`
+	Address  *string                    `hcl:"address,optional" doc:"The IPv4 address with its prefix length; \"\" removes all, and the gateway." example:"\"192.0.2.11/24\""`
+	Gateway  *string                    `hcl:"gateway,optional" doc:"The IPv4 default gateway; \"\" removes it."`
+	Address6 *string                    `hcl:"address6,optional" doc:"The IPv6 address with its prefix length; \"\" removes all, and the gateway."`
+	Gateway6 *string                    `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
+	MTU      int                        `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
+	Comment  *string                    `hcl:"comment,optional" doc:"One line, which the web interface shows."`
+	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Further options of ifupdown2; \"\" removes one. A list is all lines of its option, in order. A single hook such as post-up is added to existing ones." example:"{ bridge-ageing = 150 }"`
 }
 
 type nicBlock struct{ Block }
@@ -81,7 +81,7 @@ func (b Block) declare(kind interfaces.Kind) (interfaces.Declared, error) {
 		if arg := argumentOf[strings.ReplaceAll(key, "_", "-")]; arg != "" {
 			return d, schema.At("options", fmt.Errorf("%s is set by the argument %s", key, arg))
 		}
-		d.Options[key] = strings.TrimSpace(string(b.Options[key]))
+		d.Options[key] = string(b.Options[key])
 	}
 	var err4, err6 error
 	d.V4, err4 = family("", b.Address, b.Gateway)

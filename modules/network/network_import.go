@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/transport"
@@ -20,8 +21,9 @@ func (networkModule) Existing(ctx context.Context, node string, conn transport.C
 		return nil, err
 	}
 	task := object.Declared{Name: "network_" + node}
+	var hooked []string
 	for _, i := range interfaces.Read(n.file) {
-		if i.Name == "lo" || i.Kind == interfaces.NIC && len(i.Addresses) == 0 && (i.MTU == 0 || !i.Auto) {
+		if i.Name == "lo" || i.Kind == interfaces.NIC && len(i.Addresses)+len(i.Hooks) == 0 && (i.MTU == 0 || !i.Auto) {
 			continue
 		}
 		args, block := importInterface(i)
@@ -31,6 +33,12 @@ func (networkModule) Existing(ctx context.Context, node string, conn transport.C
 		}
 		task.IDs = append(task.IDs, interfaceID(node, i.Name))
 		task.Args = append(task.Args, object.Arg{Name: string(i.Kind), Block: &object.Block{Labels: []string{i.Name}, Args: args}})
+		if len(i.Hooks) > 0 {
+			hooked = append(hooked, "lasting:"+i.Name)
+		}
+	}
+	if len(hooked) > 0 { // they have not cut this node off, and a node that is built from the site needs them
+		task.Args = slices.Insert(task.Args, 0, object.Arg{Name: "allow", Value: object.Texts(hooked)})
 	}
 	return []object.Declared{task}, nil
 }
@@ -72,12 +80,23 @@ func (a *arguments) number(name string, value int) int {
 }
 
 func (a *arguments) list(name string, values []string) []string {
-	var elements []cty.Value
-	for _, v := range values {
-		elements = append(elements, cty.StringVal(v))
-	}
-	a.add(name, cty.TupleVal(elements))
+	a.add(name, object.Texts(values))
 	return values
+}
+
+// options writes the hooks, and the peer without which a gateway is out of reach.
+func (a *arguments) options(i interfaces.Interface) map[string]config.Repeated {
+	options, written := map[string]config.Repeated{}, map[string]cty.Value{}
+	for key, commands := range i.Hooks {
+		options[key], written[key] = config.Repeat(commands...), object.Texts(commands)
+	}
+	if peer := i.Options["pointopoint"]; peer != "" {
+		options["pointopoint"], written["pointopoint"] = config.Repeated(peer), cty.StringVal(peer)
+	}
+	if len(written) > 0 {
+		a.add("options", cty.ObjectVal(written))
+	}
+	return options
 }
 
 // importInterface gives the arguments of an interface, and the block that they mean; nil if there is no block of its kind.
@@ -137,6 +156,7 @@ func (a *arguments) common(i interfaces.Interface) Block {
 	if len(i.Comments) == 1 {
 		b.Comment = a.optional("comment", i.Comments[0])
 	}
+	b.Options = a.options(i)
 	return b
 }
 

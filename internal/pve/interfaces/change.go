@@ -197,7 +197,7 @@ func (c Change) Gained() (gained []netip.Addr) {
 	for _, i := range c.New.up() {
 		for _, p := range i.Addresses {
 			if !slices.Contains(had, p.Addr()) && (i.Kind != Bridge || len(i.Ports) > 0) {
-				gained = append(gained, p.Addr())
+				gained, had = append(gained, p.Addr()), append(had, p.Addr())
 			}
 		}
 	}

@@ -41,7 +41,9 @@ type Interface struct {
 	Tag    int
 	MTU    int // 0 if not set
 	// Options are the last value of each key, normalized.
-	Options  map[string]string
+	Options map[string]string
+	// Hooks are all commands of each hook, in their order.
+	Hooks    map[string][]string
 	Comments []string
 }
 
@@ -126,7 +128,7 @@ var (
 )
 
 func (f *File) read(name string) Interface {
-	i := Interface{Name: name, Auto: f.auto(name), Options: map[string]string{}}
+	i := Interface{Name: name, Auto: f.auto(name), Options: map[string]string{}, Hooks: map[string][]string{}}
 	loopback := false
 	for _, s := range f.stanzas(name) {
 		i.Dynamic4 = i.Dynamic4 || s.family == "inet" && s.method == "dhcp"
@@ -165,7 +167,9 @@ func (i *Interface) take(l line, address netip.Prefix) {
 		i.Ports = append(i.Ports, portsOf(l.value())...)
 		fallthrough
 	default:
-		i.Options[key] = normal(key, l.value())
+		if i.Options[key] = normal(key, l.value()); slices.Contains(hooks, key) {
+			i.Hooks[key] = append(i.Hooks[key], l.value())
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 var (
@@ -73,10 +74,13 @@ func (d Declared) validateName() error {
 
 func (d Declared) validateOption(key string) error {
 	value, mode := d.Options[key], d.Options["bond-mode"]
+	lines := config.Repeated(value)
 	switch {
 	case !validKey.MatchString(key) || endsStanza(keyOf(key)):
 		return fmt.Errorf("%q is no option of an interface", key)
-	case !oneLine(value):
+	case lines.IsList() && slices.Contains(lines.Values(), ""):
+		return fmt.Errorf("the option %s has an empty element: [] removes all of its lines", key)
+	case slices.ContainsFunc(lines.Values(), func(v string) bool { return !oneLine(v) }):
 		return fmt.Errorf("the option %s must be one line, without a backslash at its end", key)
 	case value == "":
 	case key == "bond-primary" && mode != "active-backup":

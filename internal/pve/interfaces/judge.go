@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 )
@@ -31,7 +32,7 @@ func (j *judge) add(want, fix, saw string, args ...any) {
 // Problems finds what is wrong with a configuration. nics are the links that exist without it.
 func (c Config) Problems(nics Links) []Problem {
 	j := &judge{config: c, nics: nics}
-	users, gateways, owners := map[string]string{}, map[bool]string{}, map[netip.Addr]string{}
+	users, gateways, owners := map[string]string{}, map[bool]string{}, map[netip.Addr][]Interface{}
 	for _, i := range c.up() {
 		j.exists(i)
 		j.mtu(i)
@@ -130,13 +131,32 @@ func (j *judge) mtu(i Interface) {
 	}
 }
 
-func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr]string) {
-	a := p.Addr()
-	if other, taken := owners[a]; taken {
-		j.add("each address once", fmt.Sprintf(`correct it, or set address = "" on %s or %s`, other, i.Name),
-			"both %s and %s have the address %s", other, i.Name, a)
+// routes reports whether the interface reaches its peers through routes of their own, not through the network of an
+// address. Another interface may then have that address too.
+func (i Interface) routes(a netip.Addr) bool {
+	direct := func(command string) bool {
+		words := strings.Fields(command)
+		has := func(names ...string) bool {
+			return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(names, path.Base(w)) })
+		}
+		return has("route", "ro", "r") && has("add", "replace", "a") && !has("via", "gw")
 	}
-	owners[a] = i.Name
+	return a.IsLinkLocalUnicast() || slices.Contains(i.Addresses, netip.PrefixFrom(a, a.BitLen())) || i.has("pointopoint") ||
+		slices.ContainsFunc(slices.Concat(i.Hooks["up"], i.Hooks["post-up"]), direct)
+}
+
+func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr][]Interface) {
+	a := p.Addr()
+	for _, other := range owners[a] {
+		if !i.routes(a) && !other.routes(a) {
+			j.problems = append(j.problems, Problem{
+				Saw:  fmt.Sprintf("both %s and %s have the address %s", other.Name, i.Name, a),
+				Want: "each address once, unless an interface has it as /32 or /128, or has hooks that add routes to its peers",
+				Fix:  fmt.Sprintf(`correct it, or set address = "" on %s or %s`, other.Name, i.Name), Allow: "shared:" + a.String(),
+			})
+		}
+	}
+	owners[a] = append(owners[a], i)
 	if p.Bits() < a.BitLen()-1 && (a == p.Masked().Addr() || a.Is4() && !p.Contains(a.Next())) {
 		j.add("the address of a host", "correct the address or its length",
 			"%s of %s is the network's own or its broadcast address", p, i.Name)
@@ -151,7 +171,10 @@ func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 	if !i.has("vrf") {
 		gateways[g.Is4()] = i.Name
 	}
-	inside := slices.ContainsFunc(i.Addresses, func(p netip.Prefix) bool { return p.Contains(g) && p.Addr() != g })
+	inside := slices.ContainsFunc(i.Addresses, func(p netip.Prefix) bool {
+		onLink := p.IsSingleIP() && p.Addr().Is4() == g.Is4() // it has no subnet, and ifupdown2 adds the route with onlink
+		return (p.Contains(g) || onLink) && p.Addr() != g
+	})
 	if !inside && !g.IsLinkLocalUnicast() && !i.has("pointopoint") && !i.dynamic(g) {
 		j.problems = append(j.problems, Problem{
 			Saw: fmt.Sprintf("the gateway %s is no other host in a network of %s", g, i.Name), Want: "a gateway in the subnet",

@@ -46,6 +46,7 @@ type VLANRange struct {
 // Address is an address of a link.
 type Address struct {
 	Local   netip.Addr `json:"local"`
+	Peer    netip.Addr `json:"address"` // of a point-to-point address; Bits are then the peer's
 	Bits    int        `json:"prefixlen"`
 	Dynamic bool       `json:"dynamic"`
 }
@@ -122,7 +123,7 @@ func (i Interface) differences(c Config, links Links) (texts []string) {
 		return []string{"does not exist"}
 	}
 	for _, p := range i.Addresses {
-		if !l.has(p) {
+		if !l.has(p) && !slices.ContainsFunc(l.Addrs, func(a Address) bool { return a.Local == p.Addr() && a.Peer.IsValid() }) {
 			texts = append(texts, "lacks the address "+p.String())
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Declared is what a task says of one interface. What is nil or zero is left as it is.
@@ -23,7 +25,7 @@ type Declared struct {
 	Tag     int
 	MTU     int
 	Comment *string
-	// Options are further lines by their keys; "" removes one.
+	// Options are further lines by their keys; "" removes one. A value is a config.Repeated.
 	Options map[string]string
 }
 
@@ -33,7 +35,7 @@ type Family struct {
 	Gateway *netip.Addr
 }
 
-// hooks are the keys of commands. An interface may have many of each, so a declared one is added to those that are there.
+// hooks are the keys of commands. An interface may have many of each, so a single declared one is added to those that are there.
 var hooks = []string{"pre-up", "up", "post-up", "pre-down", "down", "post-down"}
 
 // hardware are the keys that set something in a NIC. ifupdown2 leaves that as it is when the line goes.
@@ -42,15 +44,25 @@ var hardware = []string{"link-speed", "link-duplex", "link-autoneg", "link-fec",
 // Lasting lists the options that a declaration adds, and that a reload of this file would not undo.
 func (f *File) Lasting(d Declared) (keys []string) {
 	for _, word := range slices.Sorted(maps.Keys(d.Options)) {
-		key, value := keyOf(word), d.Options[word]
-		found := f.find(d.Name, key)
-		known := slices.ContainsFunc(found, func(at int) bool { return f.lines[at].value() == normal(key, value) })
-		lasts := slices.Contains(hooks, key) && !known || slices.Contains(hardware, key) && len(found) == 0
-		if lasts && value != "" && !d.Absent {
+		key := keyOf(word)
+		have := f.values(d.Name, key)
+		lasts := func(value string) bool {
+			known := slices.Contains(have, normal(key, value))
+			return value != "" && (slices.Contains(hooks, key) && !known || slices.Contains(hardware, key) && len(have) == 0)
+		}
+		if slices.ContainsFunc(config.Repeated(d.Options[word]).Values(), lasts) && !d.Absent {
 			keys = append(keys, key)
 		}
 	}
 	return keys
+}
+
+// values are those of an interface's lines with a key, normalized.
+func (f *File) values(name, key string) (values []string) {
+	for _, at := range f.find(name, key) {
+		values = append(values, normal(key, f.lines[at].value()))
+	}
+	return values
 }
 
 // Merge returns the file with the declarations. Lines that already mean what is declared keep their spelling.
@@ -137,7 +149,11 @@ func (f *File) declare(d Declared) {
 	f.setFamily(d.Name, "inet", d.V4)
 	f.setDevice(d)
 	for _, key := range slices.Sorted(maps.Keys(d.Options)) {
-		f.set(d.Name, keyOf(key), d.Options[key])
+		if value := config.Repeated(d.Options[key]); value.IsList() {
+			f.setAll(d.Name, keyOf(key), value.Values())
+		} else {
+			f.set(d.Name, keyOf(key), string(value))
+		}
 	}
 	if d.MTU != 0 {
 		f.set(d.Name, "mtu", strconv.Itoa(d.MTU))
@@ -186,11 +202,7 @@ func (f *File) setDevice(d Declared) {
 
 // set makes an option have a value; "" removes it.
 func (f *File) set(name, key, value string) {
-	found := f.find(name, key)
-	values := make([]string, len(found))
-	for i, at := range found {
-		values[i] = normal(key, f.lines[at].value())
-	}
+	found, values := f.find(name, key), f.values(name, key)
 	if key == "bridge-ports" || key == "bond-slaves" { // their lines add up
 		values = []string{normal(key, strings.Join(values, " "))}
 	}
@@ -204,6 +216,21 @@ func (f *File) set(name, key, value string) {
 		f.rewrite(found[0], f.lines[found[0]].words[0], value)
 		f.remove(found[1:]...)
 	}
+}
+
+// setAll makes the values all the lines of an option, in their order.
+func (f *File) setAll(name, key string, values []string) {
+	for i, value := range values {
+		switch found := f.find(name, key); {
+		case len(found) == 0:
+			f.add(f.stanzas(name)[0], key, value)
+		case i == len(found):
+			f.insert(found[i-1]+1, "\t"+key+" "+value)
+		case !Same(key, f.lines[found[i]].value(), value):
+			f.rewrite(found[i], f.lines[found[i]].words[0], value)
+		}
+	}
+	f.remove(f.find(name, key)[len(values):]...)
 }
 
 // add puts a line after the last option that Proxmox VE reads; an address or a gateway goes to the top.

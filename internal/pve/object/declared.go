@@ -38,6 +38,15 @@ type Declared struct {
 	Notes []string
 }
 
+// Texts is the value of a list of strings.
+func Texts(words []string) cty.Value {
+	values := make([]cty.Value, len(words))
+	for i, word := range words {
+		values[i] = cty.StringVal(word)
+	}
+	return cty.TupleVal(values)
+}
+
 // Arg is an argument of a task, or a nested block.
 type Arg struct {
 	Name  string
