@@ -143,7 +143,7 @@ func (p *planning) fromScratch() (origin, error) {
 		params.Set("ostemplate", p.image)
 		o.how = " from " + p.image
 	}
-	o.needs = needsOf(p.kind, params)
+	o.needs = needsOf(p.kind, withRaw(params, o.after))
 	o.needs.proposal = p.proposeNew(guestconf.Config{}, o.after, edit)
 	o.call = func(node string) (string, api.Call) {
 		return node, api.Call{Method: http.MethodPost, Path: api.Join("/nodes", node, p.kind.API()), Params: params, Secrets: secretsOf(edit)}
@@ -224,7 +224,7 @@ func (p *planning) fromClone() (origin, error) {
 		return o, refusals
 	}
 	o.after = clone.After(o.edit, p.ID)
-	o.needs = needsOf(p.kind, parameters(o.after.Next))
+	o.needs = needsOf(p.kind, withRaw(parameters(o.after.Next), o.after))
 	o.needs.files = append(o.needs.files, needsOf(p.kind, parameters(o.edit.Set)).files...)
 	o.needs.proposal = p.proposeNew(map[bool]guestconf.Config{false: clone}[full], o.after, o.edit)
 	params := url.Values{"newid": {strconv.Itoa(p.ID)}, "description": {withMark(clone.Next["description"], p.ID)}, "full": {"0"}}

@@ -26,6 +26,12 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	node, d := p.nodeOf(g)
 	env := p.env(node)
 	env.Running, env.Fresh = d.Running(), marked && !d.Running()
+	var err error
+	if env.Running && node.Err == nil {
+		if env.RawPending, err = p.rawPending(p.ctx, p.t, g); err != nil {
+			return nil, err
+		}
+	}
 	editing := env // a finished guest is shut down first, so that the edit need not plug anything
 	editing.Running = env.Running && (marked || p.State != stateStopped)
 	edit, refusals := guestconf.Compare(have, p.want, editing)
@@ -86,7 +92,8 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	if marked || !edit.Empty() || p.template() && !g.Template {
 		p.foresee(have.After(edit, g.ID), g.Node, g.Template || p.template())
 	}
-	return changes, p.require(g.Node, p.lacks(node, needsOf(g.Kind, parameters(edit.Set))))
+	raw := guestconf.Config{}.After(guestconf.Edit{Raw: edit.Raw}, g.ID)
+	return changes, p.require(g.Node, p.lacks(node, needsOf(g.Kind, withRaw(parameters(edit.Set), raw))))
 }
 
 // planEdit plans the changes of a finished guest. Unless it is settled, as in a migration or a backup, whether it runs says nothing.
@@ -102,7 +109,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	if p.State == stateStopped && len(power) > 0 {
 		changes, power, env.Running = power, nil, false
 	}
-	if edit.Writes() || len(edit.Resize) > 0 || p.comparing && !edit.Empty() && len(edit.Destroy) == 0 {
+	if edit.Writes() || len(edit.Resize)+len(edit.Raw) > 0 || p.comparing && !edit.Empty() && len(edit.Destroy) == 0 {
 		changes = append(changes, p.editing(d.Guest, env, edit, d.Running() && !env.Running))
 	}
 	for _, v := range edit.Destroy {
@@ -270,6 +277,11 @@ func (l *lifecycle) write(ctx context.Context, t module.Target, g guest.Guest, d
 			return err
 		}
 	}
+	if len(edit.Raw) > 0 {
+		if err := l.writeRaw(ctx, t, edit); err != nil {
+			return err
+		}
+	}
 	if len(edit.Resize) > 0 {
 		if err := l.grow(ctx, t, g, env); err != nil {
 			return err
@@ -336,7 +348,10 @@ func (p *planning) restarting(g guest.Guest, env guestconf.Env, resumed bool) mo
 
 func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
 	watch := keepWaiting
-	restarted := func(now observed) error {
+	restarted := func(now observed) (err error) {
+		if env.RawPending, err = l.rawPending(ctx, t, now.Guest); err != nil {
+			return err
+		}
 		if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
 			return watch(fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", l.ID))
 		}

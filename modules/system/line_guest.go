@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/finding"
 	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
@@ -16,11 +17,6 @@ var (
 	readAnew = lazy.Compile(`^\^?(#|(onboot|startup|tags|protection|hookscript|name|migrate_downtime|migrate_speed)\b)`)
 )
 
-// guestProcess begins a script on the guest at the API path $1. The note holds the process that ran when a line was changed.
-const guestProcess = `note=/run/pxrun-guest-lines/${1##*/}
-process() { pvesh get "$1/status/current" --output-format json | grep -o '"pid":"*[0-9]*'; }
-`
-
 // awaitStart makes the edit of a guest's configuration leave a note, and reports a guest that has not started since.
 func (a lineArgs) awaitStart(ctx context.Context, t module.Target, e *edit, path string) (warnings []string, err error) {
 	m := guestFile.FindStringSubmatch(path)
@@ -28,8 +24,8 @@ func (a lineArgs) awaitStart(ctx context.Context, t module.Target, e *edit, path
 		return nil, nil
 	}
 	guest, argv := "guest "+m[3], []string{"/nodes/" + strings.Join(m[1:], "/")}
-	e.before = transport.Command{Script: guestProcess + `mkdir -p "${note%/*}" && { process "$1" || :; } >"$note"`, Argv: argv}
-	waits := transport.Command{Script: guestProcess + `[ -s "$note" ] && [ "$(process "$1")" = "$(cat "$note")" ]`, Argv: argv}
+	e.before = transport.Command{Script: guestconf.NoteProcess, Argv: argv}
+	waits := transport.Command{Script: guestconf.SameProcess, Argv: argv}
 	r, err := look(ctx, t, waits)
 	if err == nil && r.Exit == 0 {
 		finding.Report(t, finding.Finding{

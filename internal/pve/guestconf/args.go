@@ -51,16 +51,17 @@ type VM struct {
 // Container is the config of a container.
 type Container struct {
 	Common
-	Swap          *MiB                     `hcl:"swap,optional" pve:"swap" doc:"Its swap space. A number is MiB."`
-	Unprivileged  *bool                    `hcl:"unprivileged,optional" pve:"unprivileged" doc:"Whether it is unprivileged (default at creation: true). It cannot be changed."`
-	Features      map[string]config.Scalar `hcl:"features,optional" pve:"features,props" doc:"Features (default at creation: nesting, if it is unprivileged). Others are left alone." example:"{ nesting = true, keyctl = true }"`
-	Nameservers   []string                 `hcl:"nameservers,optional" pve:"nameserver" doc:"Its DNS servers. Without any, it uses the node's."`
-	SearchDomains []string                 `hcl:"search_domains,optional" pve:"searchdomain" doc:"Its DNS search domains."`
-	Password      secret.String            `hcl:"password,optional" doc:"Root's password. Used only when it is created from an image."`
-	SSHKeys       []string                 `hcl:"ssh_keys,optional" doc:"Root's public SSH keys. Used only when it is created from an image."`
-	RootFS        *RootFS                  `hcl:"rootfs,block" doc:"The root file system (default size at creation: 8G)."`
-	Mounts        []Mount                  `hcl:"mount,block" doc:"A mount point. Mount points without a block are left alone."`
-	NICs          []ContainerNIC           `hcl:"nic,block" doc:"A network interface. Its MAC address and undeclared properties are kept."`
+	Swap          *MiB                       `hcl:"swap,optional" pve:"swap" doc:"Its swap space. A number is MiB."`
+	Unprivileged  *bool                      `hcl:"unprivileged,optional" pve:"unprivileged" doc:"Whether it is unprivileged (default at creation: true). It cannot be changed."`
+	Features      map[string]config.Scalar   `hcl:"features,optional" pve:"features,props" doc:"Features (default at creation: nesting, if it is unprivileged). Others are left alone." example:"{ nesting = true, keyctl = true }"`
+	Nameservers   []string                   `hcl:"nameservers,optional" pve:"nameserver" doc:"Its DNS servers. Without any, it uses the node's."`
+	SearchDomains []string                   `hcl:"search_domains,optional" pve:"searchdomain" doc:"Its DNS search domains."`
+	Password      secret.String              `hcl:"password,optional" doc:"Root's password. Used only when it is created from an image."`
+	SSHKeys       []string                   `hcl:"ssh_keys,optional" doc:"Root's public SSH keys. Used only when it is created from an image."`
+	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without lxc. before them. A list is all lines of its key, in order, and [] removes them. Other keys are left alone." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
+	RootFS        *RootFS                    `hcl:"rootfs,block" doc:"The root file system (default size at creation: 8G)."`
+	Mounts        []Mount                    `hcl:"mount,block" doc:"A mount point. Mount points without a block are left alone."`
+	NICs          []ContainerNIC             `hcl:"nic,block" doc:"A network interface. Its MAC address and undeclared properties are kept."`
 	Further
 }
 

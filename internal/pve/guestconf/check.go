@@ -46,7 +46,7 @@ func reserved(kind guest.Kind, key, text string) string {
 	f := formatOf(kind, key)
 	switch {
 	case strings.HasPrefix(key, "lxc"):
-		return "the API cannot write raw LXC keys. Edit the container's file; pxrun leaves these lines alone"
+		return "raw LXC keys belong in a container's argument lxc"
 	case !keyForm.MatchString(key):
 		return "it is not the name of an option"
 	case f.drive || key == "cdrom":

@@ -6,11 +6,15 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Claim says which keys and properties a task manages.
 func (w Want) Claim(o claim.Object) {
 	c := &comparison{have: Config{Kind: w.Kind}}
+	for key, lines := range w.raw {
+		o.Set(key, string(config.Repeat(lines...)))
+	}
 	for key, wish := range w.wishes {
 		f := formatOf(w.Kind, key)
 		if wish.gone() || wish.whole || !f.props {

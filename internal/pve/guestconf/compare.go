@@ -19,7 +19,9 @@ type Edit struct {
 	Set     map[string]string
 	Delete  []string
 	Secrets map[string]secret.String
-	Resize  []Resize
+	// Raw are all declared raw LXC keys, if one differs. The API cannot write them: see WithRaw.
+	Raw    map[string][]string
+	Resize []Resize
 	// Then are the parameters of a second call, which corrects what Proxmox VE has left wrong so far: a boot order that
 	// it has extended, or the old size of a disk.
 	Then map[string]string
@@ -32,6 +34,9 @@ type Edit struct {
 	Pending []string
 	// Unplugged are those of them that a running guest can take, so that their hot-plug has failed.
 	Unplugged []string
+
+	// rootMoves says how lxc.idmap takes the container's files away from its root user.
+	rootMoves string
 }
 
 // Resize grows a volume. Its fields are the parameters of the call.
@@ -95,6 +100,7 @@ func Compare(have Config, want Want, env Env) (Edit, module.Refusals) {
 			"run with protection = false first, and protect the guest afterwards")
 	}
 	c.pending()
+	c.raw()
 	return c.Edit, c.refusals
 }
 
@@ -206,7 +212,7 @@ func (c *comparison) field(name, before, after string, when When) {
 	switch name {
 	case "sshkeys":
 		before, after = keyNames(before), keyNames(after)
-	case "cipassword", "env":
+	case "cipassword", "env", "lxc.environment", "lxc.environment.hooks":
 		before, after = hidden(before), hidden(after)
 	}
 	c.Fields = append(c.Fields, Field{Name: name, Before: before, After: after, When: when})

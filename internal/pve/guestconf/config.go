@@ -37,6 +37,8 @@ type Env struct {
 	TagStyle string
 	// CPU is the type of a new VM that declares none: see guest.CommonCPU.
 	CPU string
+	// RawPending says that raw keys have been changed since the container was started.
+	RawPending bool
 }
 
 // Parse reads a guest's file.
@@ -64,7 +66,7 @@ func Parse(kind guest.Kind, text string) Config {
 			}
 		}
 		delete(values, "smp")
-		maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+		maps.DeleteFunc(values, func(key, value string) bool { return value == "" && !isRaw(key) })
 	}
 	return c
 }

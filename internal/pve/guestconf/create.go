@@ -103,6 +103,11 @@ func (c Config) After(e Edit, id int) Config {
 	for _, key := range append([]string{"ssh-public-keys"}, e.Delete...) {
 		delete(values, key)
 	}
+	for key, lines := range e.Raw {
+		if values[key] = strings.Join(lines, "\n"); len(lines) == 0 {
+			delete(values, key)
+		}
+	}
 	if password, ok := e.Secrets["cipassword"]; ok {
 		values["cipassword"] = password.Reveal()
 	}

@@ -23,7 +23,7 @@ type declaration struct {
 }
 
 // Declare returns the arguments of VM or Container that declare a guest as it will be after its next start, and the
-// keys that matter but are left out: secrets, raw LXC keys, unused disks, and what the arguments cannot hold.
+// keys that matter but are left out: secrets, unused disks, and what the arguments cannot hold.
 func Declare(c Config) (args []object.Arg, leftOut []string) {
 	d := &declaration{Config: c, rest: maps.Clone(c.Next)}
 	for key, value := range c.Next {
@@ -43,10 +43,11 @@ func Declare(c Config) (args []object.Arg, leftOut []string) {
 	}
 	if c.Kind == guest.CT {
 		args = append(args, typed[Container](d)...)
+		args = append(args, d.raw()...)
 	} else {
 		args = append(args, typed[VM](d)...)
 		if order, ok := strings.CutPrefix(d.rest["boot"], "order="); ok && !strings.Contains(order, ",") && order != "" {
-			args = append(args, object.Arg{Name: "boot_order", Value: list(split(d.take("boot")[len("order="):]))})
+			args = append(args, object.Arg{Name: "boot_order", Value: object.Texts(split(d.take("boot")[len("order="):]))})
 		}
 	}
 	args = append(args, d.options()...)
@@ -215,12 +216,4 @@ func text(args []object.Arg, name, value string) []object.Arg {
 		return args
 	}
 	return append(args, object.Arg{Name: name, Value: cty.StringVal(value)})
-}
-
-func list(words []string) cty.Value {
-	values := make([]cty.Value, len(words))
-	for i, word := range words {
-		values[i] = cty.StringVal(word)
-	}
-	return cty.TupleVal(values)
 }

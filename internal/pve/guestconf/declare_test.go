@@ -18,7 +18,7 @@ func read(t require.TestingT, name string) string {
 func TestImportOfOddGuests(t *testing.T) {
 	for kind, leftOut := range map[guest.Kind][]string{
 		vm: {"cipassword", "unused0"},
-		ct: {"description", "env", "lxc.idmap", "net1.gw"},
+		ct: {"description", "env", "net1.gw"},
 	} {
 		source, left := imported(t, guestconf.Parse(kind, read(t, "odd."+string(kind)+".conf")), running)
 		require.Equal(t, read(t, "odd."+string(kind)+".hcl"), source)

@@ -29,6 +29,7 @@ type Want struct {
 	Options []string
 
 	wishes   map[string]wish
+	raw      map[string][]string // the lines of each raw LXC key
 	password secret.String
 	rootKeys []string
 	// cloudInit asks for a cloud-init drive; a new one goes to driveStorage.
@@ -194,6 +195,7 @@ func (c Container) Want() (Want, error) {
 	arguments(b, "", c)
 	b.password, b.rootKeys = c.Password, keyLines(strings.Join(c.SSHKeys, "\n"))
 	b.checkKeys("ssh_keys", strings.Join(b.rootKeys, "\n"))
+	b.rawKeys(c.LXC)
 	if c.RootFS != nil {
 		b.checkProperties("rootfs", "rootfs", c.RootFS.Properties)
 		b.add("rootfs", "rootfs", wish{props: valuesOf(*c.RootFS), Space: c.RootFS.Space})

@@ -8,6 +8,9 @@ features = {
   nesting = "true"
 }
 nameservers = ["192.0.2.1", "192.0.2.2"]
+lxc = {
+  "lxc.idmap" = ["u 0 100000 1000", "g 0 100000 1000"]
+}
 options = {
   arch   = "amd64"
   dev0   = "/dev/dri/card0,gid=44"
