@@ -50,9 +50,10 @@ var makers = map[string]maker{
 	"api_token":           {names: byID, noun: "token"},
 	"notification_target": {names: byName, noun: "target"},
 
-	"repository": {carries: []string{"package"}},
-	"package":    {names: []string{"names"}, carries: []string{"service"}},
-	"account":    {names: byName},
-	"file":       {names: []string{"path"}, files: true},
-	"template":   {names: []string{"path"}, files: true},
+	"apt_repository": {carries: []string{"package"}},
+	"repository":     {carries: []string{"package"}},
+	"package":        {names: []string{"names"}, carries: []string{"service"}},
+	"account":        {names: byName},
+	"file":           {names: []string{"path"}, files: true},
+	"template":       {names: []string{"path"}, files: true},
 }

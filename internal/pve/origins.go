@@ -39,6 +39,9 @@ func ParseIndexes(text []byte) []Index {
 					last.Codename = value
 				}
 			}
+		case len(f) == 3 && f[2] == "Packages": // a flat repository with the suite /
+			list = append(list, Index{URI: CanonicalURI(f[1]), Path: "/"})
+			last = &list[len(list)-1]
 		case len(f) > 3 && f[len(f)-1] == "Packages":
 			list = append(list, Index{URI: CanonicalURI(f[1]), Path: f[2], Manager: strings.Contains(versions, " "+f[1]+" "+f[2]+" ")})
 			last = &list[len(list)-1]

@@ -36,7 +36,7 @@ func ParseSourceFiles(text []byte) SourceFiles {
 	files := SourceFiles{}
 	for line := range strings.Lines(string(text)) {
 		path, content, found := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
-		if found && strings.HasPrefix(path, "/etc/apt/") {
+		if found && strings.HasPrefix(path, "/etc/") {
 			files[path] += content + "\n"
 		}
 	}

@@ -115,6 +115,7 @@ func secretsIn(text []byte) (out []omission) {
 	for _, p := range partsOf(text) {
 		inner := func(o omission) bool { return p.lines.Overlaps(o.lines) }
 		source := strings.ReplaceAll(string(p.lines.SliceBytes(text)), `\n`, "\n")
+		source = strings.NewReplacer("= true", "", "= false", "").Replace(source) // a switch holds no secret
 		if secret.InText(source) && !slices.ContainsFunc(out, inner) {
 			out = append(out, omission{part: p, why: "it seems to contain a secret", secret: true})
 		}

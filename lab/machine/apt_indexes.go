@@ -35,7 +35,7 @@ func (a *apt) indexes() {
 			switch _, fetched := m.readList(a.dirs, s); {
 			case !fetched:
 			case s.components == "":
-				p.Printf(" 500 %s %s Packages\n     release c=\n", s.uri, s.suite)
+				p.Printf(" 500 %s %s Packages\n     release c=\n", s.uri, strings.TrimPrefix(s.suite, "/"))
 			default:
 				p.Printf("%4d %s %s/%s amd64 Packages\n", a.index.priority(Package{from: s}), s.uri, s.suite, s.components)
 				p.Printf("     release %s\n     origin %s\n", s.release(), hostOf(s.uri))

@@ -110,7 +110,9 @@ func (a *apt) fetchLists(f AptFaults) (failures []string, refused bool) {
 			word, note, refused = "Err", "\n  Sub-process /usr/bin/sqv returned an error code (1)", true
 			failures = append(failures, fmt.Sprintf("E: The repository '%s %s InRelease' is not signed.", s.uri, s.suite))
 		default:
-			good = append(good, s)
+			if good = append(good, s); s.archive() == "" {
+				m.NotTried("the apt repository " + uriLogin.ReplaceAllString(s.uri, "://") + " and its signature")
+			}
 		}
 		if !a.silent {
 			p.Printf("%s:%d %s %s InRelease%s\n", word, i+1, s.uri, s.suite, note)

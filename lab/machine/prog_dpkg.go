@@ -13,6 +13,7 @@ import (
 // packagePrograms are dpkg, apt and their relatives.
 func packagePrograms() map[string]Program {
 	return map[string]Program{
+		"/usr/lib/apt/apt-helper": runAptHelper, "gpg": runGPG,
 		"dpkg-query": runDpkgQuery, "dpkg": runDpkg, "apt-get": runAptGet, "apt": runAptGet, "apt-cache": runAptCache, "apt-mark": runAptMark, "apt-config": runAptConfig,
 		"dpkg-reconfigure": runQuiet, "debconf-set-selections": runDebconf,
 	}

@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // runSudo checks the rule and the password and runs a command as another user.
 func runSudo(ctx context.Context, p *Proc) int {
-	opts, rest, ok := p.getopt("+nSp:u:g:HEikvlsbKA", "non-interactive=n", "stdin=S", "prompt=p", "user=u", "group=g", "set-home=H", "preserve-env=E", "login=i", "reset-timestamp=k", "validate=v", "list=l", "shell=s")
+	opts, rest, ok := p.getopt("+nSp:u:g:U:HEikvlsbKA", "non-interactive=n", "stdin=S", "prompt=p", "user=u", "group=g", "set-home=H", "preserve-env=E", "login=i", "reset-timestamp=k", "validate=v", "list=l", "shell=s")
 	if !ok {
 		return 1
 	}
@@ -22,7 +24,10 @@ func runSudo(ctx context.Context, p *Proc) int {
 	if !found {
 		return p.Fail(1, "unknown user %s", opts.last("u"))
 	}
-	rule := m.sudoRule(me)
+	if opts.has("l") {
+		return p.listSudo(opts.last("U"), rest)
+	}
+	rule := m.sudoRule(me, target.Name, strings.Join(rest, " "))
 	if rule == SudoPassword && p.UID != 0 {
 		if opts.has("n") {
 			return p.Fail(1, "a password is required")
@@ -177,4 +182,41 @@ func runSu(ctx context.Context, p *Proc) int {
 		child.Dir = u.Home
 	}
 	return p.Machine.exec(ctx, child, p.files, nil)
+}
+
+// listSudo is sudo -l -U USER by root.
+func (p *Proc) listSudo(user string, command []string) int {
+	if _, found := p.Machine.User(user); !found || p.UID != 0 || len(command) > 0 {
+		return p.Fail(1, "of -l, only root's -l -U USER is simulated")
+	}
+	entries := p.Machine.sudoEntries(user)
+	if len(entries) == 0 {
+		p.Printf("User %s is not allowed to run sudo on %s.\n", user, p.Machine.Name())
+		return 0
+	}
+	p.Printf("User %s may run the following commands on %s:\n", user, p.Machine.Name())
+	for _, e := range entries {
+		p.Printf("    (%s) %s%s\n", strings.Replace(e.runAs, ":", " : ", 1), e.tags, e.commands)
+	}
+	return 0
+}
+
+// sudoEntry is a line of sudoers for a user.
+type sudoEntry struct{ runAs, tags, commands string }
+
+var sudoSpec = regexp.MustCompile(`^\s*(\S+)\s+\S+?\s*=\s*(?:\((.*?)\))?\s*((?:[A-Z]+:\s*)*)(.*)`)
+
+// decides says whether the entry allows a command, if it has a word on it. Of the wildcards, only * is simulated.
+func (e sudoEntry) decides(as, command string) (allowed, matches bool) {
+	if user, _, _ := strings.Cut(e.runAs, ":"); !slices.Contains([]string{"ALL", as}, strings.TrimSpace(user)) {
+		return false, false
+	}
+	for pattern := range strings.SplitSeq(strings.NewReplacer(`\,`, ",", `\`, "", ", ", "\n").Replace(e.commands), "\n") {
+		pattern, denied := strings.CutPrefix(strings.TrimSpace(pattern), "!")
+		same := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$").MatchString
+		if program, _, _ := strings.Cut(command, " "); pattern == "ALL" || same(command) || same(program) {
+			allowed, matches = !denied, true
+		}
+	}
+	return allowed, matches
 }

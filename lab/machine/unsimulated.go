@@ -47,7 +47,7 @@ var unsimulated = map[string]string{
 	"ssh-copy-id": "n",
 	"ssh-keygen":  "c p e i s",
 	"stat":        "t",
-	"sudo":        "g l b",
+	"sudo":        "g b",
 	"sysctl":      "a",
 	"touch":       "a t",
 	"tr":          "t",

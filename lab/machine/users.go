@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -245,10 +246,26 @@ func (m *Machine) listedGroups(uid int) []int {
 }
 
 // sudoRule reads what sudo allows a user from /etc/sudoers and /etc/sudoers.d.
-func (m *Machine) sudoRule(user string) SudoRule {
+func (m *Machine) sudoRule(user, as, command string) SudoRule {
 	if user == "root" {
 		return SudoNoPassword
 	}
+	rule := SudoNone
+	for _, e := range m.sudoEntries(user) {
+		switch allowed, matches := e.decides(as, command); {
+		case allowed && strings.Contains(e.tags, "NOPASSWD:"):
+			rule = SudoNoPassword
+		case allowed:
+			rule = SudoPassword
+		case matches:
+			rule = SudoNone
+		}
+	}
+	return rule
+}
+
+// sudoEntries are the lines of sudoers for a user, in their order.
+func (m *Machine) sudoEntries(user string) (entries []sudoEntry) {
 	names := []string{user, "ALL"}
 	if u, ok := m.User(user); ok {
 		for _, gid := range m.groupsOf(u.UID) {
@@ -261,21 +278,15 @@ func (m *Machine) sudoRule(user string) SudoRule {
 			files = append(files, "/etc/sudoers.d/"+entry.Name)
 		}
 	}
-	rule := SudoNone
 	for _, path := range files {
 		content, _ := m.FS.ReadFile(path)
 		for line := range strings.Lines(string(content)) {
-			fields := strings.Fields(line)
-			if len(fields) < 2 || !slices.Contains(names, fields[0]) {
-				continue
-			}
-			rule = SudoPassword
-			if strings.Contains(line, "NOPASSWD:") {
-				rule = SudoNoPassword
+			if f := sudoSpec.FindStringSubmatch(line); f != nil && slices.Contains(names, f[1]) {
+				entries = append(entries, sudoEntry{cmp.Or(f[2], "root"), f[3], f[4]})
 			}
 		}
 	}
-	return rule
+	return entries
 }
 
 // ViewOf is the file system as a user sees it.

@@ -124,6 +124,7 @@ var needs = map[string]need{
 	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},
 	"VLANs":         {probe: `modinfo 8021q`},
 	"chrony":        {probe: `chronyc tracking`},
+	"sudo":          {probe: `command -v visudo`},
 	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
 	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
-	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/login"
@@ -37,6 +36,8 @@ type accountArgs struct {
 	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
+
+	SudoRules []sudoRule `hcl:"sudo_rule,block" doc:"Commands that it may run with sudo, instead of all."`
 
 	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
 
@@ -59,6 +60,7 @@ func (a accountArgs) Validate() error {
 	}
 	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "it must be an absolute path")
 	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `it belongs to ensure = "absent"`)
+	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "it allows every command. Remove it, or the blocks sudo_rule")
 	if hash := a.PasswordHash; hash.Given() && hash.Reveal() != "*" {
 		errs.add(!hash.Sensitive() || !passwordHash.MatchString(hash.Reveal()), "password_hash",
 			`it must be a secret that holds a hash, such as that of openssl passwd -6, or "*"`)
@@ -78,19 +80,24 @@ func (a accountArgs) Validate() error {
 }
 
 func newAccount() module.Module {
-	return module.Define(module.Spec{
+	return accountModule{module.Define(module.Spec{
 		Name: "account", Summary: "Keep a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
 	}, module.Funcs[accountArgs, struct{}]{
 		Probes: func(t module.Target, a accountArgs) []module.Probe {
 			return probesOf(t, slices.Concat([]transport.Command{login.Probe()}, a.reads(), a.passwordReads())...)
 		},
 		Plan: planAccount,
-	})
+	})}
 }
 
 func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
 	if o := claim.OnHost(t, "account "+a.Name); o.Ensure(a.Ensure) {
-		o.Arguments(a, "groups", "shell", "sudo")
+		if text, _ := a.sudoers(); len(a.SudoRules) > 0 {
+			o.Set("sudo", text)
+		} else {
+			o.Arguments(a, "sudo")
+		}
+		o.Arguments(a, "groups", "shell")
 		if o.Hidden = true; a.OtherKeys == "remove" {
 			o.Arguments(a, "ssh_keys")
 		}
@@ -232,35 +239,4 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, argv...) }
 	return []module.Change{c}
-}
-
-// sudoFile has no dot in its name: sudo would skip it.
-func (a accountArgs) sudoFile() string {
-	return "/etc/sudoers.d/pxrun-" + strings.ReplaceAll(a.Name, ".", "+")
-}
-
-func (a accountArgs) planSudo(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
-	if a.Sudo == nil && a.Ensure != "absent" {
-		return nil, nil
-	}
-	rule := ""
-	e := edit{
-		path: a.sudoFile(), summary: "remove " + a.sudoFile(), own: true, mode: 0o440, validate: `visudo -c -f "$1"`,
-		change: func(string) (string, error) { return rule, nil },
-	}
-	if a.Ensure == "absent" || !*a.Sudo {
-		return e.plan(t, s.sudo)
-	}
-	rule, e.summary = a.Name+" ALL=(ALL:ALL) NOPASSWD: ALL\n", "write "+a.sudoFile()
-	changes, err := e.plan(t, s.sudo)
-	installing := forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
-		packages, _ := forecast.Value[forecast.Packages](c)
-		_, sudo := packages["sudo"]
-		return sudo
-	})
-	if err != nil || s.facts["visudo"] != "" || installing {
-		return changes, err
-	}
-	install, err := apt.Plan(ctx, t, t.Host().Name, apt.Request{Names: []string{"sudo"}, State: apt.Present, UpdateCache: true})
-	return append(install, changes...), err
 }

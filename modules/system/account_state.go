@@ -167,7 +167,9 @@ func (a accountArgs) loss(s accountState) string {
 		return "remove it"
 	case a.Shell != "" && a.Shell != s.shell && !slices.Contains([]string{"bash", "sh", "dash"}, path.Base(a.Shell)):
 		return "change its shell"
-	case a.Sudo != nil && !*a.Sudo && s.sudo.exists:
+	case a.limitsSudo(s.sudo.text):
+		return "limit its sudo rule"
+	case a.Sudo != nil && !*a.Sudo && len(a.SudoRules) == 0 && s.sudo.exists:
 		return "remove its sudo rule"
 	}
 	for _, group := range s.groups {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -81,4 +82,16 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 		}
 	}
 	return nil
+}
+
+// planTool installs the package of a program that a task needs, unless it is there or an earlier task installs it.
+func planTool(ctx context.Context, t module.Target, name string, there bool) ([]module.Change, error) {
+	if there || forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
+		packages, _ := forecast.Value[forecast.Packages](c)
+		_, coming := packages[name]
+		return coming
+	}) {
+		return nil, nil
+	}
+	return apt.Plan(ctx, t, t.Host().Name, apt.Request{Names: []string{name}, State: apt.Present, UpdateCache: true})
 }

@@ -68,7 +68,7 @@ var declared = []struct {
 	{Mounts | Devices, "mount local_disk"},
 	{Devices, "kernel line multipath"},
 	{Services | Mounts | Devices, "service"},
-	{Sources, "repository"},
+	{Sources, "apt_repository repository"},
 	{Installs, "package syslog time_sync"},
 	{Installs | Upgrades, "upgrade"},
 	{Installs | Upgrades | NextRelease, "major_install"},
