@@ -34,7 +34,7 @@ var makers = map[string]maker{
 	"ceph_fs":      {names: byName, noun: "storage"},
 	"local_disk":   {names: []string{"pool"}, noun: "storage"},
 	"storage":      {names: byID, noun: "storage"},
-	"image":        {names: []string{"name", "url", "source"}, files: true},
+	"image":        {names: []string{"name", "url", "source", "template"}, files: true},
 
 	"vm":          {names: byID},
 	"container":   {names: byID},

@@ -19,6 +19,7 @@ type usage struct {
 
 // addWanted tells the lab what the site's tasks expect of Debian on each host.
 func addWanted(spec *lab.Spec, doc *runbooks.Document) {
+	addTemplates(spec, doc)
 	wanted, written := make([]lab.Wanted, len(doc.Site.Hosts)), make([][]string, len(doc.Site.Hosts))
 	for _, module := range []string{"package", "sysctl", "account", "file", "template", "line", "service"} {
 		for _, task := range onHosts[usage](doc, module) {

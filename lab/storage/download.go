@@ -20,8 +20,8 @@ import (
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// The lab has no network. Every URL yields a few bytes that begin as its ending promises, and that count as having the
-// checksum which the caller names. Two words in a URL's path change that.
+// The lab has no network. A URL yields a few bytes that begin as its ending promises, and that count as having the
+// checksum which the caller names. Two words in a URL's path change that, and so does the host: see fetch.
 const (
 	missingWord = "not-found" // the server answers 404
 	corruptWord = "corrupt"   // the checksum is another
@@ -78,7 +78,7 @@ var (
 
 // named reports whether a file's name suits a type of content.
 func (n *Node) named(content, name string) bool {
-	if content == "vztmpl" && n.old && strings.HasSuffix(name, ".tar") {
+	if content == "vztmpl" && !n.hasOCI() && strings.HasSuffix(name, ".tar") {
 		return false
 	}
 	return endings[content] == nil || endings[content].MatchString(name)
@@ -96,19 +96,25 @@ func (n *Node) addDownloads() {
 		},
 		Do: n.downloadURL,
 	})
+	n.addPublishers()
 }
 
 func (n *Node) downloadURL(ctx context.Context, r pvetool.Request) (any, error) {
-	v, values := r.Proc.View(), r.Options.Values
-	from, err := url.Parse(values["url"])
+	from, err := url.Parse(r.Options.Values["url"])
 	if err != nil || from.Scheme != "http" && from.Scheme != "https" {
 		return nil, paramError("url", "value does not match the regex pattern")
 	}
+	return n.startDownload(ctx, r, "download", from, r.Options.Values["content"], r.Options.Values["filename"])
+}
+
+// startDownload runs the task that brings a file to a storage.
+func (n *Node) startDownload(ctx context.Context, r pvetool.Request, kind string, from *url.URL, content, name string) (any, error) {
+	v, values := r.Proc.View(), r.Options.Values
 	s, err := readConfig(v).enabled(r.Path["storage"], n.name)
 	if err != nil {
 		return nil, err
 	}
-	content, name := values["content"], unsafeInName.ReplaceAllString(path.Base(values["filename"]), "_")
+	name = unsafeInName.ReplaceAllString(path.Base(name), "_")
 	switch {
 	case s.Values["path"] == "":
 		return nil, fmt.Errorf("can't upload to storage type '%s', not a file based storage!", s.Type) //nolint:revive,staticcheck // Proxmox's words
@@ -123,7 +129,7 @@ func (n *Node) downloadURL(ctx context.Context, r pvetool.Request) (any, error) 
 	if err := mkdirs(v, subdir(s, content)); err != nil {
 		return nil, err
 	}
-	upid, code := n.n.Tasks().Run(ctx, r.Proc, &pvetool.Task{Kind: "download", ID: name}, func(ctx context.Context, out io.Writer) error {
+	upid, code := n.n.Tasks().Run(ctx, r.Proc, &pvetool.Task{Kind: kind, ID: name}, func(ctx context.Context, out io.Writer) error {
 		return n.download(ctx, v, out, from, subdir(s, content)+"/"+name, values["checksum"])
 	})
 	if code == pvetool.ExitKilled {
@@ -135,7 +141,7 @@ func (n *Node) downloadURL(ctx context.Context, r pvetool.Request) (any, error) 
 // download is the worker. One that is killed leaves its temporary file.
 func (n *Node) download(ctx context.Context, v *vfs.View, out io.Writer, from *url.URL, file, checksum string) error {
 	fmt.Fprintf(out, "downloading %s to %s\n", from, file)
-	data := []byte(served(from.Path))
+	data, own, missing := n.fetch(v, from)
 	if have, err := v.ReadFile(file); err == nil {
 		switch {
 		case checksum == "":
@@ -147,7 +153,7 @@ func (n *Node) download(ctx context.Context, v *vfs.View, out io.Writer, from *u
 		return nil
 	}
 	fmt.Fprintf(out, "--%s--  %s\n", n.n.Machine().Now().Format(time.DateTime), strings.Replace(from.Redacted(), ":xxxxx@", ":*password*@", 1))
-	if strings.Contains(from.Path, missingWord) {
+	if missing != nil {
 		fmt.Fprintln(out, "HTTP request sent, awaiting response... 404 Not Found")
 		return errors.New("download failed: exit code 8")
 	}
@@ -161,7 +167,7 @@ func (n *Node) download(ctx context.Context, v *vfs.View, out io.Writer, from *u
 	}
 	var err error
 	switch {
-	case checksum != "" && strings.Contains(from.Path, corruptWord):
+	case checksum != "" && (strings.Contains(from.Path, corruptWord) || own && !sumOf(data, checksum)):
 		err = fmt.Errorf("checksum mismatch: got '%x' != expect '%s'", sha256.Sum256(data), checksum)
 	case strings.HasSuffix(file, ".qcow2") && !bytes.HasPrefix(data, []byte(qcow2Magic)):
 		err = fmt.Errorf("failed to verify file: qemu-img: Could not open '%s': Image is not in qcow2 format", temporary)

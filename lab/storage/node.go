@@ -50,6 +50,7 @@ type Node struct {
 	mounts   map[string]*export      // by mount point
 	troubles map[string]func() error // of the mounts: what takes them away
 	held     []*volume
+	asked    []string // the paths of the URLs that wget has looked for
 	rows     []row
 	seenAt   time.Duration // model time of rows, and the time of day
 	seenTime time.Time

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	_ "embed"
 	"errors"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/lazy"
@@ -19,19 +20,20 @@ var archive = lazy.Compile(`^(?:/|[^/:]+:[^/]+/).*\.tar(?:\.(?:gz|bz2|xz|lzo|zst
 
 type containerArgs struct {
 	Life
-	Image string `hcl:"image,optional" doc:"The archive to create it from, such as local:vztmpl/debian.tar.zst. It is not used afterwards."`
+	Image string `hcl:"image,optional" doc:"What to create it from: a template of pveam (debian-13-standard), an OCI image (docker://nginx:1.27), a URL, or an archive on a storage (local:vztmpl/debian.tar.zst). It is not used afterwards."`
+	guestconf.Download
 	guestconf.Container
 }
 
 // Validate checks the arguments against each other.
 func (a containerArgs) Validate() error {
-	_, err := a.Want()
+	l, err := a.declared("")
 	if a.Image != "" && a.Clone != 0 {
 		err = errors.Join(err, schema.At("image", errors.New("a container comes from an image or from a clone. Remove one of them")))
 	}
-	if a.Image != "" && !archive.MatchString(a.Image) {
+	if a.Image != "" && !strings.Contains(a.Image, "://") && l.downloads == nil && err == nil && !archive.MatchString(a.Image) {
 		err = errors.Join(err, schema.At("image", errors.New("it must be a tar archive on a storage, such as "+
-			"local:vztmpl/debian.tar.zst. Fetch a URL with an image task")))
+			"local:vztmpl/debian.tar.zst; a name that pveam lists; a URL; or an OCI image, as docker://NAME:TAG")))
 	}
 	return errors.Join(err, a.validate(a.Name))
 }
@@ -41,8 +43,9 @@ func (a containerArgs) declared(task string) (l *lifecycle, err error) {
 	if !l.staysNameless() {
 		a.Name = l.name
 	}
+	_, wrong := l.addDownload("", ostemplate, "vztmpl", a.Image, a.Download)
 	l.want, err = a.Want()
-	return l, err
+	return l, errors.Join(wrong, err)
 }
 
 func containerModule() module.Module {

@@ -47,6 +47,8 @@ type lifecycle struct {
 	named bool
 	image string // of a container
 	want  guestconf.Want
+	// downloads are the images that the task fetches, by slot.
+	downloads map[string]*download
 }
 
 func (l Life) template() bool { return l.Template != nil && *l.Template }

@@ -66,6 +66,10 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if err := p.checkID(leftover); err != nil {
 		return nil, err
 	}
+	downloads, err := p.planDownloads(c.Host, &o.edit, false)
+	if err != nil {
+		return nil, err
+	}
 	g := p.foresee(o.after, c.Host, p.template())
 	if g.Pool = p.Pool; !p.template() {
 		g.Status = cmp.Or(p.State, stateRunning)
@@ -91,7 +95,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	p.precheck(g, o.edit, call)
 	c.Apply = func(ctx context.Context, t module.Target) error { return l.create(ctx, t, via, call, leftover) }
 	node, _ := p.nodeOf(g)
-	return []module.Change{c, p.finishing(g, p.env(node), guestconf.Edit{}, false)}, nil
+	return append(downloads, c, p.finishing(g, p.env(node), guestconf.Edit{}, false)), nil
 }
 
 // foresee tells later tasks what the guest will be.

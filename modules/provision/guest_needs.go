@@ -175,7 +175,7 @@ func (p *planning) lacksFile(node, volume string) lack {
 	l := p.lacksStorage(node, store, content)
 	id, look := "image/"+volume, "pvesm list "+store
 	switch {
-	case l.saw != "" && l.coming == "":
+	case l.saw != "" && l.coming == "", p.Fetches(volume):
 		return l
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
 		return lack{saw: volume + " is missing", coming: volume + " comes with an earlier task"}

@@ -65,6 +65,9 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 		return nil, err
 	}
 	p.claimTagStyle()
+	if err := p.locateDownloads(); err != nil {
+		return nil, err
+	}
 	changes, err := p.decide()
 	for i := range changes {
 		changes[i].Predicted = cmp.Or(p.coming, p.forecast)

@@ -70,7 +70,12 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	if err != nil {
 		return nil, err
 	}
-	var more []module.Change
+	var downloads, more []module.Change
+	if !p.comparing && node.Err == nil {
+		if downloads, err = p.planDownloads(g.Node, &edit, p.State == stateRunning && !d.Running() && busy == nil); err != nil {
+			return nil, err
+		}
+	}
 	if marked {
 		more = append(more, p.finishing(g, env, edit, true))
 	} else if more, err = p.planEdit(d, env, edit, busy == nil); err != nil {
@@ -93,7 +98,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 		p.foresee(have.After(edit, g.ID), g.Node, g.Template || p.template())
 	}
 	raw := guestconf.Config{}.After(guestconf.Edit{Raw: edit.Raw}, g.ID)
-	return changes, p.require(g.Node, p.lacks(node, needsOf(g.Kind, withRaw(parameters(edit.Set), raw))))
+	return append(downloads, changes...), p.require(g.Node, p.lacks(node, needsOf(g.Kind, withRaw(parameters(edit.Set), raw))))
 }
 
 // planEdit plans the changes of a finished guest. Unless it is settled, as in a migration or a backup, whether it runs says nothing.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,10 +26,6 @@ type imageOut struct {
 }
 
 func imageModule() module.Module {
-	outputs := func(_ module.Target, a imageArgs) imageOut {
-		f, _ := a.file() // Validate has passed
-		return imageOut{Volume: f.volume()}
-	}
 	return module.Define(module.Spec{
 		Name: "image", Summary: "Put a cloud image, ISO, container template or snippet on a storage", Doc: imageDoc,
 		Scope: module.PerCluster, ExplicitFacts: true,
@@ -40,14 +37,36 @@ func imageModule() module.Module {
 			}
 			return list
 		},
-		Plan:  planImage,
-		Known: outputs,
-		Read:  func(_ context.Context, t module.Target, a imageArgs) (imageOut, error) { return outputs(t, a), nil },
+		Plan: planImage,
+		Known: func(t module.Target, a imageArgs) imageOut {
+			a.Template = rememberedName(t, a.Template, a.Template)
+			f, _ := a.file() // Validate has passed
+			return imageOut{Volume: f.volume()}
+		},
+		Read: func(ctx context.Context, t module.Target, a imageArgs) (imageOut, error) {
+			f, _, err := a.resolve(ctx, t)
+			return imageOut{Volume: f.volume()}, err
+		},
 	})
 }
 
+// resolve names the file. For a template that takes pveam's index, which also gives the origin.
+func (a *imageArgs) resolve(ctx context.Context, t module.Target) (f imageFile, o imageOrigin, err error) {
+	if a.Template != "" {
+		view, err := members.Recent(ctx, t, "template "+a.Template)
+		if err == nil {
+			o, err = a.lookUp(ctx, t, view.Actors[max(slices.IndexFunc(view.Actors, t.Selected), 0)])
+		}
+		if err != nil {
+			return f, o, err
+		}
+	}
+	f, err = a.file()
+	return f, o, err
+}
+
 func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Change, error) {
-	f, err := a.file()
+	f, origin, err := a.resolve(ctx, t)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +107,12 @@ func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Chan
 	if absent {
 		return p.remove(ctx, t)
 	}
-	origin, err := a.origin(t, f)
+	if a.Template == "" {
+		origin, err = a.origin(t, f)
+	}
+	if err == nil {
+		err = origin.settle(ctx, t, places[0].node, "checksum")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +166,8 @@ func (p imagePlan) change(at imagePlace, action module.Action, verb string) modu
 
 func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) ([]module.Change, error) {
 	var users []imageUser
-	if p.content == snippets && slices.ContainsFunc(p.copies, func(c imageCopy) bool { return c.exists && c.checksum != o.checksum }) {
+	follows := p.content == "iso" && o.list != nil // the publisher may have changed a CD that is in a drive
+	if (p.content == snippets || follows) && slices.ContainsFunc(p.copies, func(c imageCopy) bool { return c.exists && c.checksum != o.checksum }) {
 		var err error
 		if users, err = readImageUsers(ctx, t, p.reader, p.volume()); err != nil {
 			return nil, err
@@ -150,13 +175,28 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 	}
 	var changes []module.Change
 	for i, at := range p.places {
+		user := slices.IndexFunc(users, func(u imageUser) bool { return at.shared || u.node == at.node })
 		switch have := p.copies[i]; {
-		case have.checksum == o.checksum:
+		case have.is(o.checksum), have.exists && (o.unlisted != nil || o.update != nil):
+		case o.unlisted != nil && o.update == nil:
+			return nil, o.unlisted
+		case follows && have.exists && user >= 0:
+			t.Warn(at.node, fmt.Sprintf("%s may differ from what the publisher lists now, and stays: guest %d uses it. "+
+				"To fetch the listed one, set another name", p.volume(), users[user].id))
 		case p.content == snippets:
 			changes = append(changes, p.writeSnippet(at, have, o, renewedBy(at, users)))
 		default:
+			if err := at.refuseOCI(ctx, t, o.reference != ""); err != nil {
+				return nil, err
+			}
 			changes = append(changes, p.fetchImage(at, have, o))
 		}
+	}
+	if len(changes) > 0 && o.update != nil {
+		if r, ok := errors.AsType[*module.Refusal](o.unlisted); ok && !module.Performing(t) {
+			t.Warn(r.Host, fmt.Sprintf("%s: by its old index, %s", r.Gate, r.Saw))
+		}
+		changes = slices.Insert(changes, 0, *o.update)
 	}
 	if len(changes) > 0 && o.hidden {
 		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, with any password or token in it. "+
@@ -168,7 +208,7 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 func (p imagePlan) fetchImage(at imagePlace, have imageCopy, o imageOrigin) module.Change {
 	algorithm, _, _ := strings.Cut(o.checksum, ":")
 	// A file of unknown content may be the right one. That cannot be told of one that was unpacked.
-	verify := have.exists && !strings.HasPrefix(have.checksum, algorithm) && p.unpacker == ""
+	verify := have.exists && !strings.HasPrefix(have.checksum, algorithm) && p.unpacker == "" && checksumForm.MatchString(o.checksum)
 	c := p.change(at, module.Create, "add")
 	switch {
 	case verify:
@@ -181,7 +221,21 @@ func (p imagePlan) fetchImage(at imagePlace, have imageCopy, o imageOrigin) modu
 		c.Before = map[string]any{"checksum": cmp.Or(have.checksum, "(not known)")}
 	}
 	c.After = map[string]any{"checksum": o.checksum, "from": o.shown}
+	c.Slots = map[string]int{c.ID: 1}
+	switch {
+	case o.update != nil:
+		c.After, c.Predicted = map[string]any{"from": "the updated index"}, o.update.Predicted
+	case o.reference != "":
+		c.After = map[string]any{"from": o.shown}
+	case o.checksum == "" && o.pin != "":
+		c.After, c.Slots[o.pin] = map[string]any{"checksum": "(recorded at the first download)", "from": o.shown}, 1
+	case o.checksum == "":
+		c.After, c.Predicted = map[string]any{"from": o.shown}, "its list of checksums cannot be read before the earlier tasks"
+	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
+		if done, err := at.provided(ctx, t, o); done || err != nil {
+			return err
+		}
 		if verify {
 			if same, err := at.adopt(ctx, t, o.checksum); same || err != nil {
 				return err

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/url"
@@ -17,19 +18,27 @@ import (
 
 type imageArgs struct {
 	Storage  string      `hcl:"storage" doc:"The storage that holds the file."`
-	URL      secret.Text `hcl:"url,optional" doc:"Where the nodes download it from, by HTTP or HTTPS."`
+	URL      secret.Text `hcl:"url,optional" doc:"Where the nodes download it from, by HTTP or HTTPS; or an OCI image, such as docker://nginx:1.27."`
+	Template string      `hcl:"template,optional" doc:"A container template as pveam names it, with or without its version: debian-13-standard."`
 	Source   schema.Path `hcl:"source,optional" doc:"A local file to upload."`
 	Content  secret.Text `hcl:"content,optional" doc:"The text of a snippet; may be secret, and is then never shown."`
-	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the file at url or source, before it is unpacked: sha256:HEX or sha512:HEX. Required with url."`
+	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the file at url or source, before it is unpacked: sha256:HEX or sha512:HEX; the URL of the publisher's list; or none, to keep to the first download. Required with an HTTP URL."`
 	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it follows from url or source."`
 	Type     string      `hcl:"type,optional" doc:"The content type. By default it follows from the name." oneof:"import iso vztmpl snippets"`
 	Ensure   string      `hcl:"ensure,optional" doc:"Whether the file must exist." default:"present" oneof:"present absent"`
 }
 
-const snippets = "snippets"
+const (
+	snippets   = "snippets"
+	noChecksum = "none"
+)
 
 var (
 	checksumForm = lazy.Compile(`^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$`)
+	tarEnding    = lazy.Compile(`(?i)\.tar(\.(gz|xz|zst|bz2))?$`)
+	templateName = lazy.Compile(`^[a-zA-Z0-9][\w.+~-]*$`)
+	// referenceForm is [REGISTRY/]PATH[:TAG].
+	referenceForm = lazy.Compile(`^([a-zA-Z\d.-]+(:\d+)?/)?[a-z\d][a-z\d._/-]*(:\w[\w.-]{0,127})?$`)
 	// unsafeInName is what Proxmox VE replaces in the name of a download.
 	unsafeInName = lazy.Compile(`^[.-]|[^a-zA-Z0-9_.-]`)
 	// unpackers are programs by the ending of their files. Every node has them.
@@ -43,7 +52,7 @@ var imageTypes = []struct {
 }{
 	{"import", "import", ".qcow2, .raw, .vmdk or .ova", lazy.Compile(`.\.(qcow2|raw|vmdk|ova)$`)},
 	{"iso", "template/iso", ".iso or .img", lazy.Compile(`(?i).\.(iso|img)$`)},
-	{"vztmpl", "template/cache", ".tar.gz, .tar.xz, .tar.zst or .tar.bz2", lazy.Compile(`(?i).\.tar\.(gz|xz|zst|bz2)$`)},
+	{"vztmpl", "template/cache", ".tar.gz, .tar.xz, .tar.zst, .tar.bz2 or .tar", tarEnding},
 	{snippets, snippets, "", lazy.Compile(`.`)},
 }
 
@@ -62,26 +71,37 @@ func (a imageArgs) Validate() error {
 		return schema.At("storage", err)
 	}
 	origins := 0
-	for _, given := range []bool{a.URL.Given(), a.Source != "", a.Content.Given()} {
+	for _, given := range []bool{a.URL.Given(), a.Source != "", a.Content.Given(), a.Template != ""} {
 		if given {
 			origins++
 		}
 	}
-	needed := a.Ensure != "absent"
+	needed, pulled := a.Ensure != "absent", a.Template != "" || a.reference() != ""
 	switch {
 	case origins > 1 || origins == 0 && needed:
-		return errors.New("give exactly one of url, source and content")
-	case a.URL.Given() && a.address() == nil:
-		return schema.At("url", errors.New("write https://HOST/PATH or http://HOST/PATH, with special characters escaped"))
-	case a.URL.Given() && a.Checksum == "" && needed:
-		return schema.At("url", errors.New(`a download needs checksum = "sha256:HEX" or "sha512:HEX", from the publisher's list`))
-	case a.Checksum != "" && !checksumForm.MatchString(a.Checksum):
-		return schema.At("checksum", errors.New("write sha256: and 64 hexadecimal digits, or sha512: and 128"))
+		return errors.New("give exactly one of url, template, source and content")
+	case a.URL.Given() && a.address() == nil && !pulled:
+		return schema.At("url", errors.New("write https://HOST/PATH or http://HOST/PATH, with special characters escaped; "+
+			"or docker://NAME:TAG, since Proxmox VE pulls no OCI image by its digest"))
+	case a.Template != "" && !templateName.MatchString(a.Template):
+		return schema.At("template", errors.New("write a name that pveam available lists, such as debian-13-standard"))
+	case pulled && a.Checksum != "" && a.Checksum != noChecksum:
+		return schema.At("checksum", errors.New("pveam's index or the registry has the checksum: remove checksum"))
+	case a.address() != nil && a.Checksum == "" && needed:
+		return schema.At("url", errors.New(`a download needs checksum = "sha256:HEX", or the URL of the publisher's SHA256SUMS or `+
+			`SHA512SUMS. If there is none, checksum = "none" records the digest at the first download and keeps to it`))
+	case a.Checksum != "" && a.digest() == "" && !pulled && (a.address() == nil || a.list() == nil && a.Checksum != noChecksum):
+		return schema.At("checksum", errors.New("write sha256: and 64 hexadecimal digits, or sha512: and 128; "+
+			`for a download also the URL of a list of checksums, or "none"`))
 	}
 	f, err := a.file()
 	switch {
 	case err != nil:
 		return err
+	case a.Template != "" && (f.content != "vztmpl" || a.Name != ""):
+		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove name and type"))
+	case a.reference() != "" && (f.content != "vztmpl" || path.Ext(f.name) != ".tar"):
+		return schema.At("url", errors.New("an OCI image is a container template, and its name ends in .tar"))
 	case a.URL.Given() && f.content == snippets:
 		return schema.At("url", fmt.Errorf("%s is not named like a disk image, an ISO or a container template, and Proxmox VE "+
 			"downloads no snippets: set name with the right ending, or use source", f.name))
@@ -92,19 +112,71 @@ func (a imageArgs) Validate() error {
 }
 
 // address is the URL; nil if there is no usable one.
-func (a imageArgs) address() *url.URL {
-	u, err := url.Parse(a.URL.Reveal())
+func (a imageArgs) address() *url.URL { return webAddress(a.URL.Reveal()) }
+
+func webAddress(text string) *url.URL {
+	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil
 	}
 	return u
 }
 
-// originName is the last part of url or source; "" if there is none.
+// reference is the OCI image with its tag; "" if url is none. Without docker:// it must not look like a file or a volume.
+func (a imageArgs) reference() string {
+	ref, marked := strings.CutPrefix(strings.Replace(a.URL.Reveal(), "oci://", "docker://", 1), "docker://")
+	host, _, below := strings.Cut(ref, "/")
+	tagged := strings.Contains(path.Base(ref), ":")
+	registry := below && strings.Contains(host, ".") && !strings.Contains(path.Base(ref), ".")
+	switch {
+	case !referenceForm.MatchString(ref), !marked && (!tagged && !registry || tarEnding.MatchString(ref)):
+		return ""
+	case !tagged:
+		return ref + ":latest"
+	}
+	return ref
+}
+
+// digest is the checksum as ALGORITHM:HEX; "" if it is not given in digits.
+func (a imageArgs) digest() string {
+	for _, algorithm := range []string{"", "sha256:", "sha512:"} {
+		if digest := algorithm + strings.ToLower(a.Checksum); checksumForm.MatchString(digest) {
+			return digest
+		}
+	}
+	return ""
+}
+
+// list is the URL of the publisher's checksums; nil if there is none. Ansible and Packer write a word before it.
+func (a imageArgs) list() *url.URL {
+	if word, rest, _ := strings.Cut(a.Checksum, ":"); word == "sha256" || word == "sha512" || word == "file" {
+		return webAddress(rest)
+	}
+	return webAddress(a.Checksum)
+}
+
+// key identifies the URL, whatever its login, together with some more text.
+func (a imageArgs) key(more string) string {
+	text := a.reference()
+	if u := a.address(); u != nil {
+		u.User, u.Fragment = nil, ""
+		text = u.String()
+	}
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text+more)))
+}
+
+// originName is the last part of url or source; "" if there is none. The ending of a short template name is a guess.
 func (a imageArgs) originName() string {
 	name := filepath.ToSlash(string(a.Source))
-	if u := a.address(); u != nil {
-		name = u.Path
+	switch {
+	case a.address() != nil:
+		name = a.address().Path
+	case a.reference() != "":
+		name = a.reference() + ".tar"
+	case tarEnding.MatchString(a.Template):
+		name = a.Template
+	case a.Template != "":
+		name = a.Template + ".tar.zst"
 	}
 	_, name = path.Split(name)
 	return name

@@ -29,16 +29,34 @@ type imageOrigin struct {
 	checksum string      // ALGORITHM:HEX, in lower case
 	shown    string      // the URL without credentials, or the source's name
 	hidden   bool        // the URL may hold a password or a token
+
+	reference string   // of an OCI image
+	list      *url.URL // of the publisher's checksums
+	pin       string   // the file that keeps the digest of a download without a checksum
+	// unlisted is why pveam's index does not give a template. update renews the index, if that may help.
+	unlisted error
+	update   *module.Change
+}
+
+// remote is the origin of a file that has a url.
+func (a imageArgs) remote() imageOrigin {
+	if ref := a.reference(); ref != "" { // two pulls of an image give different archives, so its stamp has the reference
+		return imageOrigin{reference: ref, shown: "docker://" + ref, checksum: "oci:" + ref}
+	}
+	o := imageOrigin{url: a.address(), checksum: a.digest(), list: a.list(), shown: shownURL(a.address())}
+	o.hidden = a.URL.Sensitive() || o.url.User != nil || o.url.RawQuery != ""
+	if a.Checksum == noChecksum {
+		o.pin = "/etc/pve/priv/pxrun-image-" + a.key("")
+	}
+	return o
 }
 
 // origin reads what is local of the file's origin.
 func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
-	o := imageOrigin{url: a.address(), source: string(a.Source), text: a.Content, checksum: strings.ToLower(a.Checksum), shown: a.originName()}
-	if o.url != nil {
-		o.shown = (&url.URL{Scheme: o.url.Scheme, Host: o.url.Host, Path: o.url.Path}).String()
-		o.hidden = a.URL.Sensitive() || o.url.User != nil || o.url.RawQuery != ""
-		return o, nil
+	if a.URL.Given() {
+		return a.remote(), nil
 	}
+	o := imageOrigin{source: string(a.Source), text: a.Content, checksum: a.digest(), shown: a.originName()}
 	if o.source != "" {
 		if err := o.readSource(t, f); err != nil {
 			return o, fmt.Errorf("source: %w", err)

@@ -123,8 +123,6 @@ type imagePlace struct {
 
 // places are the copies that the task looks after.
 func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]imagePlace, error) {
-	folder := cmp.Or(config.ParseProperties(s.Values["content-dirs"], "")[f.content], f.folder)
-	p := imagePlace{imageFile: f, dir: path.Join(s.root(), folder), mount: s.mountPoint(), shared: storage.Shared(s.Section)}
 	allowed, hosts := storage.NodesOf(s.Section, view.Nodes), module.TaskHosts(t)
 	nodes := slices.DeleteFunc(slices.Clone(allowed), func(n string) bool { return !slices.Contains(hosts, n) || !t.Selected(n) })
 	if len(nodes) == 0 {
@@ -133,16 +131,20 @@ func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]
 			Want: "a node of the task that has the storage", Look: "cat /etc/pve/storage.cfg", Fix: "add one of them to the task's hosts and to --limit",
 		}
 	}
-	if p.shared {
+	if storage.Shared(s.Section) {
 		acting := slices.IndexFunc(nodes, func(n string) bool { return slices.Contains(view.Actors, n) })
 		nodes = nodes[max(acting, 0):][:1]
 	}
 	places := make([]imagePlace, len(nodes))
 	for i, node := range nodes {
-		p.node = node
-		places[i] = p
+		places[i] = s.place(f, node)
 	}
 	return places, nil
+}
+
+func (s imageStore) place(f imageFile, node string) imagePlace {
+	folder := cmp.Or(config.ParseProperties(s.Values["content-dirs"], "")[f.content], f.folder)
+	return imagePlace{imageFile: f, node: node, dir: path.Join(s.root(), folder), mount: s.mountPoint(), shared: storage.Shared(s.Section)}
 }
 
 func (p imagePlace) path() string { return p.dir + "/" + p.name }
@@ -157,6 +159,8 @@ type imageCopy struct {
 	checksum string
 	text     string // the beginning of a snippet
 }
+
+func (c imageCopy) is(checksum string) bool { return checksum != "" && c.checksum == checksum }
 
 const (
 	imageReadSeconds = 10

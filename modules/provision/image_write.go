@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"crypto/sha256"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,29 +41,8 @@ const adoptScript = `was=$(stat -L -c '%s %Y' "$file")
 got=$(sum "$1" "$file")
 if [ "$got" = "$1" ]; then tidy; echo "$1 $was" >"$stamp"; echo same; fi`
 
-// finishScript checks the prepared file $1 against the checksum $2 if $3 says so, unpacks it with $4, and moves it into place.
-const finishScript = `part=$dir/$1
-if [ "$3" = upload ]; then
-	got=$(sum "$2" "$part")
-	[ "$got" = "$2" ] || fail "the source has the checksum $got, not $2"
-fi
-if [ -n "$4" ]; then
-	"$4" -dc <"$part" >"$part.$$"
-	part=$part.$$
-fi
-case $file:$(head -c 3 "$part" | tr -cd A-Z) in
-*.qcow2:QFI) ;;
-*.qcow2:*) fail "it is no qcow2 image: set name with the ending of its format, such as .raw" ;;
-*.raw:QFI) fail "it is a qcow2 image: set name with the ending .qcow2" ;;
-esac
-[ ! -f "$file" ] || inherit "$file" "$part"
-sync "$part"
-rm -f -- "$stamp"
-mv -fT -- "$part" "$file"
-echo "$2 $(stat -c '%s %Y' "$file")" >"$stamp"
-tidy
-sync "$stamp"
-settle "$dir"`
+//go:embed image_finish.sh
+var finishScript string
 
 // stem begins the names of the place's temporary files, and of no other's.
 func (p imagePlace) stem() string { return fmt.Sprintf(".pxrun-%.6x", sha256.Sum256([]byte(p.name))) }
@@ -118,6 +98,15 @@ func (p imagePlace) put(ctx context.Context, t module.Target, f transport.File) 
 	return conn.Put(ctx, f)
 }
 
+// provided reports whether another task of the run has fetched the file since it was planned.
+func (p imagePlace) provided(ctx context.Context, t module.Target, o imageOrigin) (bool, error) {
+	have, err := p.read(ctx, t)
+	if err == nil && o.pin != "" {
+		err = o.settle(ctx, t, p.node, "")
+	}
+	return have.is(o.checksum), module.Untouched(err)
+}
+
 // fetch downloads or uploads the file. An existing one stays until the new one is whole.
 func (p imagePlace) fetch(ctx context.Context, t module.Target, o imageOrigin) error {
 	if err := p.prepare(ctx, t); err != nil {
@@ -130,10 +119,12 @@ func (p imagePlace) fetch(ctx context.Context, t module.Target, o imageOrigin) e
 	how, transfer := "upload", p.upload
 	if o.url != nil {
 		how, transfer = "download", p.download
+	} else if o.reference != "" {
+		how, transfer = "pull", p.pull
 	}
 	err := module.Untouched(transfer(ctx, t, o, part))
 	if err == nil {
-		_, err = p.run(ctx, t, how, finishScript, part, o.checksum, how, p.unpacker)
+		_, err = p.run(ctx, t, how, finishScript, part, o.checksum, how, p.unpacker, o.pin, o.shown)
 	}
 	if err == nil {
 		return nil
@@ -148,10 +139,12 @@ func (p imagePlace) fetch(ctx context.Context, t module.Target, o imageOrigin) e
 }
 
 func (p imagePlace) download(ctx context.Context, t module.Target, o imageOrigin, part string) error {
-	algorithm, sum, _ := strings.Cut(o.checksum, ":")
 	call := api.Call{
 		Method: http.MethodPost, Path: api.Join("/nodes", p.node, "storage", p.storage, "download-url"), Timeout: imageTimeout,
-		Params: url.Values{"content": {p.content}, "filename": {part}, "checksum": {sum}, "checksum-algorithm": {algorithm}},
+		Params: url.Values{"content": {p.content}, "filename": {part}},
+	}
+	if algorithm, sum, _ := strings.Cut(o.checksum, ":"); o.pin == "" { // finishScript compares with a pin
+		call.Params["checksum"], call.Params["checksum-algorithm"] = []string{sum}, []string{algorithm}
 	}
 	if o.hidden {
 		call.Secrets = map[string][]secret.String{"url": {secret.New(o.url.String())}}
@@ -160,9 +153,20 @@ func (p imagePlace) download(ctx context.Context, t module.Target, o imageOrigin
 	}
 	err := members.Call(ctx, t, p.node, call, nil)
 	if failed, ok := errors.AsType[*api.Error](err); ok {
-		return fmt.Errorf("%s: download %s: %s", p.node, o.shown, urlInLog.ReplaceAllString(failed.Message, "$1$2"))
+		said := urlInLog.ReplaceAllString(failed.Message, "$1$2")
+		if o.list != nil && strings.Contains(said, "checksum mismatch") {
+			said += "; the publisher may have replaced the file since the plan: apply again"
+		}
+		return fmt.Errorf("%s: download %s: %s", p.node, o.shown, said)
 	}
 	return err
+}
+
+func (p imagePlace) pull(ctx context.Context, t module.Target, o imageOrigin, part string) error {
+	return members.Call(ctx, t, p.node, api.Call{
+		Method: http.MethodPost, Path: api.Join("/nodes", p.node, "storage", p.storage, "oci-registry-pull"), Timeout: imageTimeout,
+		Params: url.Values{"reference": {o.reference}, "filename": {strings.TrimSuffix(part, ".tar")}},
+	}, nil)
 }
 
 // urlInLog matches a URL as wget logs it, also after a redirection. The groups leave out its login and its query.

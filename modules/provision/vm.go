@@ -4,6 +4,8 @@ import (
 	"cmp"
 	_ "embed"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -20,7 +22,7 @@ type vmArgs struct {
 
 // Validate checks the arguments against each other.
 func (a vmArgs) Validate() error {
-	_, err := a.Want()
+	_, err := a.declared("")
 	return errors.Join(err, a.validate(a.Name))
 }
 
@@ -29,8 +31,20 @@ func (a vmArgs) declared(task string) (l *lifecycle, err error) {
 	if !l.staysNameless() {
 		a.Name = l.name
 	}
+	var errs []error
+	a.Disks, a.CDROMs = slices.Clone(a.Disks), slices.Clone(a.CDROMs)
+	for i, d := range a.Disks {
+		a.Disks[i].Image, err = l.addDownload(fmt.Sprintf("disk[%d].", i), d.Slot, "import", d.Image, d.Download)
+		errs = append(errs, err)
+	}
+	for i, d := range a.CDROMs {
+		a.CDROMs[i].Image, err = l.addDownload(fmt.Sprintf("cdrom[%d].", i), d.Slot, "iso", d.Image, d.Download)
+		if errs = append(errs, err); d.Ensure == "absent" {
+			delete(l.downloads, d.Slot)
+		}
+	}
 	l.want, err = a.Want()
-	return l, err
+	return l, errors.Join(append(errs, err)...)
 }
 
 func vmModule() module.Module {

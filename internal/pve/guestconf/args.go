@@ -82,7 +82,8 @@ type Attachment struct {
 type Disk struct {
 	Slot string `hcl:"slot,label" doc:"Its key in the config: scsi0, virtio1, sata0 or ide0."`
 	Space
-	Image    string `hcl:"image,optional" doc:"The disk image to copy into a new disk. It is not used afterwards."`
+	Image string `hcl:"image,optional" doc:"The disk image to copy into a new disk: a volume ID, a path or a URL. It is not used afterwards."`
+	Download
 	Format   string `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of a new disk on a storage that keeps files."`
 	Discard  *bool  `hcl:"discard,optional" also:"on=true ignore=false" pve:"discard" doc:"Whether freed blocks go back to the storage (default for a new disk: true)."`
 	IOThread *bool  `hcl:"iothread,optional" pve:"iothread" doc:"Whether it has its own I/O thread (default for a new disk: true, if the controller can)."`
@@ -90,6 +91,12 @@ type Disk struct {
 	Cache    string `hcl:"cache,optional" pve:"cache" oneof:"none writethrough writeback unsafe directsync" doc:"The cache mode."`
 	Attachment
 	Properties
+}
+
+// Download says how an image is fetched that is not on a storage yet.
+type Download struct {
+	Checksum     string `hcl:"checksum,optional" doc:"Required if image is an HTTP URL: sha256:HEX or sha512:HEX; the URL of the publisher's list; or none, to keep to the first download."`
+	ImageStorage string `hcl:"image_storage,optional" doc:"The storage that keeps a downloaded image (default: a shared one that takes it, or else local)."`
 }
 
 // RootFS is the root file system of a container.
@@ -110,8 +117,9 @@ type Mount struct {
 
 // CDROM is a CD-ROM drive.
 type CDROM struct {
-	Slot   string `hcl:"slot,label" doc:"Its key in the config, such as ide2."`
-	Image  string `hcl:"image,optional" pve:"file" doc:"The ISO image in the drive, or none."`
+	Slot  string `hcl:"slot,label" doc:"Its key in the config, such as ide2."`
+	Image string `hcl:"image,optional" pve:"file" doc:"The ISO image in the drive: a volume ID, a URL, or none."`
+	Download
 	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the drive should exist."`
 }
 

@@ -165,8 +165,8 @@ func (b *builder) checkVolume(path string, w wish) {
 	case strings.ContainsAny(w.volume+w.image, ",\n"), newVolume.MatchString(existing), isCloudInit(existing),
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
-	case strings.Contains(w.image+existing, "://"):
-		b.fail(path+".image", "Proxmox VE takes no URL here. Fetch it with an image task, and name the volume that this gives")
+	case strings.Contains(w.volume, "://"):
+		b.fail(path+".volume", "Proxmox VE takes no URL here. Only the image of a VM's disk can be one")
 	case slices.ContainsFunc([]string{w.image, w.props["file"]}, bareName.MatchString) && !oneOf(w.props["file"], "none cdrom"):
 		b.fail(path+".image", "%q has no storage. Write it as local:iso/NAME or local:import/NAME", w.image+existing)
 	case notAnImage.MatchString(w.image):

@@ -30,6 +30,8 @@ type Host interface {
 	Running() map[int]Config
 	// Mapped is the number of devices that a PCI mapping has on the node.
 	Mapped(name string) int
+	// Fetches reports whether the task downloads a file before it is needed.
+	Fetches(file string) bool
 }
 
 // Proposal is a config as a task leaves it.

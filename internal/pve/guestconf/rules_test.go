@@ -50,6 +50,8 @@ func (smallHost) Running() map[int]guestconf.Config {
 	return map[int]guestconf.Config{300: guestconf.Parse(guest.VM, devices)}
 }
 
+func (smallHost) Fetches(string) bool { return false }
+
 func (smallHost) Mapped(name string) int {
 	return map[string]int{"gpu": 1, "ports": 2, "parts": 1}[name]
 }

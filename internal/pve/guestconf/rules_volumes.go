@@ -65,7 +65,8 @@ var diskRules = []rule{
 	}},
 	{atWrite, vmDisks, "correct image", func(s *subject) string {
 		image := s.p["import-from"]
-		return say(isCloudInit(image) || path.IsAbs(image) && s.missing(image) || s.absent(image), "there is no disk %s to copy into %s", image, s.key)
+		return say(isCloudInit(image) || path.IsAbs(image) && !s.host.Fetches(image) && s.missing(image) || s.absent(image),
+			"there is no disk %s to copy into %s", image, s.key)
 	}},
 	{atWrite, vmDisks, "use the node of that guest", func(s *subject) string {
 		const elsewhere = `! test -e "/etc/pve/qemu-server/$1.conf" && ls /etc/pve/nodes/*/qemu-server/"$1".conf`

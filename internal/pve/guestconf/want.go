@@ -236,3 +236,16 @@ func (w Want) Images() (volumes []string) {
 	slices.Sort(volumes)
 	return slices.Compact(volumes)
 }
+
+// WithImage gives a disk or a CD-ROM drive another image.
+func (w Want) WithImage(slot, image string) Want {
+	one := w.wishes[slot]
+	if one.props = maps.Clone(one.props); one.cdrom {
+		one.props["file"] = image
+	} else {
+		one.image = image
+	}
+	w.wishes = maps.Clone(w.wishes)
+	w.wishes[slot] = one
+	return w
+}
