@@ -170,10 +170,13 @@ func (p *planning) planDownloads(node string, edit *guestconf.Edit, starts bool)
 			if p.earlier.makes(c.ID) {
 				p.forecast = cmp.Or(p.forecast, d.origin.shown+" comes with an earlier task")
 			} else if !slices.ContainsFunc(changes, func(other module.Change) bool { return other.ID == c.ID }) {
-				c.Group, c.Invalidates = "", func() bool { return true } // only now can the image's size be checked
+				c.Group = ""
 				changes = append(changes, c)
 			}
 		}
+	}
+	if len(changes) > 0 && len(edit.Resize) > 0 { // only then can the plan tell whether an image fits into its disk
+		changes[len(changes)-1].Invalidates = func() bool { return true }
 	}
 	return changes, nil
 }
