@@ -123,6 +123,7 @@ var needs = map[string]need{
 	"Proxmox VE 9":  {probe: `pveversion | grep ^pve-manager/9`},
 	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},
 	"VLANs":         {probe: `modinfo 8021q`},
+	"downloads":     {probe: `command -v wget && python3 -c 'import http.server'`},
 	"chrony":        {probe: `chronyc tracking`},
 	"sudo":          {probe: `command -v visudo`},
 	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
