@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/budget"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
@@ -32,6 +33,10 @@ type arguments struct {
 	seen   *filesSeen
 	wrong  diag.List // what is wrong whatever the host
 
+	dynamics  map[*hclsyntax.Block]*dynamic
+	budget    *budget.Budget
+	expanding sync.Mutex // or each host could use the whole budget at once
+
 	once  sync.Once // for arguments that are the same everywhere
 	value any
 	why   *engine.Unknown
@@ -50,47 +55,55 @@ func (a *arguments) evaluate(s engine.Scope) (any, *engine.Unknown, diag.List) {
 	return a.value, a.why, a.diags
 }
 
+// locator gives a problem of the evaluated arguments its place in the file.
+type locator func(*schema.Error) *hcl.Diagnostic
+
+// read evaluates the arguments.
+func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
+	ctx, body, x := a.env.context(moment{s, a.block}, a.uses), a.body, &expansion{}
+	var diags diag.List
+	if syntax, ok := body.(*hclsyntax.Body); ok && len(a.dynamics) > 0 {
+		a.expanding.Lock()
+		defer a.expanding.Unlock()
+		x.evaluate, x.dynamics, x.elements, x.unknown = a.budget.Together(), a.dynamics, map[string]string{}, map[string]bool{}
+		body, diags = x.expand(syntax, a.module.Args(), ctx, nil, "")
+	}
+	v, more := hcldec.Decode(body, a.spec, ctx)
+	return x.withUnknown(v), func(e *schema.Error) *hcl.Diagnostic {
+		return appliesTo(diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(body, e.Path)), x.elementAt(e.Path))[0]
+	}, a.explain(append(diags, more...))
+}
+
 func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
-	m := moment{s, a.block}
-	v, diags := hcldec.Decode(a.body, a.spec, a.env.context(m, a.uses))
-	if diags = a.explain(diags); diags.HasErrors() {
+	v, locate, diags := a.read(s)
+	if diags.HasErrors() {
 		return nil, nil, diags
 	}
 	if !v.IsWhollyKnown() {
-		return nil, a.env.unknown(m, a.uses), diags
+		return nil, a.env.unknown(moment{s, a.block}, a.uses), diags
 	}
 	a.env.secrets.AddComposed(v)
 	args := a.module.NewArgs()
-	more := a.decodeInto(v, args)
-	return args, nil, append(diags, more...)
-}
-
-func (a *arguments) decodeInto(v cty.Value, into any) diag.List {
-	var diags diag.List
-	for _, e := range a.module.Args().DecodeIn(a.dir, v, into) {
-		diags = append(diags, diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(a.body, e.Path))...)
+	if wrong := a.module.Args().DecodeIn(a.dir, v, args); len(wrong) > 0 {
+		return args, nil, append(diags, valuesOf(wrong[:min(len(wrong), maxProblems)], locate)...)
 	}
-	if len(diags) > 0 {
-		return diags
-	}
-	return append(a.checkHosts(into), a.checkName(into)...)
+	return args, nil, slices.Concat(diags, a.checkHosts(args, locate), a.checkName(args))
 }
 
 // preview evaluates as far as possible before anything is known of hosts and results, and returns what is wrong
 // already.
 func (a *arguments) preview(s engine.Scope) diag.List {
-	v, diags := hcldec.Decode(a.body, a.spec, a.env.context(moment{s, a.block}, a.uses))
-	diags = a.explain(diags)
+	v, locate, diags := a.read(s)
 	args := a.module.NewArgs()
-	for _, e := range a.module.Args().DecodeIn(a.dir, v, args) {
-		if e.Summary == schema.NotKnown || a.follows(e, diags) {
-			continue
-		}
-		if r := a.module.Args().RangeOf(a.body, e.Path); !overlaps(diags, r) {
-			diags = append(diags, diag.Error(e.Summary, a.detail(e), r)...)
+	wrong := slices.DeleteFunc(a.module.Args().DecodeIn(a.dir, v, args), func(e *schema.Error) bool {
+		return e.Summary == schema.NotKnown
+	})
+	for _, e := range wrong[:min(len(wrong), maxProblems)] {
+		if d := locate(e); !a.follows(e, diags) && !overlaps(diags, *d.Subject) {
+			diags = append(diags, d)
 		}
 	}
-	diags = append(diags, a.checkHosts(args)...)
+	diags = append(diags, a.checkHosts(args, locate)...)
 	if v.IsWhollyKnown() {
 		diags = append(diags, a.checkName(args)...)
 		if !diags.HasErrors() {
@@ -121,42 +134,6 @@ func (a *arguments) previewName(v cty.Value) diag.List {
 
 func overlaps(diags diag.List, r hcl.Range) bool {
 	return slices.ContainsFunc(diags, func(d *hcl.Diagnostic) bool { return d.Subject != nil && d.Subject.Overlaps(r) })
-}
-
-// argumentsIn are the expressions of a body and its blocks that a schema knows.
-func argumentsIn(body hcl.Body, known *schema.Body) []hcl.Expression {
-	syntax, ok := body.(*hclsyntax.Body)
-	if !ok {
-		return nil
-	}
-	var all []hcl.Expression
-	for _, attr := range syntax.Attributes {
-		if _, own := known.Field(attr.Name); own {
-			all = append(all, attr.Expr)
-		}
-	}
-	for _, b := range syntax.Blocks {
-		if f, own := known.Field(b.Type); own && f.Block {
-			all = append(all, argumentsIn(b.Body, f.Body)...)
-		}
-	}
-	return all
-}
-
-// checkBodyCalls checks the function calls in a body that is not evaluated as one expression.
-func (l *loader) checkBodyCalls(body hcl.Body) diag.List {
-	syntax, ok := body.(*hclsyntax.Body)
-	if !ok {
-		return nil
-	}
-	var diags diag.List
-	for _, attr := range syntax.Attributes {
-		diags = append(diags, l.checkCalls(attr.Expr)...)
-	}
-	for _, b := range syntax.Blocks {
-		diags = append(diags, l.checkBodyCalls(b.Body)...)
-	}
-	return diags
 }
 
 // condition is a task's when.
@@ -286,8 +263,7 @@ func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items 
 			if d.Severity != hcl.DiagError {
 				diags = diag.Sort(append(diags, d)) // without repetitions
 			} else if d.Subject == nil || !overlaps(before, *d.Subject) {
-				d.Detail += " This applies to " + who + "."
-				diags, wrong = append(diags, d), true
+				diags, wrong = append(diags, appliesTo(diag.List{d}, who)...), true
 			}
 		}
 		return wrong

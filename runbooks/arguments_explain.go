@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,14 +46,18 @@ func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 		if inner == nil {
 			break
 		}
-		f, known := args.Field(inner.Type)
-		if !known || !f.Block {
+		name := cmp.Or(generates(inner), inner.Type)
+		if inner.Type == "dynamic" {
+			inner = blockAround(inner.Body, *d.Subject)
+		}
+		f, known := args.Field(name)
+		if inner == nil || !known || !f.Block {
 			break
 		}
 		syntax, args = inner.Body, f.Body
 		p = bodyPlace{
-			what: "The " + inner.Type + " block", body: inner.Body, schema: hcldec.ImpliedSchema(args.Spec()), at: inner.DefRange(),
-			words: p.words.Block(inner.Type),
+			what: "The " + name + " block", body: inner.Body, schema: hcldec.ImpliedSchema(args.Spec()), at: inner.DefRange(),
+			words: p.words.Block(name),
 		}
 	}
 	return p
@@ -153,10 +158,6 @@ func (a *arguments) scriptWarnings(args any) diag.List {
 
 // checkHosts reports hosts that an argument names and the inventory does not have, and hosts that are no nodes where only a
 // node of the runbook's cluster will do.
-func (a *arguments) checkHosts(args any) diag.List {
-	var diags diag.List
-	for _, e := range a.env.hostNames.check(a.module.Args(), args) {
-		diags = append(diags, diag.Error(e.Summary, e.Detail, a.module.Args().RangeOf(a.body, e.Path))...)
-	}
-	return diags
+func (a *arguments) checkHosts(args any, locate locator) diag.List {
+	return valuesOf(a.env.hostNames.check(a.module.Args(), args), locate)
 }

@@ -26,15 +26,15 @@ type item struct {
 	of    hclsyntax.Expression
 }
 
-// checkAttributes reports the attributes in an expression that do not exist.
-func (l *loader) checkAttributes(expr hcl.Expression, sc scope) diag.List {
+// shapeIn gives the shape of an expression, and reports the attributes in it that do not exist.
+func (l *loader) shapeIn(expr hcl.Expression, sc scope) (*shape, diag.List) {
 	syntax, ok := hcl.UnwrapExpression(expr).(hclsyntax.Expression)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	c := attributeCheck{l: l, sc: sc, items: map[*hclsyntax.AnonSymbolExpr]item{}}
-	c.follow(syntax, nil)
-	return c.diags
+	s := c.follow(syntax, sc.iterators)
+	return s, c.diags
 }
 
 // follow gives the shape of an expression. locals are the names that for expressions around it define.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hcldec"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -81,7 +80,7 @@ func (d *Document) KnownArguments(t *engine.Task, s engine.Scope) any {
 	if a == nil {
 		return nil
 	}
-	v, _ := hcldec.Decode(a.body, a.spec, a.env.context(moment{s, a.block}, a.uses))
+	v, _, _ := a.read(s)
 	args := a.module.NewArgs()
 	a.module.Args().DecodeIn(a.dir, v, args)
 	return args

@@ -37,6 +37,8 @@ type taskShape struct {
 	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
 	once, items bool
 	task        *engine.Task
+	// parts are set, and nothing else, if the task was built for each item.
+	parts []*taskShape
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {
@@ -100,11 +102,7 @@ func (e *environment) context(m moment, u uses) *hcl.EvalContext {
 		ctx.Variables["self"] = e.selfValue(m, u.facts)
 	}
 	if u.each {
-		each := cty.DynamicVal
-		if m.Item != nil {
-			each = cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(m.Item.Key), "value": m.Item.Value})
-		}
-		ctx.Variables["each"] = each
+		ctx.Variables["each"] = eachOf(m.Item)
 	}
 	if len(u.tasks) > 0 {
 		ctx.Variables["task"] = e.taskValues(m, u.tasks)
@@ -165,18 +163,19 @@ func (e *environment) known(m moment, t taskUse) bool {
 		return false
 	}
 	shape := e.tasks[t.name]
-	if shape == nil {
-		return false
-	}
-	result, ran := m.Results[shape.name]
+	return shape != nil && !slices.ContainsFunc(shape.all(), func(part *taskShape) bool { return !part.known(m, t) })
+}
+
+func (s *taskShape) known(m moment, t taskUse) bool {
+	result, ran := m.Results[s.name]
 	if !ran {
 		return false
 	}
-	if shape.perHost(m) {
+	if s.perHost(m) {
 		_, ran = result.Hosts[m.Host.Name]
 	}
 	if ran && result.Forecast {
-		v := shape.value(m, t.results)
+		v := s.value(m, t.results)
 		return v.Type().HasAttribute(t.attr) && v.GetAttr(t.attr).IsWhollyKnown()
 	}
 	return ran
@@ -209,6 +208,9 @@ func (s *taskShape) here(m moment) *engine.HostResult {
 
 // value is task.<name>: changed, failed, status, results by host, and the outputs and items on the current host.
 func (s *taskShape) value(m moment, results bool) cty.Value {
+	if s.parts != nil {
+		return s.joined(m, results)
+	}
 	result, ran := m.Results[s.name]
 	here := s.here(m)
 	sum := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}

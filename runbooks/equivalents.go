@@ -44,7 +44,7 @@ var keywordEquivalents = equivalents{
 	"data":                                                               "To read from a host use self.facts, or a command task with read_only = true.",
 	"output":                                                             "Results are available to later tasks as task.<name>, and to other programs with --json.",
 	"lifecycle":                                                          "pxrun has no state file: removing a task destroys nothing. For a precondition use an assert task.",
-	"dynamic":                                                            "Write each block out, or repeat the task with for_each.",
+	"dynamic":                                                            "Only the blocks inside a task of a module can be dynamic. To repeat a task, give it for_each.",
 }
 
 var referenceEquivalents = equivalents{

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -15,13 +16,40 @@ func (bu *builder) follows(body hcl.Body) (paths []string) {
 	if !ok {
 		return nil
 	}
-	_ = hclsyntax.VisitAll(syntax, func(n hclsyntax.Node) hcl.Diagnostics {
-		if attr, ok := n.(*hclsyntax.Attribute); ok {
-			paths = append(paths, bu.askedBy(attr.Expr, syntax.Attributes["for_each"])...)
+	return slices.Compact(slices.Sorted(slices.Values(bu.askedIn(syntax, "each", map[string][]hcl.Traversal{}))))
+}
+
+// askedIn is askedBy for a body and its blocks. iterator is the name for the elements of the body's for_each.
+func (bu *builder) askedIn(body *hclsyntax.Body, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
+	inside := sources
+	if forEach := body.Attributes["for_each"]; forEach != nil {
+		inside = maps.Clone(sources)
+		inside[iterator] = resultsIn(forEach.Expr, sources)
+	}
+	for name, attr := range body.Attributes {
+		if name == "for_each" {
+			paths = append(paths, bu.askedBy(attr.Expr, sources)...)
+		} else {
+			paths = append(paths, bu.askedBy(attr.Expr, inside)...)
 		}
-		return nil
-	})
-	return slices.Compact(slices.Sorted(slices.Values(paths)))
+	}
+	for _, b := range body.Blocks {
+		paths = append(paths, bu.askedIn(b.Body, iteratorOf(b), inside)...)
+	}
+	return paths
+}
+
+// resultsIn are the references of an expression to tasks, also through iterators, whose own are in sources.
+func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
+	seen := map[string]bool{}
+	for _, t := range expr.Variables() {
+		if root := t.RootName(); root == "task" {
+			used = append(used, t)
+		} else if !seen[root] {
+			used, seen[root] = append(used, sources[root]...), true
+		}
+	}
+	return used
 }
 
 // followOver makes the tasks of a block follow up those whose changes choose its hosts.
@@ -34,24 +62,20 @@ func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression, p position
 	}
 }
 
-// askedBy are the paths of the tasks whose change an expression asks for, also through the items of forEach.
-func (bu *builder) askedBy(expr hclsyntax.Expression, forEach *hclsyntax.Attribute) (paths []string) {
+// askedBy are the paths of the tasks whose change an expression asks for, also through iterators.
+func (bu *builder) askedBy(expr hclsyntax.Expression, sources map[string][]hcl.Traversal) (paths []string) {
 	if !asksForChange(expr) {
 		return nil
 	}
-	used := expr.Variables()
-	if forEach != nil && slices.ContainsFunc(used, func(t hcl.Traversal) bool { return t.RootName() == "each" }) {
-		used = append(used, forEach.Expr.Variables()...)
-	}
-	for _, t := range used {
+	for _, t := range resultsIn(expr, sources) {
 		wanted, named := step(t, 1)
 		part, _ := step(t, 2)
-		if t.RootName() != "task" || !slices.Contains([]string{"", "changed", "status", "results", "items"}, part) {
+		if !slices.Contains([]string{"", "changed", "status", "results", "items"}, part) {
 			continue
 		}
 		for name, shape := range bu.env.tasks {
 			if !named || name == wanted {
-				paths = append(paths, shape.task.Path)
+				paths = append(paths, valuesOf(shape.all(), func(s *taskShape) string { return s.task.Path })...)
 			}
 		}
 	}

@@ -86,12 +86,12 @@ func (bu *builder) bound(r *engine.Rolling) (before, between []engine.Step) {
 		b := bu.l.decls.gates.byName[name]
 		own := bu.forGate(b)
 		at := position{rolling: r, hook: true}
-		if t := own.task(inPlaceOf(b, gateModule, r.Name+"/"+name), at); t != nil {
+		if t := own.task(inPlaceOf(b, gateModule, r.Name+"/"+name), at, cty.NilVal); t != nil {
 			before = append(before, t)
 		}
 		again := inPlaceOf(b, gateModule, r.Name+"/"+name+"/again")
 		again.Body = withTrue(b.Body, "anywhere")
-		if t := own.task(again, at); t != nil {
+		if t := own.task(again, at, cty.NilVal); t != nil {
 			between = append(between, t)
 		}
 		bu.checks = own.checks
@@ -115,7 +115,7 @@ func (bu *builder) gated(t *engine.Task) {
 	for _, name := range bu.l.decls.gates.order {
 		b := bu.l.decls.gates.byName[name]
 		own := bu.forGate(b)
-		if gate := own.task(inPlaceOf(b, gateModule, name), position{hook: true}); gate != nil {
+		if gate := own.task(inPlaceOf(b, gateModule, name), position{hook: true}, cty.NilVal); gate != nil {
 			gate.Path, gate.Label = t.Path, name
 			t.Gates = append(t.Gates, gate)
 		}

@@ -135,6 +135,7 @@ func (g *grammar) tasks(b *BlockType) {
 		common.Attributes = append(common.Attributes, hcl.AttributeSchema{Name: name})
 	}
 	g.fill(b, common)
+	b.Blocks = withDynamic(b.Blocks)
 	b.Open, b.Kinds = true, map[string]*BlockType{}
 	for _, name := range stock.Names() {
 		b.Kinds[name] = withCommon(b, &BlockType{Doc: stock.Description(name), Attributes: stockArguments(name)})
@@ -161,7 +162,31 @@ func withCommon(task, kind *BlockType) *BlockType {
 			kind.Blocks = append(kind.Blocks, b)
 		}
 	}
+	own, _ := kind.Block("dynamic")
+	common, _ := task.Block("dynamic")
+	for name, repeated := range common.Kinds {
+		if own.Kinds[name] == nil {
+			own.Kinds[name] = repeated
+		}
+	}
 	return kind
+}
+
+// withDynamic adds the dynamic block, whose kinds are the other blocks.
+func withDynamic(blocks []*BlockType) []*BlockType {
+	if len(blocks) == 0 {
+		return nil
+	}
+	dynamic := &BlockType{Name: "dynamic", Labels: []string{"type"}, Doc: languageDocs["dynamic"], Kinds: map[string]*BlockType{}}
+	for _, b := range blocks {
+		content := &BlockType{Name: "content", Doc: languageDocs["content"], Attributes: b.Attributes, Blocks: b.Blocks}
+		kind := &BlockType{Name: dynamic.Name, Doc: b.Doc, Blocks: []*BlockType{content}}
+		for _, a := range dynamicSchema(len(b.Labels) > 0).Attributes {
+			kind.Attributes = append(kind.Attributes, languageAttribute(kind.Name, a))
+		}
+		dynamic.Kinds[b.Name] = kind
+	}
+	return append(blocks, dynamic)
 }
 
 // stockArguments are the arguments of a built-in runbook.
@@ -219,5 +244,5 @@ func argumentTypes(b *schema.Body, s map[string]any) (attributes []AttributeType
 		block.Attributes, block.Blocks = argumentTypes(f.Body, own)
 		blocks = append(blocks, block)
 	}
-	return attributes, blocks
+	return attributes, withDynamic(blocks)
 }

@@ -90,6 +90,12 @@ var languageDocs = map[string]string{
 	"task.delegate_to": "Another host that acts instead.",
 	"task.run_once":    "Whether the task runs on one host on behalf of all.",
 
+	"dynamic":          "Generates a block of the named type for each element of a collection.",
+	"dynamic.for_each": "A list, set or map. The element is TYPE.key and TYPE.value.",
+	"dynamic.iterator": "A name for the element, instead of the type of the block.",
+	"dynamic.labels":   "The labels of each generated block, in brackets.",
+	"content":          "The arguments and blocks of each generated block.",
+
 	"retry":          "Tries again after a failure; never after a refusal or a lost connection.",
 	"retry.attempts": "The maximum number of attempts.",
 	"retry.delay":    "The delay between attempts.",

@@ -127,6 +127,7 @@ func (l *loader) report(diags diag.List) {
 
 func clean(diags diag.List) diag.List {
 	for _, d := range diags {
+		explainItemKey(d)
 		d.Expression, d.EvalContext = nil, nil
 		if d.Summary == "Invalid template interpolation value" {
 			d.Summary, d.Detail = "Not a string", d.Detail+interpolationHint(d.Detail)

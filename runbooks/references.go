@@ -24,6 +24,13 @@ type scope struct {
 	constant bool
 	// args are the arguments of the runbook.
 	args []string
+	// iterators are those of the dynamic blocks around.
+	iterators map[string]*shape
+}
+
+// outer are the references that are not to iterators.
+func (sc scope) outer(traversals []hcl.Traversal) []hcl.Traversal {
+	return slices.DeleteFunc(traversals, func(t hcl.Traversal) bool { return sc.iterators[t.RootName()] != nil })
 }
 
 // Attributes of the objects that expressions see.
@@ -34,23 +41,17 @@ var (
 
 // check reports every reference of an expression that leads nowhere and every function that does not exist.
 func (l *loader) check(expr hcl.Expression, sc scope) diag.List {
-	return slices.Concat(l.checkReferences(expr.Variables(), []hcl.Expression{expr}, sc), l.checkCalls(expr))
-}
-
-// checkReferences checks the references of some expressions, and then what they do with the values.
-func (l *loader) checkReferences(traversals []hcl.Traversal, expressions []hcl.Expression, sc scope) diag.List {
 	var diags diag.List
-	for _, t := range traversals {
+	for _, t := range sc.outer(expr.Variables()) {
 		diags = append(diags, l.checkTraversal(t, sc)...)
 	}
-	for _, expr := range expressions {
-		for _, d := range l.checkAttributes(expr, sc) {
-			if !overlaps(diags, *d.Subject) {
-				diags = append(diags, d)
-			}
+	_, missing := l.shapeIn(expr, sc)
+	for _, d := range missing {
+		if !overlaps(diags, *d.Subject) {
+			diags = append(diags, d)
 		}
 	}
-	return diags
+	return append(diags, l.checkCalls(expr)...)
 }
 
 func (l *loader) checkCalls(expr hcl.Expression) diag.List {
@@ -110,7 +111,11 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkAttribute(t, 1, "self", selfAttributes)
 	case "each":
 		if !sc.each {
-			return diag.Error("No item here", "each is an item of for_each. It exists only inside a task that has for_each, in its own arguments and in when.", at)
+			detail := "each is an item of for_each. It exists only inside a task that has for_each."
+			for _, iterator := range slices.Sorted(maps.Keys(sc.iterators)) {
+				detail += fmt.Sprintf(" A dynamic block here has %s.key and %[1]s.value.", iterator)
+			}
+			return diag.Error("No item here", detail, at)
 		}
 		return l.checkAttribute(t, 1, "each", []string{"key", "value"})
 	case "task":
@@ -123,7 +128,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	case "runbook":
 		return diag.Error("Reference not allowed here", "runbook.<name> can be used only as the runbook of a schedule.", at)
 	}
-	known := []string{"var", "local", "secret", "cluster", "host", "group"}
+	known := slices.AppendSeq([]string{"var", "local", "secret", "cluster", "host", "group"}, maps.Keys(sc.iterators))
 	if sc.self {
 		known = append(known, "self")
 	}
@@ -300,7 +305,9 @@ func (n *taskNames) withhold(t hcl.Traversal) {
 	wanted, named := step(t, 1)
 	for name, shape := range n.built {
 		if !named || name == wanted {
-			shape.task.ShowsReads = false
+			for _, part := range shape.all() {
+				part.task.ShowsReads = false
+			}
 		}
 	}
 }

@@ -303,7 +303,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 			continue
 		}
 		if called, ok := bu.calledBy(b); ok {
-			add(bu.expand(called, b, p))
+			add(bu.expandEach(called, b, p))
 			continue
 		}
 		hooks := p.rolling != nil && b.Type == "task" && !p.hook
@@ -312,12 +312,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 			at.hook = true
 			add(bu.hooked(at, pointsOf("before_", b)...))
 		}
-		s, done := bu.step(b, p)
-		if s != nil {
-			add([]engine.Step{s}, done)
-		} else {
-			add(nil, done)
-		}
+		add(bu.step(b, p))
 		if hooks {
 			at := p
 			at.hook = true
@@ -336,20 +331,22 @@ func (bu *builder) calledBy(b *hcl.Block) (*hcl.Block, bool) {
 	return called, called != nil
 }
 
-func (bu *builder) step(b *hcl.Block, p position) (engine.Step, map[string]taskInfo) {
+func (bu *builder) step(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	switch b.Type {
 	case "parallel":
-		return bu.parallel(b, p)
+		s, made := bu.parallel(b, p)
+		return []engine.Step{s}, made
 	case "rolling":
-		return bu.rolling(b, p)
-	default:
-		t := bu.task(b, p)
-		if t == nil {
-			// A task that is wrong still has a name that later ones may use.
-			return nil, map[string]taskInfo{b.Labels[1]: {any: true}}
-		}
-		return t, map[string]taskInfo{b.Labels[1]: {outputs: t.Module.Outputs().Type(), items: t.Items != nil}}
+		s, made := bu.rolling(b, p)
+		return []engine.Step{s}, made
 	}
+	tasks := bu.tasks(b, p)
+	if len(tasks) == 0 {
+		// A task that is wrong still has a name that later ones may use.
+		return nil, map[string]taskInfo{b.Labels[1]: {any: true}}
+	}
+	info := taskInfo{outputs: tasks[0].Module.Outputs().Type(), items: tasks[0].Items != nil}
+	return valuesOf(tasks, func(t *engine.Task) engine.Step { return t }), map[string]taskInfo{b.Labels[1]: info}
 }
 
 func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]taskInfo) {
@@ -372,10 +369,8 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 			_, _ = bu.expand(called, inner, branch) // which says that it cannot stand here
 			continue
 		}
-		s, done := bu.step(inner, branch)
-		if s != nil {
-			par.Steps = append(par.Steps, s)
-		}
+		steps, done := bu.step(inner, branch)
+		par.Steps = append(par.Steps, steps...)
 		for name, info := range done {
 			made[name] = info
 		}

@@ -19,6 +19,7 @@ var (
 	bareInterpolation = lazy.Compile(`^[^"]*\$\{?((?:var|local|arg|secret|self|each|task|host|group|cluster)\.[\w.]+)`)
 	bareJinja         = lazy.Compile(`^[^"]*\{\{\s*(\w+)`)
 	jinjaVariable     = lazy.Compile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
+	computedLabel     = lazy.Compile(`^\s*(\w+)\s+(?:"[^"]*"\s+)?(?:"[^"]*\$\{|\w+\.\w+.*\{)`)
 	invisible         = lazy.Compile(`^(?:[^"]|"[^"]*")*?([\x{a0}\x{200b}\x{202f}\x{feff}])`)
 )
 
@@ -36,6 +37,9 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 	line, _, _ := bytes.Cut(src[bytes.LastIndexByte(src[:at.Start.Byte], '\n')+1:], []byte("\n"))
 	if hint := digitNameHint(src, at); hint != "" {
 		return diag.Error("Name begins with a digit", hint, at)
+	}
+	if m := computedLabel.FindSubmatch(line); m != nil && labelErrors[first.Summary] {
+		return diag.Error("Expression in a label", labelHint(string(m[1])), at)
 	}
 	if m := heredocSpace.FindSubmatch(line); m != nil {
 		return diag.Error("Space after heredoc marker", fmt.Sprintf("The line must end right after %s. Remove the trailing space.", m[1]), at)
@@ -56,6 +60,19 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 		return diag.Error("Invisible character", fmt.Sprintf("This line contains %U, probably copied from a web page or a document. Replace it with a plain space.", bytes.Runes(m[1])[0]), at)
 	}
 	return nil
+}
+
+// labelErrors are the parser's summaries for a label with an interpolation, and for one that is a reference.
+var labelErrors = map[string]bool{"Invalid string literal": true, "Invalid block definition": true}
+
+// labelHint says what to write for a block whose label is an expression.
+func labelHint(block string) string {
+	if block == "task" {
+		return "The labels of a task are fixed. With for_each, its items are told apart by their keys; " +
+			"name what it creates in an argument, such as name = each.key."
+	}
+	return fmt.Sprintf("A label is a fixed string. To compute it for a block inside a task, write dynamic %q { … } with "+
+		`for_each = [ … ], labels = ["…${%[1]s.value}"] and the arguments in content { … }.`, block)
 }
 
 // warnOfJinja finds {{ name }} in strings, which would reach a host as it is. Only names that pxrun could fill in count: Proxmox VE

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hcldec"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
@@ -42,15 +41,19 @@ func commonSchema(m module.Module) *hcl.BodySchema {
 	return s
 }
 
-// task builds one task; nil when its module is not known.
-func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
+// task builds one task; nil when its module is not known. each is cty.NilVal unless it is built for one item.
+func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	m, ok := bu.module(b)
 	if !ok {
 		return nil
 	}
 	common := commonSchema(m)
-	content, rest, diags := b.Body.PartialContent(common)
-	bu.l.report(bodyPlace{what: "The task block", body: b.Body, schema: common, at: b.DefRange}.explain(diags))
+	body := b.Body
+	if syntax, ok := body.(*hclsyntax.Body); ok {
+		body = bu.withCommonBlocks(syntax, common, each)
+	}
+	content, rest, diags := body.PartialContent(common)
+	bu.l.report(bodyPlace{what: "The task block", body: body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + b.Labels[1], Module: m,
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Procedure: bu.procedure,
@@ -64,8 +67,8 @@ func (bu *builder) task(b *hcl.Block, p position) *engine.Task {
 	}
 	t.Hosts = bu.taskHosts(t, content, p)
 	bu.keepToCluster(t, p.rolling)
-	if each, ok := content.Attributes["for_each"]; ok {
-		t.Items, t.ItemsOf = bu.itemsFunc(each, sc, p), bu.itemsSource(each.Expr)
+	if forEach, ok := content.Attributes["for_each"]; ok {
+		t.Items, t.ItemsOf = bu.itemsFunc(forEach, sc, p), bu.itemsSource(forEach.Expr)
 		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
 	}
 	sc.self = true
@@ -270,11 +273,10 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
 		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen,
 	}
-	traversals := hcldec.Variables(rest, spec)
-	a.uses = usesOf(traversals)
-	wrong := bu.l.checkReferences(traversals, argumentsIn(rest, t.Module.Args()), sc)
-	wrong = append(wrong, bu.l.checkBodyCalls(rest)...)
-	bu.l.report(wrong)
-	a.wrong = wrong
+	if body, ok := rest.(*hclsyntax.Body); ok {
+		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
+		a.uses = usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
+	}
+	bu.l.report(a.wrong)
 	return a
 }

@@ -93,6 +93,23 @@ func (b *Budget) Evaluate(expr hclsyntax.Expression, scope *hcl.EvalContext) (ct
 	return (&meter{budget: b}).run(expr, scope)
 }
 
+// Together returns a function that evaluates expressions as parts of one: they share its memory and its time. It is for
+// one goroutine.
+func (b *Budget) Together() func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) {
+	m := &meter{budget: b}
+	return func(expr hcl.Expression, scope *hcl.EvalContext) (cty.Value, diag.List) {
+		if why := b.Stopped(); why != nil {
+			return cty.DynamicVal, why
+		}
+		v, diags := m.run(hcl.UnwrapExpression(expr).(hclsyntax.Expression), scope)
+		if m.failure != nil {
+			b.stop.CompareAndSwap(nil, new(*m.failure[0]))
+			return v, diag.List{new(*m.failure[0])}
+		}
+		return v, diags
+	}
+}
+
 // isLiteral reports whether a value is written out, so that the size of the file bounds it.
 func isLiteral(expr hclsyntax.Expression) bool {
 	switch e := expr.(type) {

@@ -106,7 +106,7 @@ func labels(b *runbooks.BlockType, names Names, head Written) []Item {
 	for name, kind := range next.Kinds {
 		items = append(items, Item{Label: name, Doc: kind.Doc, Kind: Module, Insert: name})
 	}
-	if next.Kinds != nil || head.Type == "hook" {
+	if head.Type == "task" || head.Type == "hook" {
 		for _, name := range names.Of["runbook"] {
 			items = append(items, Item{Label: name, Doc: "A runbook of the site.", Kind: Module, Insert: name})
 		}

@@ -69,6 +69,8 @@ func complete(t *testing.T, text string) []string {
 	return labels
 }
 
+const vm = "runbook \"all\" {\ntask \"vm\" \"v\" {\n"
+
 func TestCompletion(t *testing.T) {
 	const task = "runbook \"all\" {\n  task \"gate\" \"g\" {\n    "
 	for text, want := range map[string][]string{
@@ -77,17 +79,26 @@ func TestCompletion(t *testing.T) {
 		"runbook \"all\" {\n  task \"node_h‸":    {"node_healthy"},
 		"runbook \"all\" {\n  task \"rolling_u‸": {"rolling_upgrade"},
 		"runbook \"all\" {\n  task \"rolling_upgrade\" \"u\" {\n  reb‸": {"reboot"},
-		"hook \"al‸":                                {"all"},
-		task + "scr‸":                               {"script"},
-		task + "script = \"x\"\n    scr‸":           {},
-		task + "script = \"pxrun:z‸":                {"pxrun:zfs_health"},
-		task + "http = t‸":                          {"true", "task"},
-		task + "on_failure = \"‸":                   {"stop", "continue"},
-		task + "hosts = cluster.‸":                  {"cluster.lab", "cluster.nodes", "cluster.name"},
-		task + "hosts = [host.web1, cluster.lab.p‸": {"cluster.lab.pve1"},
-		task + "args = { net = var.‸":               {"var.ceph_network"},
-		task + "when = task.‸":                      {"task.announce"},
-		"nonsense \"x\" {\n  ‸":                     {},
+		vm + "dyn‸":                                                       {"dynamic"},
+		vm + "dynamic \"di‸":                                              {"disk"},
+		vm + "dynamic \"re‸":                                              {"retry"},
+		vm + "dynamic \"disk\" {\n‸":                                      {"for_each", "iterator", "labels", "content"},
+		vm + "dynamic \"uefi\" {\n‸":                                      {"for_each", "iterator", "content"},
+		vm + "dynamic \"disk\" {\nfor_each = di‸":                         nil,
+		vm + "dynamic \"disk\" {\nlabels = [disk.‸":                       {"disk.key", "disk.value"},
+		vm + "dynamic \"disk\" {\ncontent {\nsto‸":                        {"storage"},
+		vm + "dynamic \"disk\" {\niterator = drive\ncontent {\nsize = d‸": {"drive"},
+		"hook \"al‸":                                                      {"all"},
+		task + "scr‸":                                                     {"script"},
+		task + "script = \"x\"\n    scr‸":                                 {},
+		task + "script = \"pxrun:z‸":                                      {"pxrun:zfs_health"},
+		task + "http = t‸":                                                {"true", "task"},
+		task + "on_failure = \"‸":                                         {"stop", "continue"},
+		task + "hosts = cluster.‸":                                        {"cluster.lab", "cluster.nodes", "cluster.name"},
+		task + "hosts = [host.web1, cluster.lab.p‸":                       {"cluster.lab.pve1"},
+		task + "args = { net = var.‸":                                     {"var.ceph_network"},
+		task + "when = task.‸":                                            {"task.announce"},
+		"nonsense \"x\" {\n  ‸":                                           {},
 	} {
 		require.ElementsMatch(t, want, complete(t, text), text)
 	}

@@ -3,6 +3,7 @@ package editor
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -31,6 +32,9 @@ func Explain(language *runbooks.BlockType, src []byte, offset int) string {
 			return fmt.Sprintf("**%s**\n\n%s", p.Word, b.Kinds[p.Word].Doc)
 		}
 	case Value:
+		if root, _, _ := strings.Cut(p.Word, "."); !p.Quoted && slices.Contains(p.Iterators, root) {
+			return fmt.Sprintf("**%s**\n\n%s", root, iteratorDoc)
+		}
 		if s, ok := stock.FindScript(strings.TrimPrefix(p.Word, schema.BuiltIn)); ok && strings.HasPrefix(p.Word, schema.BuiltIn) {
 			return fmt.Sprintf("**%s**\n\n%s\n\n%s", s.Name, s.Summary, s.Doc)
 		}

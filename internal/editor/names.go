@@ -82,6 +82,8 @@ var always = map[string]string{
 	"self": "The host that the task runs on.", "each": "With for_each: each.key and each.value.", "task": "Results of earlier tasks.", "arg": "The runbook's arguments.",
 }
 
+const iteratorDoc = "The element of a dynamic block, with key and value."
+
 var selfFields = []string{"name", "address", "vars", "cluster", "links", "osds", "id", "votes", "groups", "facts"}
 
 // references are what an expression can go on with: the next name of a chain.
@@ -95,12 +97,17 @@ func (n Names) references(p Place) []Item {
 		for _, root := range slices.Sorted(maps.Keys(always)) {
 			items = append(items, Item{Label: root, Doc: always[root], Kind: Name, Insert: root})
 		}
+		for _, root := range p.Iterators {
+			items = append(items, Item{Label: root, Doc: iteratorDoc, Kind: Name, Insert: root})
+		}
 		return items
 	}
 	before := p.Word[:at+1]
 	chain := strings.Split(before[:at], ".")
 	var next []string
 	switch {
+	case len(chain) == 1 && (chain[0] == "each" || slices.Contains(p.Iterators, chain[0])):
+		next = []string{"key", "value"}
 	case len(chain) == 1 && chain[0] == "self":
 		next = selfFields
 	case len(chain) == 1 && chain[0] == "task" && len(p.Blocks) > 0 && len(p.Blocks[0].Labels) > 0:

@@ -1,6 +1,7 @@
 package editor
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -38,6 +39,8 @@ type Place struct {
 	Quoted    bool
 	// Used are the attributes that the block has before the place.
 	Used []string
+	// Iterators are the names that the dynamic blocks around the place give their elements.
+	Iterators []string
 }
 
 // frame is a pair of braces or brackets that is open. Only those of blocks hold statements.
@@ -45,11 +48,15 @@ type frame struct {
 	block     *Written
 	statement hclsyntax.Tokens
 	used      []string
+	iterator  string // the value of that attribute
 }
 
 func (f *frame) end() {
 	if len(f.statement) > 1 && f.statement[1].Type == hclsyntax.TokenEqual {
 		f.used = append(f.used, string(f.statement[0].Bytes))
+		if len(f.statement) == 3 && string(f.statement[0].Bytes) == "iterator" {
+			f.iterator = string(f.statement[2].Bytes)
+		}
 	}
 	f.statement = nil
 }
@@ -104,6 +111,10 @@ func placeIn(frames []*frame, offset int) Place {
 		}
 		if around = f; f.block.Type != "" {
 			p.Blocks = append(p.Blocks, *f.block)
+		}
+		inForEach := len(f.statement) > 0 && string(f.statement[0].Bytes) == "for_each"
+		if f.block.Type == "dynamic" && len(f.block.Labels) > 0 && !inForEach {
+			p.Iterators = append(p.Iterators, cmp.Or(f.iterator, f.block.Labels[0]))
 		}
 	}
 	top := frames[len(frames)-1]

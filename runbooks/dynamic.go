@@ -1,0 +1,171 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hcldec"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// dynamic is a dynamic block of the right form.
+type dynamic struct {
+	block    *hclsyntax.Block
+	header   hcl.BlockHeaderSchema // of the blocks that it generates
+	forEach  hclsyntax.Expression
+	iterator string
+	labels   []hcl.Expression
+	content  *hclsyntax.Body
+}
+
+// generates is the type of the blocks that a dynamic block stands for; "" for any other block.
+func generates(b *hclsyntax.Block) string {
+	if b.Type != "dynamic" || len(b.Labels) != 1 {
+		return ""
+	}
+	return b.Labels[0]
+}
+
+// iteratorOf is the name by which a dynamic block refers to its element; "" if that is no name.
+func iteratorOf(b *hclsyntax.Block) string {
+	if attr := b.Body.Attributes["iterator"]; attr != nil {
+		return hcl.ExprAsKeyword(attr.Expr)
+	}
+	return generates(b)
+}
+
+func dynamicSchema(labelled bool) *hcl.BodySchema {
+	s := &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "for_each", Required: true}, {Name: "iterator"}},
+		Blocks:     []hcl.BlockHeaderSchema{{Type: "content"}},
+	}
+	if labelled {
+		s.Attributes = append(s.Attributes, hcl.AttributeSchema{Name: "labels", Required: true})
+	}
+	return s
+}
+
+// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
+func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, diag.List) {
+	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
+		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
+			"one block content { … }, beside for_each.", header.Type), b.DefRange())
+	}
+	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
+		return nil, diags
+	}
+	attrs := b.Body.Attributes
+	d := &dynamic{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
+	d.content = b.Body.Blocks[0].Body
+	if d.iterator == "" {
+		return nil, diag.Error("Invalid iterator", "The iterator is one name without quotes, such as iterator = item.",
+			attrs["iterator"].Expr.Range())
+	}
+	if labels := attrs["labels"]; labels != nil {
+		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
+			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels is a list in brackets with the %s of each "+
+				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
+		}
+	}
+	return d, nil
+}
+
+// inside is the scope of the labels and the content.
+func (d *dynamic) inside(l *loader, sc scope) scope {
+	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
+	iterators := map[string]*shape{}
+	maps.Copy(iterators, sc.iterators)
+	iterators[d.iterator] = &shape{attrs: map[string]*shape{"key": nil, "value": collection.items()}}
+	sc.iterators = iterators
+	return sc
+}
+
+// survey checks what is wrong in a body whatever the host, and finds its dynamic blocks and its references.
+func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, sc scope) (used []hcl.Traversal) {
+	refer := func(expr hcl.Expression, sc scope) {
+		a.wrong = append(a.wrong, l.check(expr, sc)...)
+		used = append(used, sc.outer(expr.Variables())...)
+	}
+	for _, f := range known.Fields() {
+		if attr := body.Attributes[f.Name]; attr != nil {
+			refer(attr.Expr, sc)
+		}
+	}
+	for _, b := range body.Blocks {
+		if f, own := known.Field(b.Type); own && f.Block {
+			used = append(used, a.survey(l, b.Body, f.Body, sc)...)
+		}
+		if b.Type != "dynamic" {
+			continue
+		}
+		before := len(a.wrong)
+		d, diags := a.dynamicIn(b, known)
+		a.wrong, a.dynamics[b] = append(a.wrong, diags...), nil
+		if d == nil {
+			continue
+		}
+		refer(d.forEach, sc)
+		inside := d.inside(l, sc)
+		for _, label := range d.labels {
+			refer(label, inside)
+		}
+		f, _ := known.Field(d.header.Type)
+		used = append(used, a.survey(l, d.content, f.Body, inside)...)
+		if a.wrong = append(a.wrong, a.checkContent(d.content, f.Body)...); !a.wrong[before:].HasErrors() {
+			a.dynamics[b] = d
+		}
+	}
+	return used
+}
+
+// dynamicIn reads a dynamic block in a body of the module.
+func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic, diag.List) {
+	if len(b.Labels) != 1 {
+		return nil, diag.Error("Wrong number of labels", `A dynamic block is written dynamic "<type of block>" { … }. `+
+			"The labels of the blocks that it generates go in labels = [ … ].", b.DefRange())
+	}
+	for _, header := range hcldec.ImpliedSchema(known.Spec()).Blocks {
+		if header.Type == b.Labels[0] {
+			return readDynamic(b, header)
+		}
+	}
+	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
+	p := a.placeOf(at)
+	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{{Type: b.Labels[0], TypeRange: *at.Subject}}}
+	return nil, diag.List{p.unknown(at)}
+}
+
+// checkContent checks names and literal values. The collection may be empty or unknown until the run.
+func (a *arguments) checkContent(content *hclsyntax.Body, known *schema.Body) diag.List {
+	body := literalsOf(content)
+	v, diags := hcldec.Decode(body, known.Spec(), nil)
+	diags = a.explain(diags)
+	for _, e := range known.DecodeIn(a.dir, v, known.New()) {
+		at := known.RangeOf(body, e.Path)
+		if e.Summary != schema.NotKnown && !e.Whole && !a.follows(e, diags) && !overlaps(diags, at) {
+			diags = append(diags, diag.Error(e.Summary, a.detail(e), at)...)
+		}
+	}
+	return diags
+}
+
+// literalsOf is a body without dynamic blocks, in which all that is not a literal is unknown.
+func literalsOf(body *hclsyntax.Body) *hclsyntax.Body {
+	plain := rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if _, diags := attr.Expr.Value(nil); !diags.HasErrors() {
+			return attr.Expr
+		}
+		return fixed(attr.Expr, cty.DynamicVal)
+	})
+	plain.Blocks = nil
+	for _, b := range body.Blocks {
+		if b.Type != "dynamic" {
+			plain.Blocks = append(plain.Blocks, withBody(b, literalsOf(b.Body)))
+		}
+	}
+	return plain
+}

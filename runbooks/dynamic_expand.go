@@ -1,0 +1,212 @@
+package runbooks
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/ext/dynblock"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// maxGeneratedBlocks bounds the blocks of one evaluation of a task, which nested dynamic blocks multiply.
+const maxGeneratedBlocks = 10000
+
+// expansion turns the dynamic blocks of a task into plain ones. HCL's extension is applied to one block at a time:
+// for a whole body it names no element in errors, refuses labels that are not known yet, and has no budget.
+type expansion struct {
+	evaluate evaluation
+	dynamics map[*hclsyntax.Block]*dynamic // nil for one that is wrong
+	blocks   int
+	// elements names the element of each generated block, and unknown has the types of block of which some are not
+	// known yet. Both go by the path in the decoded value.
+	elements map[string]string
+	unknown  map[string]bool
+}
+
+// generated is a block with the content as it was written, and the value of its iterator.
+type generated struct {
+	block    *hclsyntax.Block
+	iterator cty.Value
+}
+
+// generate makes the blocks of a dynamic block. It returns none after an error, or if they are not known yet.
+func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated, known bool, diags diag.List) {
+	at := d.forEach.Range()
+	v, diags := x.evaluate(d.forEach, ctx)
+	v, marks := v.Unmark()
+	switch {
+	case diags.HasErrors() || !v.IsKnown() || v.Type().IsSetType() && !v.IsWhollyKnown():
+		return nil, false, diags
+	case v.IsNull():
+		return nil, false, diag.Error("Wrong type", "for_each must be a map, a list or a set, not null. "+
+			"For no blocks give an empty list, as in x == null ? [] : x.", at)
+	case !v.CanIterateElements():
+		return nil, false, wrongType("for_each", "a map, a list or a set", v, at)
+	}
+	if x.blocks += v.LengthInt(); x.blocks > maxGeneratedBlocks {
+		return nil, false, diag.Error("Too many blocks", fmt.Sprintf("The dynamic blocks of a task may generate up to %d "+
+			"blocks. Check them for nested loops, or split the task.", maxGeneratedBlocks), at)
+	}
+	known = true
+	label := func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		if known {
+			iterator := ctx.Variables[d.iterator].WithMarks(marks) // the extension marks it only in the content
+			text, wrong := x.label(expr, withName(ctx, d.iterator, iterator))
+			diags = append(diags, appliesTo(wrong, d.element(iterator))...)
+			if known = text.IsKnown(); known {
+				return text, nil
+			}
+		}
+		return cty.StringVal(""), nil
+	}
+	content, more := dynblock.Expand(d.skeleton(v.WithMarks(marks), label), ctx).
+		Content(&hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{d.header}})
+	if diags = append(diags, more...); !known || diags.HasErrors() {
+		return nil, false, diags
+	}
+	for _, b := range content.Blocks {
+		// The skeleton's content has this attribute alone, and it is a plain reference.
+		inner, _ := b.Body.Content(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: d.iterator}}})
+		iterator, _ := inner.Attributes[d.iterator].Expr.Value(ctx)
+		block := withBody(d.block, d.content)
+		block.Type, block.TypeRange, block.Labels, block.LabelRanges = b.Type, b.TypeRange, b.Labels, b.LabelRanges
+		all = append(all, generated{block, iterator})
+	}
+	return all, true, diags
+}
+
+// skeleton is the block as the extension gets it: with its collection evaluated, and the iterator as its only content.
+func (d *dynamic) skeleton(collection cty.Value, label evaluation) hcl.Body {
+	body := rewritten(d.block.Body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		switch attr.Name {
+		case "for_each":
+			return fixed(attr.Expr, collection)
+		case "labels":
+			return &hclsyntax.TupleConsExpr{Exprs: valuesOf(d.labels, func(expr hcl.Expression) hclsyntax.Expression {
+				return replace(expr.(hclsyntax.Expression), label)
+			})}
+		}
+		return attr.Expr
+	})
+	iterator := &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{hcl.TraverseRoot{Name: d.iterator}}}
+	content := &hclsyntax.Body{Attributes: hclsyntax.Attributes{d.iterator: {Name: d.iterator, Expr: iterator}}}
+	body.Blocks = hclsyntax.Blocks{withBody(body.Blocks[0], content)}
+	return &hclsyntax.Body{Blocks: hclsyntax.Blocks{withBody(d.block, body)}}
+}
+
+// label evaluates a label. One that is wrong is unknown.
+func (x *expansion) label(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+	v, diags := x.evaluate(expr, ctx)
+	switch text, err := convert.Convert(v, cty.String); {
+	case diags.HasErrors():
+	case secret.Is(v):
+		diags = diag.Error("Secret label", "Labels are shown in plans and reports, and this one is secret. "+
+			"Iterate over values that are not secret, and look the secret up in the content.", expr.Range())
+	case err != nil || text.IsNull():
+		diags = wrongType("A label", "a string", v, expr.Range())
+	default:
+		return text, diags
+	}
+	return cty.DynamicVal, diags
+}
+
+// element names an element by its key or index, if that can be shown.
+func (d *dynamic) element(iterator cty.Value) string {
+	name := "an element"
+	switch key := iterator.GetAttr("key"); {
+	case key.IsMarked() || key.IsNull():
+	case key.Type() == cty.String:
+		name = fmt.Sprintf("the element %q", key.AsString())
+	case key.Type() == cty.Number:
+		name = "the element " + key.AsBigFloat().Text('f', -1)
+	}
+	return fmt.Sprintf("%s of dynamic %q", name, d.header.Type)
+}
+
+// expand returns a body without dynamic blocks. element names what the body was generated for, if it was. Its
+// attributes are evaluated then, because only ctx has the iterators.
+func (x *expansion) expand(
+	body *hclsyntax.Body, known *schema.Body, ctx *hcl.EvalContext, path cty.Path, element string,
+) (plain *hclsyntax.Body, diags diag.List) {
+	plain = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if element == "" {
+			return attr.Expr
+		}
+		v, wrong := x.evaluate(attr.Expr, ctx)
+		diags = append(diags, appliesTo(wrong, element)...)
+		return fixed(attr.Expr, v)
+	})
+	plain.Blocks = nil
+	count := map[string]int{}
+	add := func(b *hclsyntax.Block, ctx *hcl.EvalContext, element string) (wrong diag.List) {
+		if f, own := known.Field(b.Type); own && f.Block {
+			at := path.GetAttr(b.Type)
+			if f.Repeated {
+				at = at.IndexInt(count[b.Type])
+			}
+			count[b.Type]++
+			x.elements[schema.FormatPath(at)], b = element, new(*b)
+			b.Body, wrong = x.expand(b.Body, f.Body, ctx, at, element)
+		}
+		plain.Blocks, diags = append(plain.Blocks, b), append(diags, wrong...)
+		return wrong
+	}
+	for _, b := range body.Blocks {
+		d, isDynamic := x.dynamics[b]
+		if !isDynamic {
+			add(b, ctx, element)
+			continue
+		}
+		all, complete, wrong := []generated(nil), false, diag.List(nil)
+		if d != nil {
+			all, complete, wrong = x.generate(d, ctx)
+			diags = append(diags, appliesTo(wrong, element)...)
+		}
+		for _, g := range all {
+			name := d.element(g.iterator)
+			if element != "" {
+				name += " in " + element
+			}
+			if add(g.block, withName(ctx, d.iterator, g.iterator), name).HasErrors() {
+				complete = false
+				break // the others are most likely wrong in the same way
+			}
+		}
+		if !complete {
+			x.unknown[schema.FormatPath(path.GetAttr(generates(b)))] = true
+		}
+	}
+	return plain, diags
+}
+
+// withUnknown puts the blocks that are not known yet into the decoded value. The others can be checked already.
+func (x *expansion) withUnknown(v cty.Value) cty.Value {
+	if len(x.unknown) == 0 {
+		return v
+	}
+	v, _ = cty.Transform(v, func(path cty.Path, v cty.Value) (cty.Value, error) { // this never fails
+		switch {
+		case len(path) == 0 || !x.unknown[schema.FormatPath(path)]:
+			return v, nil
+		case v.Type().IsTupleType() && !v.IsMarked():
+			return cty.TupleVal(append(v.AsValueSlice(), cty.DynamicVal)), nil
+		}
+		return cty.DynamicVal, nil
+	})
+	return v
+}
+
+// elementAt names the element that a part of the decoded value was generated for; "" for none.
+func (x *expansion) elementAt(path cty.Path) string {
+	for i := len(path); i > 0; i-- {
+		if name := x.elements[schema.FormatPath(path[:i])]; name != "" {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,192 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The engine has one set of hosts, one timeout and so on for a task. So a task whose settings use each becomes one
+// task for each item, and so does the use of a runbook.
+
+// withSettings is a task's body with other expressions for what is fixed before the run.
+func withSettings(
+	body *hclsyntax.Body, common *hcl.BodySchema, expr func(*hclsyntax.Attribute) hclsyntax.Expression,
+) *hclsyntax.Body {
+	only := func(body *hclsyntax.Body, names []string) *hclsyntax.Body {
+		return rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+			if attr.Name != "when" && attr.Name != "for_each" && slices.Contains(names, attr.Name) {
+				return expr(attr)
+			}
+			return attr.Expr
+		})
+	}
+	task := bodyPlace{schema: common}
+	settings := []string{"timeout", "attempts", "delay"}
+	other := only(body, task.known(false))
+	other.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
+		switch {
+		case slices.Contains(task.known(true), b.Type):
+			return withBody(b, only(b.Body, settings))
+		case slices.Contains(task.known(true), generates(b)):
+			inner := rewritten(b.Body, expr)
+			if iteratorOf(b) != "each" { // which hides the task's
+				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {
+					return withBody(c, only(c.Body, settings))
+				})
+			}
+			return withBody(b, inner)
+		}
+		return b
+	})
+	return other
+}
+
+// tasks builds what a task block stands for.
+func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
+	body, isSyntax := b.Body.(*hclsyntax.Body)
+	m, _ := bu.resolve(b)
+	perItem := false
+	if isSyntax && m != nil && body.Attributes["for_each"] != nil {
+		withSettings(body, commonSchema(m), func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+			perItem = perItem || slices.ContainsFunc(attr.Expr.Variables(), isEach)
+			return attr.Expr
+		})
+	}
+	if !perItem {
+		if t := bu.task(b, p, cty.NilVal); t != nil {
+			all = append(all, t)
+		}
+		return all
+	}
+	var parts []*taskShape
+	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
+		one := *b
+		one.Body = withSettings(body, commonSchema(m), bindEach(each))
+		t := bu.task(&one, p, each)
+		shape := bu.env.tasks[b.Labels[1]]
+		if item == nil {
+			t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+		} else {
+			t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return []engine.Item{*item}, nil, nil }
+			t.Path, t.Name = t.Path+"["+item.Key+"]", t.Name+"["+item.Key+"]"
+		}
+		for _, gate := range t.Gates {
+			gate.Path = t.Path
+		}
+		shape.name = t.Name
+		all, parts = append(all, t), append(parts, shape)
+	})
+	bu.env.tasks[b.Labels[1]] = &taskShape{parts: parts}
+	return all
+}
+
+func isEach(t hcl.Traversal) bool { return t.RootName() == "each" }
+
+func bindEach(each cty.Value) func(*hclsyntax.Attribute) hclsyntax.Expression {
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression { return bound(attr.Expr, "each", each) }
+}
+
+func eachOf(item *engine.Item) cty.Value {
+	if item == nil {
+		return cty.DynamicVal
+	}
+	return cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(item.Key), "value": item.Value})
+}
+
+// expandEach is expand for each item of the task's for_each, if it has one.
+func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
+	body, isSyntax := b.Body.(*hclsyntax.Body)
+	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
+	own := slices.ContainsFunc(content.Blocks.OfType("argument"), func(a *hcl.Block) bool { return a.Labels[0] == "for_each" })
+	if !isSyntax || own || body.Attributes["for_each"] == nil {
+		return bu.expand(called, b, p)
+	}
+	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
+		one, given := *b, rewritten(body, bindEach(each))
+		delete(given.Attributes, "for_each")
+		if one.Body = given; item == nil {
+			bu.expand(called, &one, p)
+			return
+		}
+		one.Labels = []string{b.Labels[0], b.Labels[1] + "[" + item.Key + "]"}
+		more, _ := bu.expand(called, &one, p)
+		steps = append(steps, more...)
+	})
+	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
+}
+
+// forEach builds something for each item, up to the first that is wrong. Without items it builds it for nil, so that it
+// is checked.
+func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
+	l := bu.l
+	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), bu.scope(p, ""), p)(engine.Scope{})
+	if l.report(diags); !diags.HasErrors() && len(usesOf(attr.Expr.Variables()).tasks) > 0 {
+		items = nil
+		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+
+			"decide the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
+			"up with task.<name>.items[each.key].", attr.Expr.Range()))
+	}
+	if l.taskCount += len(items); l.taskCount > maxExpandedTasks && len(items) > 0 {
+		items = nil
+		l.report(diag.Error("Too many tasks", fmt.Sprintf("The items add more than %d tasks to the site. "+
+			"Use each only in the module's arguments and in when.", maxExpandedTasks), attr.Expr.Range()))
+	}
+	if len(items) == 0 {
+		build(nil, cty.DynamicVal)
+	}
+	wrong := false
+	about := func(item engine.Item, do func()) {
+		if first := len(l.diags); !wrong {
+			do()
+			wrong = appliesTo(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
+		}
+	}
+	for _, item := range items {
+		first := len(bu.checks)
+		about(item, func() { build(&item, eachOf(&item)) })
+		for i, check := range bu.checks[first:] {
+			bu.checks[first+i] = func() { about(item, check) }
+		}
+	}
+}
+
+// withCommonBlocks generates the retry, check, before and after blocks of a task, which are fixed before the run.
+// each is cty.NilVal if they do not depend on the item.
+func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema, each cty.Value) *hclsyntax.Body {
+	plain := *body
+	plain.Blocks = nil
+	for _, b := range body.Blocks {
+		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generates(b) })
+		if i < 0 {
+			plain.Blocks = append(plain.Blocks, b)
+			continue
+		}
+		d, diags := readDynamic(b, common.Blocks[i])
+		if d != nil {
+			sc := scope{cluster: bu.cluster, args: bu.args, each: each != cty.NilVal}
+			diags = bu.l.check(d.forEach, sc)
+			for _, label := range d.labels {
+				diags = append(diags, bu.l.check(label, d.inside(bu.l, sc))...)
+			}
+		}
+		if bu.l.report(diags); diags.HasErrors() {
+			continue
+		}
+		x := &expansion{evaluate: bu.l.src.budget.Together()}
+		all, _, diags := x.generate(d, withName(bu.env.base, "each", each)) // only a secret that was not read is unknown
+		bu.l.report(diags)
+		for _, g := range all {
+			g.block.Body = rewritten(d.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+				return bound(attr.Expr, d.iterator, g.iterator)
+			})
+			plain.Blocks = append(plain.Blocks, g.block)
+		}
+	}
+	return &plain
+}

@@ -1,0 +1,114 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// all are the engine's tasks that a task block stands for.
+func (s *taskShape) all() []*taskShape {
+	if s.parts != nil {
+		return s.parts
+	}
+	return []*taskShape{s}
+}
+
+// joined is task.<name> of a task that was built for each item.
+func (s *taskShape) joined(m moment, results bool) cty.Value {
+	return joinResults(valuesOf(s.parts, func(part *taskShape) cty.Value {
+		attrs := part.value(m, results).AsValueMap()
+		hosts := m.Results[part.name].Hosts
+		if items, ok := attrs["items"]; ok && items.IsNull() && (m.Host != nil || len(hosts) == 0) {
+			attrs["items"] = cty.EmptyObjectVal // the item is not for this host
+		}
+		return cty.ObjectVal(attrs)
+	}))
+}
+
+// joinResults makes one result of several, as the engine does for the items of one task.
+func joinResults(results []cty.Value) cty.Value {
+	return mergeObjects(results, func(name string, values []cty.Value) cty.Value {
+		last := values[len(values)-1]
+		switch {
+		case slices.ContainsFunc(values, func(v cty.Value) bool { return !v.IsKnown() }):
+			return cty.DynamicVal
+		case name == "changed" || name == "failed":
+			return cty.BoolVal(slices.ContainsFunc(values, cty.True.RawEquals))
+		case name == "status":
+			return slices.MinFunc(values, func(a, b cty.Value) int { return harmless(a) - harmless(b) })
+		case name == "results":
+			return mergeObjects(values, func(_ string, ofHost []cty.Value) cty.Value { return joinResults(ofHost) })
+		case name == "items" && slices.ContainsFunc(values, cty.Value.IsNull):
+			return cty.NullVal(cty.DynamicPseudoType)
+		case name == "items" && last.Type().IsObjectType() && !last.IsMarked():
+			return mergeObjects(values, func(_ string, ofKey []cty.Value) cty.Value { return ofKey[0] })
+		}
+		for _, v := range values {
+			if !v.IsNull() {
+				last = v
+			}
+		}
+		return last
+	})
+}
+
+// harmless is lowest for a failure.
+func harmless(status cty.Value) int {
+	return slices.Index([]event.Status{event.Changed, event.OK, event.Skipped}, event.Status(status.AsString()))
+}
+
+func mergeObjects(objects []cty.Value, merge func(name string, values []cty.Value) cty.Value) cty.Value {
+	byName := map[string][]cty.Value{}
+	for _, object := range objects {
+		for name, v := range object.AsValueMap() {
+			byName[name] = append(byName[name], v)
+		}
+	}
+	merged := make(map[string]cty.Value, len(byName))
+	for name, values := range byName {
+		merged[name] = merge(name, values)
+	}
+	return cty.ObjectVal(merged)
+}
+
+// explainItemKey says which keys there are if HCL has missed one in the items of a task.
+func explainItemKey(d *hcl.Diagnostic) {
+	if d.Summary != "Invalid index" && d.Summary != "Unsupported attribute" || d.Subject == nil {
+		return
+	}
+	expr := d.Expression
+	if index, ok := expr.(*hclsyntax.IndexExpr); ok {
+		expr = index.Collection
+	}
+	reference, ok := expr.(*hclsyntax.ScopeTraversalExpr)
+	if !ok {
+		return
+	}
+	t := slices.DeleteFunc(slices.Clone(reference.Traversal), func(s hcl.Traverser) bool {
+		return s.SourceRange().Start.Byte >= d.Subject.Start.Byte
+	})
+	if name, _ := step(t, max(len(t)-1, 0)); name != "items" || t.RootName() != "task" {
+		return
+	}
+	items, diags := t.TraverseAbs(d.EvalContext)
+	if diags.HasErrors() || !items.Type().IsObjectType() || items.IsMarked() {
+		return
+	}
+	keys := slices.Sorted(maps.Keys(items.Type().AttributeTypes()))
+	has := "No item has run."
+	if len(keys) > 0 {
+		has = "It has " + enumerate(valuesOf(keys[:min(len(keys), 12)], strconv.Quote)) + "."
+	}
+	if len(keys) > 12 {
+		has += fmt.Sprintf(" There are %d more.", len(keys)-12)
+	}
+	d.Summary, d.Detail = "Unknown item", fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
+		"the key; with for_each = toset(…) it is their value.", written(t), has)
+}

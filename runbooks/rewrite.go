@@ -1,0 +1,81 @@
+package runbooks
+
+import (
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// evaluation gives the value of an expression.
+type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
+
+// replaced is an expression that is evaluated in another way. Its place and its parts stay as the user wrote them.
+type replaced struct {
+	hclsyntax.ParenthesesExpr
+	value evaluation
+	bound string // a name that value provides
+}
+
+func replace(expr hclsyntax.Expression, value evaluation) *replaced {
+	return &replaced{ParenthesesExpr: hclsyntax.ParenthesesExpr{Expression: expr, SrcRange: expr.Range()}, value: value}
+}
+
+func (r *replaced) UnwrapExpression() hcl.Expression { return r.Expression }
+
+func (r *replaced) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
+	return r.value(r.Expression, ctx)
+}
+
+func (r *replaced) Variables() []hcl.Traversal {
+	return slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.bound })
+}
+
+// fixed is an expression whose value is known already.
+func fixed(expr hclsyntax.Expression, v cty.Value) hclsyntax.Expression {
+	return replace(expr, func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) { return v, nil })
+}
+
+// bound is an expression in which a name has a value.
+func bound(expr hclsyntax.Expression, name string, v cty.Value) hclsyntax.Expression {
+	r := replace(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		return expr.Value(withName(ctx, name, v))
+	})
+	r.bound = name
+	return r
+}
+
+func withName(ctx *hcl.EvalContext, name string, v cty.Value) *hcl.EvalContext {
+	ctx = ctx.NewChild()
+	ctx.Variables = map[string]cty.Value{name: v}
+	return ctx
+}
+
+// rewritten is a copy of a body with other expressions for its own attributes.
+func rewritten(body *hclsyntax.Body, expr func(*hclsyntax.Attribute) hclsyntax.Expression) *hclsyntax.Body {
+	other := *body
+	other.Attributes = make(hclsyntax.Attributes, len(body.Attributes))
+	for name, attr := range body.Attributes {
+		other.Attributes[name] = new(*attr)
+		other.Attributes[name].Expr = expr(attr)
+	}
+	return &other
+}
+
+func withBody(b *hclsyntax.Block, body *hclsyntax.Body) *hclsyntax.Block {
+	other := *b
+	other.Body = body
+	return &other
+}
+
+// appliesTo adds to errors what they are about.
+func appliesTo(diags diag.List, what string) diag.List {
+	for _, d := range diags {
+		if what != "" && d.Severity == hcl.DiagError {
+			d.Detail += " This applies to " + what + "."
+		}
+	}
+	return diags
+}
