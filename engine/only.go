@@ -79,12 +79,12 @@ func (rb *Runbook) Selectors() (names []string) {
 			names = append(names, s.name(Ref{n.task.Path, item.Key}))
 		}
 	}
-	return names
+	return slices.Compact(names)
 }
 
 // name is a reference as a selector.
 func (s *selection) name(r Ref) string {
-	if r.Key != "" {
+	if r.Key != "" && !strings.HasSuffix(r.Path, "["+r.Key+"]") {
 		r.Path += "[" + r.Key + "]"
 	}
 	return strings.TrimPrefix(r.Path, s.b.rb.Name+"/")
@@ -98,6 +98,9 @@ func (s *selection) flag(r Ref) string {
 var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
 
 func (s *selection) ask(text string) error {
+	if s.askSteps(text) {
+		return nil
+	}
 	parts := selectorForm.FindStringSubmatch(strings.TrimSpace(text))
 	if parts == nil {
 		return errors.New("write TASK or 'TASK[KEY]'")
@@ -126,6 +129,23 @@ func (s *selection) ask(text string) error {
 		s.named = append(s.named, name)
 	}
 	return nil
+}
+
+// askSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
+func (s *selection) askSteps(text string) (found bool) {
+	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
+	for _, n := range s.b.nodes {
+		r := Ref{Path: n.task.Path}
+		rest, ok := strings.CutPrefix(s.name(r), given)
+		if ok && strings.Contains(r.Path, "[") && (rest == "" || rest[0] == '[' || rest[0] == '/' && strings.Contains(given, "[")) {
+			s.asked, found = append(s.asked, r), true
+			s.add(r)
+		}
+	}
+	if found && !slices.Contains(s.named, given) {
+		s.named = append(s.named, given)
+	}
+	return found
 }
 
 // find returns the tasks that a name stands for, by the first rule that gives any.

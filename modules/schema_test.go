@@ -118,12 +118,26 @@ func TestTheSchemaAcceptsWhatIsRight(t *testing.T) {
 			}
 		}
 	}
+	check([]byte(inRunbook(dynamicDisk("disk", "size"))), "dynamic.hcl")
 	require.Greater(t, checked, 60)
+}
+
+func dynamicDisk(block, attribute string) string {
+	return `task "vm" "v" {
+  id = 100
+  dynamic "` + block + `" {
+    for_each = var.disks
+    labels   = [disk.key]
+    content { ` + attribute + ` = disk.value }
+  }
+}`
 }
 
 func TestTheSchemaRefusesWhatIsWrong(t *testing.T) {
 	compiled := fileSchema(t)
 	for src, where := range map[string]string{
+		inRunbook(dynamicDisk("disc", "size")):                                "'disc'",
+		inRunbook(dynamicDisk("disk", "sise")):                                "'sise'",
 		`hots "web1" { address = "192.0.2.1" }`:                               "'hots'",
 		`host "web1" { adress = "192.0.2.1" }`:                                "'adress'",
 		inRunbook(`task "gate" "g" { scrip = "x" }`):                          "'scrip'",

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -110,13 +111,11 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one, given := *b, rewritten(body, bindEach(each))
 		delete(given.Attributes, "for_each")
-		if one.Body = given; item == nil {
-			bu.expand(called, &one, p)
-			return
+		key := cmp.Or(item, &engine.Item{Key: "0"}).Key
+		one.Body, one.Labels = given, []string{b.Labels[0], b.Labels[1] + "[" + key + "]"}
+		if more, _ := bu.expand(called, &one, p); item != nil {
+			steps = append(steps, more...)
 		}
-		one.Labels = []string{b.Labels[0], b.Labels[1] + "[" + item.Key + "]"}
-		more, _ := bu.expand(called, &one, p)
-		steps = append(steps, more...)
 	})
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }

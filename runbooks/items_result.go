@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -23,6 +24,11 @@ func (s *taskShape) all() []*taskShape {
 // joined is task.<name> of a task that was built for each item.
 func (s *taskShape) joined(m moment, results bool) cty.Value {
 	return joinResults(valuesOf(s.parts, func(part *taskShape) cty.Value {
+		m := m
+		if part.perHost(m) && part.leavesOut(m) {
+			skipped := map[string]engine.HostResult{m.Host.Name: {Status: event.Skipped}} // or the turn would wait for it
+			m.Results = map[string]engine.TaskResult{part.name: {Hosts: skipped}}
+		}
 		attrs := part.value(m, results).AsValueMap()
 		hosts := m.Results[part.name].Hosts
 		if items, ok := attrs["items"]; ok && items.IsNull() && (m.Host != nil || len(hosts) == 0) {
@@ -30,6 +36,12 @@ func (s *taskShape) joined(m moment, results bool) cty.Value {
 		}
 		return cty.ObjectVal(attrs)
 	}))
+}
+
+// leavesOut reports whether a task in a rolling block has hosts of its own, and the current one is not among them.
+func (s *taskShape) leavesOut(m moment) bool {
+	own, _, _ := s.task.Hosts(m.Scope) // nil also if they are wrong or not known
+	return own != nil && !slices.Contains(own, m.Host.Name)
 }
 
 // joinResults makes one result of several, as the engine does for the items of one task.

@@ -49,7 +49,7 @@ func (a *arguments) namedAfterTask() bool {
 
 // warnOfPrefix tells a runbook that has not chosen plain_names which objects its task renames.
 func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
-	if bu.plainNames != nil {
+	if bu.plainNames != nil || strings.HasSuffix(call.Labels[1], "]") { // items need their prefix
 		return
 	}
 	var named []*engine.Task

@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -36,10 +37,8 @@ func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 					names = []string{name}
 				}
 				for _, name := range names {
-					if shape := env.tasks[name]; used && shape != nil && shape.items {
-						refs = append(refs, engine.Ref{Path: shape.task.Path, Key: key})
-					} else if used && shape != nil {
-						refs = append(refs, engine.Ref{Path: shape.task.Path})
+					if shape := env.tasks[name]; used && shape != nil {
+						refs = append(refs, shape.refs(key)...)
 					}
 				}
 			}
@@ -47,6 +46,19 @@ func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 		})
 		return slices.Compact(refs)
 	}
+}
+
+// refs are the references to an item of a task, or for "" to all of it.
+func (s *taskShape) refs(key string) (refs []engine.Ref) {
+	if s.items {
+		return []engine.Ref{{Path: s.task.Path, Key: key}}
+	}
+	for _, part := range s.all() {
+		if key == "" || !part.items || strings.HasSuffix(part.name, "["+key+"]") {
+			refs = append(refs, engine.Ref{Path: part.task.Path})
+		}
+	}
+	return refs
 }
 
 func forEachOf(node hclsyntax.Node) *hclsyntax.Attribute {
