@@ -136,7 +136,7 @@ func dynamicDisk(block, attribute string) string {
 func TestTheSchemaRefusesWhatIsWrong(t *testing.T) {
 	compiled := fileSchema(t)
 	for src, where := range map[string]string{
-		inRunbook(dynamicDisk("disc", "size")):                                "'disc'",
+		inRunbook(dynamicDisk("disc", "size")):                                "/dynamic/0/disc",
 		inRunbook(dynamicDisk("disk", "sise")):                                "'sise'",
 		`hots "web1" { address = "192.0.2.1" }`:                               "'hots'",
 		`host "web1" { adress = "192.0.2.1" }`:                                "'adress'",

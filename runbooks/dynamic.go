@@ -135,7 +135,11 @@ func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic,
 	}
 	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
 	p := a.placeOf(at)
-	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{{Type: b.Labels[0], TypeRange: *at.Subject}}}
+	meant := withBody(b, &hclsyntax.Body{}) // it gets the message of a block that is written out
+	if meant.Type, meant.TypeRange, meant.Labels = b.Labels[0], *at.Subject, nil; len(b.Body.Blocks) > 0 {
+		meant.Body = b.Body.Blocks[0].Body
+	}
+	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{meant}}
 	return nil, diag.List{p.unknown(at)}
 }
 

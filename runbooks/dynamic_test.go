@@ -59,10 +59,7 @@ func loadWall(t *testing.T, body string) (*engine.Runbook, string) {
 	command, _ := testModules().Get("command")
 	doc, diags := load(t, twoHosts+`
 secret "token" { env = "TOKEN" }
-locals {
-  zones = { web = [80, 443], db = [5432] }
-  mb    = replace(format("%1000d", 1), " ", format("%1000d", 1))
-}
+locals { zones = { web = [80, 443], db = [5432] } }
 runbook "r" {
   hosts = [host.a, host.b]
   task "command" "first" { run = "x" }
@@ -150,6 +147,7 @@ func TestDynamicBlocksFollowChanges(t *testing.T) {
 }
 
 func TestProblemsOfDynamicBlocks(t *testing.T) {
+	const large = `indent(1000000, "\n")`
 	const one, port, later = "for_each = [1]", "port = 1", `for_each = split(",", task.first.stdout)`
 	for _, c := range []struct{ body, at, want string }{
 		{repeat("rule", "for_each = []", "prot = 1"), "prot", `The rule block has no argument "prot". Did you mean "port"?`},
@@ -189,11 +187,12 @@ func TestProblemsOfDynamicBlocks(t *testing.T) {
 			"rule.value", `the element 1 of dynamic "rule" in the element "b" of dynamic "group".`,
 		},
 		{
-			repeat("group", "for_each = range(1000);labels = [group.key]", repeat("rule", "for_each = range(1000)", port)),
-			"range(1000)", "up to 10000 blocks",
+			repeat("group", "for_each = range(9);labels = [group.key]",
+				repeat("rule", "for_each = setproduct(range(100), range(100))", port)),
+			"setproduct", "up to 10000 blocks",
 		},
-		{repeat("group", `for_each = range(99);labels = ["${group.key}${local.mb}"]`, ""), `"$`, "more than 64 MiB"},
-		{repeat("rule", "for_each = range(99)", port+`;action = local.mb`), "local.mb", "more than 64 MiB"},
+		{repeat("group", `for_each = range(99);labels = [`+large+`]`, ""), "indent", "more than 64 MiB"},
+		{repeat("rule", "for_each = range(99)", port+";action = "+large), "indent", "more than 64 MiB"},
 		{`group "g${self.name}" {}`, "", `write dynamic "group"`},
 		{"group self.name {}", "", `write dynamic "group"`},
 		{`};task "wall" "w${each.key}" {`, "", "name = each.key"},

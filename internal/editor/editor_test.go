@@ -148,10 +148,10 @@ runbook "one" {
 func TestWordsAreExplained(t *testing.T) {
 	language := runbooks.Language(module.NewRegistry(modules.All()...))
 	for text, want := range map[string]string{
-		vm + "dyn‸amic \"disk\" {":                                                    "for each element",
-		vm + "dynamic \"di‸sk\" {":                                                    "A disk.",
+		vm + "dyn‸amic \"disk\" {":                                                    "**dynamic**\n\nGenerates a block",
+		vm + "dynamic \"di‸sk\" {":                                                    "**disk**\n\nA disk.",
 		vm + "dynamic \"disk\" {\ncontent {\nst‸orage":                                "**storage** string",
-		vm + "dynamic \"disk\" {\nlabels = [di‸sk.key]":                               "The element of a dynamic block",
+		vm + "dynamic \"disk\" {\nlabels = [di‸sk.key]":                               "**disk**\n\nThe element",
 		"run‸book \"all\" {}":                                                         "**runbook**\n\nA procedure",
 		"runbook \"all\" {\n  task \"ga‸te\" \"g\" {}\n}":                             "**gate**\n\nAsk a Lua script",
 		"runbook \"all\" {\n  task \"gate\" \"g\" {\n wi‸thin = \"1m\"\n}\n}":         "**within** string, otherwise `5m`\n\nHow long a run keeps retrying",
