@@ -147,7 +147,7 @@ func TestDynamicBlocksFollowChanges(t *testing.T) {
 }
 
 func TestProblemsOfDynamicBlocks(t *testing.T) {
-	const large = `indent(1000000, "\n")`
+	const large = `for_each = [replace(format("%1000d", 1), " ", format("%1000d", 1))];`
 	const one, port, later = "for_each = [1]", "port = 1", `for_each = split(",", task.first.stdout)`
 	for _, c := range []struct{ body, at, want string }{
 		{repeat("rule", "for_each = []", "prot = 1"), "prot", `The rule block has no argument "prot". Did you mean "port"?`},
@@ -188,11 +188,11 @@ func TestProblemsOfDynamicBlocks(t *testing.T) {
 		},
 		{
 			repeat("group", "for_each = range(9);labels = [group.key]",
-				repeat("rule", "for_each = setproduct(range(100), range(100))", port)),
-			"setproduct", "up to 10000 blocks",
+				repeat("rule", "for_each = flatten([for i in range(10) : range(1000)])", port)),
+			"flatten", "up to 10000 blocks",
 		},
-		{repeat("group", `for_each = range(99);labels = [`+large+`]`, ""), "indent", "more than 64 MiB"},
-		{repeat("rule", "for_each = range(99)", port+";action = "+large), "indent", "more than 64 MiB"},
+		{large + repeat("group", "for_each = range(99);labels = [each.value]", ""), "each", "more than 64 MiB"},
+		{large + repeat("rule", "for_each = range(99)", port+";action = each.value"), "each", "more than 64 MiB"},
 		{`group "g${self.name}" {}`, "", `write dynamic "group"`},
 		{"group self.name {}", "", `write dynamic "group"`},
 		{`};task "wall" "w${each.key}" {`, "", "name = each.key"},
