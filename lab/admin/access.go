@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -32,6 +33,14 @@ func (c call) get(name string) string {
 	return c.Path[name]
 }
 
+// call parses the users that a request names, or all of them.
+func (a access) call(r pvetool.Request, text string, all bool) call {
+	c := call{Request: r, node: a.node}
+	one, more := c.get("userid"), splitList(c.get("users"))
+	c.config = parseUserConfig(text, func(user string) bool { return all || user == one || slices.Contains(more, user) })
+	return c
+}
+
 // handler answers a call, or changes its config.
 type handler func(call) (any, error)
 
@@ -56,7 +65,7 @@ func (a access) read(command, path, columns string, known options, do handler) {
 			if err != nil {
 				return nil, err
 			}
-			return do(call{r, parseUserConfig(text), a.node})
+			return do(a.call(r, text, path == "/access/users"))
 		}})
 }
 
@@ -75,11 +84,11 @@ func (a access) write(command, route, action string, known options, do handler) 
 				if err != nil {
 					return err
 				}
-				config := parseUserConfig(text)
-				if answer, err = do(call{r, config, a.node}); err != nil {
+				c := a.call(r, text, false)
+				if answer, err = do(c); err != nil {
 					return err
 				}
-				return cluster.ReplaceFile(r.Proc.View(), userFile, []byte(config.String()))
+				return cluster.ReplaceFile(r.Proc.View(), userFile, c.config.format(len(text)))
 			})
 			if _, invalid := err.(*pvetool.ParamError); err != nil && !invalid { //nolint:errorlint // it is not wrapped
 				err = fmt.Errorf("%s failed: %w", action, err)

@@ -20,11 +20,11 @@ import (
 
 // readOptional reads a file that is empty if it is missing.
 func readOptional(r pvetool.Request, name string) (string, error) {
-	data, err := r.Proc.View().ReadFile(name)
+	text, err := r.Proc.View().ReadText(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	return string(data), err
+	return text, err
 }
 
 // listTasks lists a node's tasks, the newest first (pve-manager 9.2.11, API2/Tasks.pm).

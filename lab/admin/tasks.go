@@ -5,10 +5,8 @@ import (
 	"errors"
 	"io/fs"
 	"regexp"
-	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -28,7 +26,9 @@ func readTaskLog(r pvetool.Request) ([]string, error) {
 
 // taskStatus is /nodes/{node}/tasks/{upid}/status. A task whose process is gone without a last word has failed.
 func taskStatus(_ context.Context, r pvetool.Request) (any, error) {
-	processes := r.Proc.Machine.Processes() // before the log: a worker writes its last line, then ends
+	_, pid, _ := strings.Cut(strings.TrimPrefix(r.Path["upid"], "UPID:"), ":")
+	pid, _, _ = strings.Cut(pid, ":")
+	worker, there := r.Proc.Machine.Process(int(hex(pid))) // before the log: a worker writes its last line, then ends
 	lines, err := readTaskLog(r)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = pvetool.Invalid("upid", "no such task")
@@ -41,14 +41,11 @@ func taskStatus(_ context.Context, r pvetool.Request) (any, error) {
 		"upid": f[0], "node": f[1], "pid": hex(f[2]), "pstart": hex(f[3]), "starttime": hex(f[4]),
 		"type": f[5], "id": f[6], "user": f[7], "status": "stopped",
 	}
-	isWorker := func(p machine.Process) bool {
-		return int64(p.PID) == hex(f[2]) && p.Started.Milliseconds()/10 == hex(f[3])
-	}
 	status, ended := strings.CutPrefix(strings.Join(lines[max(0, len(lines)-1):], ""), "TASK ")
 	switch {
 	case ended:
 		task["exitstatus"] = strings.TrimPrefix(status, "ERROR: ")
-	case slices.ContainsFunc(processes, isWorker):
+	case there && worker.Started.Milliseconds()/10 == hex(f[3]):
 		task["status"] = "running"
 	default:
 		task["exitstatus"] = "unexpected status"

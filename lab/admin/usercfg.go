@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,10 +29,27 @@ type entry map[string]string
 // userConfig is user.cfg by kind of line. Each acl entry has one subject and one role.
 type userConfig map[string][]entry
 
-func parseUserConfig(text string) userConfig {
+// unparsed is the one field of an entry that stands for a run of users' lines.
+const unparsed = "lines"
+
+// parseUserConfig takes apart the lines of the users that a call needs, and all other kinds of lines.
+func parseUserConfig(text string, needs func(user string) bool) userConfig {
 	c := userConfig{}
-	for line := range strings.SplitSeq(text, "\n") {
-		kind, rest, _ := strings.Cut(line, ":")
+	from, at := 0, 0
+	keep := func() {
+		if from < at {
+			c["user"] = append(c["user"], entry{unparsed: strings.TrimSuffix(text[from:at], "\n")})
+		}
+	}
+	for line := range strings.Lines(text) {
+		kind, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
+		if id, _, _ := strings.Cut(rest, ":"); kind == "user" && id != "root@pam" && !needs(id) {
+			at += len(line)
+			continue
+		}
+		keep()
+		at += len(line)
+		from = at
 		e := entry{}
 		for _, name := range layouts[kind] {
 			e[name], rest, _ = strings.Cut(rest, ":")
@@ -46,6 +64,7 @@ func parseUserConfig(text string) userConfig {
 			}
 		}
 	}
+	keep()
 	if c.find("user", "root@pam") == nil {
 		c["user"] = append(c["user"], entry{"userid": "root@pam", "enable": "1", "expire": "0"})
 	}
@@ -53,8 +72,9 @@ func parseUserConfig(text string) userConfig {
 	return c
 }
 
-func (c userConfig) String() string {
-	var b strings.Builder
+// format is the file. It will have about size bytes.
+func (c userConfig) format(size int) []byte {
+	b := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
 	for _, kind := range []string{"user", "token", "group", "pool", "role", "acl"} {
 		if kind != "user" && kind != "token" {
 			b.WriteString("\n")
@@ -64,6 +84,11 @@ func (c userConfig) String() string {
 			lines = merged(merged(lines, "roleid", "ugid"), "ugid", "roleid")
 		}
 		for _, e := range lines {
+			if e[unparsed] != "" {
+				b.WriteString(e[unparsed])
+				b.WriteString("\n")
+				continue
+			}
 			b.WriteString(kind + ":")
 			for _, name := range layouts[kind] {
 				b.WriteString(e[name] + ":")
@@ -71,7 +96,7 @@ func (c userConfig) String() string {
 			b.WriteString("\n")
 		}
 	}
-	return b.String()
+	return b.Bytes()
 }
 
 // merged makes one line, with a sorted list in a field, of the acl entries that agree in the other field.
@@ -119,20 +144,29 @@ func (e entry) object(numbers, texts string) pvetool.Object {
 	return o
 }
 
-func (e entry) includes(list, item string) bool { return slices.Contains(splitList(e[list]), item) }
+func (e entry) includes(list, item string) bool {
+	return strings.Contains(separators.Replace(","+e[list]+","), ","+item+",")
+}
+
+var separators = strings.NewReplacer(";", ",", " ", ",")
 
 // include adds an item to a list, or takes it out.
 func (e entry) include(list, item string, in bool) {
-	items := slices.DeleteFunc(splitList(e[list]), func(have string) bool { return have == item })
-	if in {
-		items = splitList(e[list] + "," + item)
+	if e.includes(list, item) == in {
+		return
+	}
+	items := splitList(e[list])
+	if at, _ := slices.BinarySearch(items, item); in {
+		items = slices.Insert(items, at, item)
+	} else {
+		items = slices.Delete(items, at, at+1)
 	}
 	e[list] = strings.Join(items, ",")
 }
 
 // splitList returns the items of a list, sorted and each once.
 func splitList(text string) []string {
-	items := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	items := slices.DeleteFunc(strings.Split(separators.Replace(text), ","), func(item string) bool { return item == "" })
 	slices.Sort(items)
 	return slices.Compact(items)
 }

@@ -52,7 +52,12 @@ func userObject(e entry) pvetool.Object {
 func listUsers(c call) (any, error) {
 	known, _, err := pvetool.ReadSections(c.Proc.View(), "/etc/pve/domains.cfg")
 	known = append(known, pvetool.Section{Type: "pam", ID: "pam"}, pvetool.Section{Type: "pve", ID: "pve"})
-	out := []pvetool.Object{}
+	out, groups := []pvetool.Object{}, map[string][]string{}
+	for _, group := range c.config["group"] {
+		for _, user := range splitList(group["users"]) {
+			groups[user] = append(groups[user], group["groupid"])
+		}
+	}
 	for _, e := range c.config["user"] {
 		if enabled, given := c.Options.Values["enabled"]; given && enabled != e["enable"] {
 			continue
@@ -65,7 +70,7 @@ func listUsers(c call) (any, error) {
 			}
 		}
 		if c.Options.Is("full") {
-			o["groups"], o["tokens"] = strings.Join(c.config.groupsOf(id), ","), c.config.tokensOf(id)
+			o["groups"], o["tokens"] = strings.Join(groups[id], ","), c.config.tokensOf(id)
 		}
 		out = append(out, o)
 	}
@@ -181,7 +186,7 @@ func (a access) addGroups() {
 func (c userConfig) groupsOf(user string) []string {
 	groups := []string{}
 	for _, group := range c["group"] {
-		if slices.Contains(splitList(group["users"]), user) {
+		if group.includes("users", user) {
 			groups = append(groups, group["groupid"])
 		}
 	}

@@ -27,6 +27,7 @@ type database struct {
 	// listed are all guests as of listedAt of guestSeq, which is never 0.
 	listed   []guest
 	said     []string // how a view names them
+	vmlist   []byte   // nil until it is read
 	listedAt int
 }
 
@@ -34,6 +35,7 @@ type database struct {
 type inode struct {
 	children map[string]*inode // nil for a file
 	data     []byte
+	text     string // data, as pveFile.Text has last returned it
 	mtime    time.Time
 	writer   string // the node that wrote it last
 	version  uint64
@@ -56,7 +58,7 @@ func newDatabase() *database {
 func (d *database) clone() *database {
 	c := *d
 	c.parsed, c.parsedFrom = nil, nil
-	c.root = d.root.clone()
+	c.root, c.listedAt = d.root.clone(), 0
 	c.counters = maps.Clone(d.counters)
 	return &c
 }
@@ -126,9 +128,28 @@ func (d *database) touched(p string) {
 	if slices.Contains(countedFiles, p) {
 		d.counters[p]++
 	}
-	if _, ok := guestOf(p); ok {
-		d.guestSeq++
+	if g, ok := guestOf(p); ok {
+		d.relist(g, d.lookup(p))
+	} else if i := d.lookup(p); strings.HasPrefix(p, "nodes") && i != nil && i.isDir() { // it may have come with guests
+		d.listedAt = 0
 	}
+}
+
+// relist follows a change of one guest's file, which is nil if it has gone.
+func (d *database) relist(g guest, file *inode) {
+	d.guests()
+	at, _ := slices.BinarySearchFunc(d.listed, g.id, func(have guest, id int) int { return have.id - id })
+	for at < len(d.listed) && d.listed[at].id == g.id && (d.listed[at].node != g.node || d.listed[at].kind != g.kind) {
+		at++
+	}
+	if at < len(d.listed) && d.listed[at].id == g.id {
+		d.listed = slices.Delete(d.listed, at, at+1)
+	}
+	if file != nil {
+		d.listed = slices.Insert(d.listed, at, g.in(file))
+	}
+	d.guestSeq++
+	d.listedAt, d.said, d.vmlist = d.guestSeq, nil, nil
 }
 
 // conf is the cluster's corosync.conf, or nil on a standalone node. It must not be changed.
@@ -152,6 +173,14 @@ type guest struct {
 	node    string
 	kind    string // qemu or lxc
 	version uint64
+	line    string // of .vmlist
+}
+
+// in completes a guest from its file.
+func (g guest) in(file *inode) guest {
+	g.version = file.version
+	g.line = fmt.Sprintf(`"%d": { "node": "%s", "type": "%s", "version": %d }`, g.id, g.node, g.kind, g.version)
+	return g
 }
 
 // guestOf reads a guest from the path of its config file.
@@ -178,10 +207,10 @@ func guestOf(p string) (guest, bool) {
 	return g, true
 }
 
-// guests lists all guests by id. The list must not be changed.
+// guests lists all guests by id. The list must not be changed, and holds while the world is locked.
 func (d *database) guests() []guest {
 	if d.listedAt != d.guestSeq {
-		d.listed, d.said, d.listedAt = d.listGuests(), nil, d.guestSeq
+		d.listed, d.said, d.vmlist, d.listedAt = d.listGuests(), nil, nil, d.guestSeq
 	}
 	return d.listed
 }
@@ -211,8 +240,7 @@ func (d *database) listGuests() []guest {
 			}
 			for file, i := range configs.children {
 				if g, ok := guestOf("/nodes/" + node + "/" + kind + "/" + file); ok {
-					g.version = i.version
-					out = append(out, g)
+					out = append(out, g.in(i))
 				}
 			}
 		}

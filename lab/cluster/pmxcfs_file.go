@@ -44,6 +44,24 @@ func (f *pveFile) content() ([]byte, error) {
 	return i.data, nil
 }
 
+// Text is the whole content. Readers share it until the next write.
+func (f *pveFile) Text() (string, error) {
+	unlock, err := f.fs.lock()
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	data, err := f.content()
+	if err != nil || f.fixed != nil {
+		return string(data), err
+	}
+	i := f.fs.n.pmx.db.lookup(f.path)
+	if i.text != string(data) {
+		i.text = string(data)
+	}
+	return i.text, nil
+}
+
 func (f *pveFile) Read(p []byte) (int, error) {
 	unlock, err := f.fs.lock()
 	if err != nil {

@@ -172,7 +172,7 @@ func (f pveFS) Open(p string, flag int, _ fs.FileMode) (vfs.File, error) {
 		if writes {
 			return nil, syscall.EACCES
 		}
-		return &pveFile{fs: f, path: p, fixed: []byte(content)}, nil
+		return &pveFile{fs: f, path: p, fixed: content}, nil
 	}
 	i := f.n.pmx.db.lookup(p)
 	if (writes || i == nil && flag&os.O_CREATE != 0) && !f.n.writable() {

@@ -148,6 +148,21 @@ func (n *Node) Peek(path string) []byte {
 	return nil
 }
 
+// EachGuest names the node's own guests, with the kind (qemu or lxc) and the version that .vmlist has. The cluster's lock
+// is held meanwhile.
+func (n *Node) EachGuest(do func(id int, kind string, version uint64)) {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	if !n.pmx.running {
+		return
+	}
+	for _, g := range n.pmx.db.guests() {
+		if g.node == n.name {
+			do(g.id, g.kind, g.version)
+		}
+	}
+}
+
 // GuestStamp is the stamp of .vmlist.
 func (n *Node) GuestStamp() Stamp {
 	n.w.mu.Lock()

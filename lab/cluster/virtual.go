@@ -10,23 +10,23 @@ import (
 // virtualFiles are generated at each read.
 var virtualFiles = []string{"/.clusterlog", "/.debug", "/.members", "/.rrd", "/.version", "/.vmlist"}
 
-// virtual returns the content of a generated file. The caller holds the lock.
-func (n *Node) virtual(p string) (string, bool) {
+// virtual returns the content of a generated file, which must not be changed. The caller holds the lock.
+func (n *Node) virtual(p string) ([]byte, bool) {
 	switch p {
 	case "/.members":
-		return n.membersFile(), true
+		return []byte(n.membersFile()), true
 	case "/.vmlist":
-		return n.guestsFile(), true
+		return n.pmx.db.guestsFile(), true
 	case "/.version":
-		return n.versionFile(), true
+		return []byte(n.versionFile()), true
 	case "/.clusterlog":
-		return "{\n\"data\": [\n]\n}\n", true
+		return []byte("{\n\"data\": [\n]\n}\n"), true
 	case "/.rrd":
-		return n.rrdFile(), true
+		return []byte(n.rrdFile()), true
 	case "/.debug":
-		return "0\n", true
+		return []byte("0\n"), true
 	}
-	return "", false
+	return nil, false
 }
 
 func flag(b bool) int {
@@ -72,23 +72,17 @@ func (n *Node) membersFile() string {
 	return b.String()
 }
 
-func (n *Node) guestsFile() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "{\n\"version\": %d", n.pmx.db.guestSeq)
-	if guests := n.pmx.db.guests(); len(guests) > 0 {
-		b.WriteString(",\n\"ids\": {\n")
-		for i, g := range guests {
-			if i > 0 {
-				b.WriteString(",\n")
-			}
-			fmt.Fprintf(&b, "\"%d\": { \"node\": \"%s\", \"type\": \"%s\", \"version\": %d }", g.id, g.node, g.kind, g.version)
+func (d *database) guestsFile() []byte {
+	if guests := d.guests(); d.vmlist == nil {
+		const usualLine = 64
+		b := fmt.Appendf(make([]byte, 0, usualLine*(len(guests)+1)), "{\n\"version\": %d", d.guestSeq)
+		before, end := ",\n\"ids\": {\n", ""
+		for i := range guests {
+			b, before, end = append(append(b, before...), guests[i].line...), ",\n", "}"
 		}
-		b.WriteString("}\n")
-	} else {
-		b.WriteString("\n")
+		d.vmlist = append(b, end+"\n\n}\n"...)
 	}
-	b.WriteString("\n}\n")
-	return b.String()
+	return d.vmlist
 }
 
 func (n *Node) versionFile() string {

@@ -82,7 +82,7 @@ func (e *editor) freeAll(ctx context.Context, unreferenced bool) {
 	drives := e.conf.allDrives(e.k)
 	for sid, s := range e.storages() {
 		if unreferenced && s.on(e.name) && s.holds(e.k.diskType) {
-			existing, _ := e.w.images.Images(ctx, e.node, sid)
+			existing, _ := e.w.images.Images(ctx, e.node, sid, e.id)
 			for volume := range existing {
 				drives = append(drives, drive{file: volume})
 			}

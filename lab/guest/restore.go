@@ -134,7 +134,7 @@ func (c *call) adopt(ctx context.Context, conf *Config) {
 		if c.k != vm || !all[sid].on(c.name) || !all[sid].holds(vm.diskType) {
 			continue
 		}
-		existing, _ := c.w.images.Images(ctx, c.node, sid) // a failed rescan is only a warning
+		existing, _ := c.w.images.Images(ctx, c.node, sid, c.id) // a failed rescan is only a warning
 		for _, volume := range slices.Sorted(maps.Keys(existing)) {
 			used := slices.ContainsFunc(vm.drivesOf(conf.Values), func(d drive) bool { return d.file == volume })
 			if !used && e.owns(drive{file: volume}) {

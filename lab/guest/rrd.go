@@ -17,9 +17,16 @@ const (
 type row struct {
 	writer string
 	at     time.Duration
-	line   string
-	stamp  string // of the config file that conf was read from
-	conf   *Config
+	date   int64
+	major  int
+
+	k       *kind
+	version uint64 // of the config file that conf was read from
+	conf    *Config
+	// Of a guest that runs:
+	started *Config
+	state   string
+	uptime  time.Duration
 }
 
 // statusLoop tells of the node's guests every ten seconds, as long as the lab lives.
@@ -35,65 +42,61 @@ func (h *Host) post() {
 	if !h.m.Up() || !h.m.UnitActive("pvestatd") || !h.node.Mounted() {
 		return
 	}
-	major := h.node.Release().Major()
-	now, date := h.m.Clock().Elapsed(), h.m.Now().Unix()
-	for _, k := range []*kind{vm, ct} {
-		entries, err := h.m.FS.ReadDir("/etc/pve/nodes/" + h.name + "/" + k.dir)
-		if err != nil {
-			continue
+	if _, err := h.m.FS.ReadFile("/etc/pve/.members"); err != nil { // it hangs with pmxcfs
+		return
+	}
+	told := row{writer: h.name, at: h.m.Clock().Elapsed(), date: h.m.Now().Unix(), major: h.node.Release().Major()}
+	changed := map[int]row{}
+	h.node.EachGuest(func(id int, kind string, version uint64) {
+		r := told
+		if r.k, r.version = vm, version; kind == "lxc" {
+			r.k = ct
 		}
-		for _, e := range entries {
-			id, err := parseID(strings.TrimSuffix(e.Name, ".conf"))
-			if err != nil {
-				continue
-			}
-			conf, stamp := h.confOf(k, id, fmt.Sprintf("%d %d", e.ModTime.UnixNano(), e.Size))
-			if conf == nil {
-				continue
-			}
-			line := h.line(k, id, conf, major, date)
-			h.w.mu.Lock()
-			h.w.rows[id] = &row{writer: h.name, at: now, line: line, stamp: stamp, conf: conf}
-			h.w.mu.Unlock()
+		if !h.tell(id, r) {
+			changed[id] = r
+		}
+	})
+	for id, r := range changed {
+		if text, err := h.m.FS.ReadFile(configPath(r.k, h.name, id)); err == nil {
+			r.conf = ParseConfig(string(text))
+			h.tell(id, r)
 		}
 	}
 }
 
-// confOf returns a guest's config, read again only when the file has changed.
-func (h *Host) confOf(k *kind, id int, stamp string) (*Config, string) {
+// tell stores a guest's row. One without a config gets that of the last row; false if the file has changed since.
+func (h *Host) tell(id int, r row) bool {
 	h.w.mu.Lock()
-	known := h.w.rows[id]
-	h.w.mu.Unlock()
-	if known != nil && known.writer == h.name && known.stamp == stamp {
-		return known.conf, stamp
+	defer h.w.mu.Unlock()
+	if last := h.w.rows[id]; r.conf == nil && last.writer == h.name && last.version == r.version {
+		r.conf = last.conf
 	}
-	text, err := h.m.FS.ReadFile(configPath(k, h.name, id))
-	if err != nil {
-		return nil, ""
+	if r.conf == nil {
+		return false
 	}
-	return ParseConfig(string(text)), stamp
+	if i := h.running[id]; i != nil {
+		r.started, r.state, r.uptime = i.conf, i.status(), r.at-i.started
+	}
+	h.w.rows[id] = r
+	return true
 }
 
 // line is a guest in .rrd (reference §2.2).
-func (h *Host) line(k *kind, id int, conf *Config, major int, date int64) string {
-	uptime, state, cpu, memory := 0, "stopped", "", int64(0)
-	if i := h.instanceOf(id); i != nil {
-		uptime, state, cpu, memory = int((h.m.Clock().Elapsed() - i.started).Seconds()), h.statusOf(i), "0.0125", k.memoryOf(conf)/2
-		conf = i.conf
+func (r row) line(id int) string {
+	k, conf, state, cpu, memory := r.k, r.conf, "stopped", "0", int64(0)
+	if r.started != nil {
+		conf, state, cpu, memory = r.started, r.state, "0.0125", k.memoryOf(conf)/2
 	}
 	template := 0
 	if conf.is("template") {
 		template = 1
 	}
 	key, tail := "pve2.3-vm", ""
-	if major >= 9 {
+	if r.major >= 9 {
 		key, tail = "pve-vm-9.0", fmt.Sprintf(":%d:0:0:0:0:0:0", memory)
 	}
-	if cpu == "" {
-		cpu = "0"
-	}
-	return fmt.Sprintf("%s/%d:%d:%s:%s:%d:%d:%d:%s:%d:%d:%d:0:0:0:0:0%s\n", key, id, uptime, k.nameOf(conf, id), state, template, date,
-		k.cpusOf(conf), cpu, k.memoryOf(conf), memory, k.bootDisk(conf), tail)
+	return fmt.Sprintf("%s/%d:%d:%s:%s:%d:%d:%d:%s:%d:%d:%d:0:0:0:0:0%s\n", key, id, int(r.uptime.Seconds()), k.nameOf(conf, id), state,
+		template, r.date, k.cpusOf(conf), cpu, k.memoryOf(conf), memory, k.bootDisk(conf), tail)
 }
 
 // rrdLines are the rows that this node told last. The cluster's lock is held: nothing is asked here.
@@ -104,9 +107,9 @@ func (h *Host) rrdLines() string {
 	var b strings.Builder
 	for id, r := range h.w.rows {
 		if r.writer == h.name && now-r.at < statusKept {
-			b.WriteString(r.line)
+			b.WriteString(r.line(id))
 			if h.w.oldRows[id] {
-				b.WriteString(oldRow(id, r.line))
+				b.WriteString(oldRow(id, r.line(id)))
 			}
 		}
 	}

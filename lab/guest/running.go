@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -74,7 +75,7 @@ func (h *Host) enter(i *instance) error {
 	}
 	i.daemon, i.started = daemon, h.m.Clock().Elapsed()
 	h.w.mu.Lock()
-	h.running[i.id] = i
+	h.running[i.id], h.sockets = i, append(h.sockets, i.socket()...)
 	if !i.incoming {
 		h.w.boots[i.id]++
 	}
@@ -109,6 +110,7 @@ func (h *Host) forget(i *instance) {
 	h.w.mu.Lock()
 	if h.running[i.id] == i {
 		delete(h.running, i.id)
+		h.sockets = bytes.ReplaceAll(h.sockets, i.socket(), nil)
 	}
 	h.w.mu.Unlock()
 	if i.k == vm {
@@ -142,19 +144,21 @@ func (h *Host) powerLost() {
 
 // unixSockets is /proc/net/unix: the monitor of each running container listens on an abstract socket.
 func (h *Host) unixSockets() []byte {
-	const row = "0000000000000000: 00000002 00000000 00010000 0001 01 %5d %s\n"
-	b := fmt.Appendf([]byte("Num       RefCount Protocol Flags    Type St Inode Path\n"), row, 9001, "/run/systemd/private")
+	b := fmt.Appendf([]byte("Num       RefCount Protocol Flags    Type St Inode Path\n"), socketRow, 9001, "/run/systemd/private")
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(h.running)) {
-		path := fmt.Sprintf("/var/run/qemu-server/%d.qmp", id)
-		if h.running[id].k == ct {
-			path = fmt.Sprintf("@/var/lib/lxc/%d/command", id)
-		}
-		b = fmt.Appendf(b, row, 20000+id, path)
-	}
-	return b
+	return append(b, h.sockets...)
 }
+
+// socket is a guest's line in /proc/net/unix.
+func (i *instance) socket() []byte {
+	if i.k == ct {
+		return fmt.Appendf(nil, socketRow, 20000+i.id, fmt.Sprintf("@/var/lib/lxc/%d/command", i.id))
+	}
+	return fmt.Appendf(nil, socketRow, 20000+i.id, fmt.Sprintf("/var/run/qemu-server/%d.qmp", i.id))
+}
+
+const socketRow = "0000000000000000: 00000002 00000000 00010000 0001 01 %5d %s\n"
 
 // Where names the nodes on which a guest runs now: more than one is what must never be.
 func (w *World) Where(id int) []string {
@@ -267,7 +271,7 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 		return err
 	}
 	if o.incoming == "" {
-		if err := a.findVolumes(ctx, k, c); err != nil {
+		if err := a.findVolumes(ctx, k, id, c); err != nil {
 			return err
 		}
 	}
@@ -328,7 +332,7 @@ func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(str
 }
 
 // findVolumes fails if a local block storage lacks a volume of the guest, as after HA has moved only its config.
-func (a *actor) findVolumes(ctx context.Context, k *kind, c *Config) error {
+func (a *actor) findVolumes(ctx context.Context, k *kind, id int, c *Config) error {
 	if a.w.images == (noImages{}) {
 		return nil
 	}
@@ -338,7 +342,10 @@ func (a *actor) findVolumes(ctx context.Context, k *kind, c *Config) error {
 		if s := all[sid]; s == nil || s.shared || s.files() || d.unused || d.cdrom {
 			continue
 		}
-		existing, err := a.w.images.Images(ctx, a.node, sid)
+		existing, err := a.w.images.Images(ctx, a.node, sid, id)
+		if _, own := existing[d.file]; !own && err == nil {
+			existing, err = a.w.images.Images(ctx, a.node, sid, 0)
+		}
 		if _, ok := existing[d.file]; err != nil || !ok {
 			return cmp.Or(err, fmt.Errorf("volume '%s' does not exist", d.file))
 		}

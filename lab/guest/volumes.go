@@ -19,8 +19,8 @@ import (
 
 // Images is the model of storages, as far as it keeps the guests' volumes.
 type Images interface {
-	// Images lists the sizes of a storage's volumes by their IDs.
-	Images(ctx context.Context, node *cluster.Node, storage string) (map[string]int64, error)
+	// Images lists the sizes of a guest's volumes on a storage by their IDs. The owner 0 stands for all guests.
+	Images(ctx context.Context, node *cluster.Node, storage string, owner int) (map[string]int64, error)
 	// SetImage creates or resizes a volume; a negative size removes it.
 	SetImage(ctx context.Context, node *cluster.Node, volume string, owner int, size int64) error
 }
@@ -30,7 +30,7 @@ func (w *World) KeepImages(images Images) { w.images = images }
 
 type noImages struct{}
 
-func (noImages) Images(context.Context, *cluster.Node, string) (map[string]int64, error) {
+func (noImages) Images(context.Context, *cluster.Node, string, int) (map[string]int64, error) {
 	return map[string]int64{}, nil
 }
 
@@ -115,7 +115,7 @@ func (e *editor) allocate(ctx context.Context, s *storage, format string, size i
 		return "", fmt.Errorf("unsupported format '%s'", format)
 	}
 	err = e.withStorageLock(ctx, s, func() error {
-		existing, err := e.w.images.Images(ctx, e.node, s.id)
+		existing, err := e.w.images.Images(ctx, e.node, s.id, e.id)
 		if err != nil {
 			return err
 		}
@@ -170,8 +170,8 @@ func (e *editor) undo(ctx context.Context) {
 func (m *migration) carry(ctx context.Context, v volume) {
 	sid, _, _ := strings.Cut(v.id, ":")
 	target := m.w.Host(m.target).node
-	existing, _ := m.w.images.Images(ctx, m.node, sid)
-	replicas, _ := m.w.images.Images(ctx, target, sid)
+	existing, _ := m.w.images.Images(ctx, m.node, sid, 0)
+	replicas, _ := m.w.images.Images(ctx, target, sid, 0)
 	if _, there := replicas[v.to]; there && v.synced {
 		return
 	}
@@ -187,7 +187,7 @@ func (e *editor) sizeOf(ctx context.Context, d drive) (int64, error) {
 		data, err := e.readFile(ctx, d.file)
 		return imageSize(data), err
 	}
-	existing, err := e.w.images.Images(ctx, e.node, sid)
+	existing, err := e.w.images.Images(ctx, e.node, sid, 0)
 	if err != nil {
 		return 0, err
 	}

@@ -48,7 +48,7 @@ type World struct {
 	systemd   map[int]int    // the versions of systemd in containers
 	find      func(name string) *machine.Machine
 	oldRows   map[int]bool // guests that .rrd has twice
-	rows      map[int]*row // what pvestatd last told of each guest
+	rows      map[int]row  // what pvestatd last told of each guest
 	usable    func(ctx context.Context, node *cluster.Node, storage string) error
 	moved     func(id int, from, to string)
 	resources []func(node *cluster.Node) []pvetool.Object
@@ -63,7 +63,7 @@ func New(w *cluster.World, o Options) *World {
 		o.DiskSpeed = defaultDiskSpeed
 	}
 	return &World{
-		cluster: w, opt: o, hosts: map[string]*Host{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]*row{},
+		cluster: w, opt: o, hosts: map[string]*Host{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]row{},
 		oldRows: map[int]bool{},
 		systemd: map[int]int{},
 		images:  noImages{}, copies: map[string]int{}, blank: map[int]bool{},
@@ -102,6 +102,7 @@ type Host struct {
 	name string
 
 	running map[int]*instance // guarded by World.mu
+	sockets []byte            // their lines in /proc/net/unix; guarded by World.mu
 	locks   map[string]int    // by file: the number of readers, or -1; guarded by World.mu
 }
 

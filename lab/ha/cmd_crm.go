@@ -48,7 +48,7 @@ func (c *call) requestMove(ctx context.Context, task string) (*motion, error) {
 
 // ask finds the resources that are in the way or go along.
 func (c *call) ask(m *motion) {
-	config, err := readConfig(c.view)
+	config, err := readConfig(c.view, c.stack.node)
 	if err != nil {
 		return
 	}

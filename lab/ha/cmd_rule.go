@@ -190,7 +190,7 @@ func (c *call) checkNodes(nodes map[string]int) error {
 // conflicts checks rules against each other. The nodes that there are come from the master's status, which is empty until
 // one has run (reference §5.2).
 func (c *call) conflicts(rules []*rule) (all []*rule, bad conflicts, err error) {
-	config, err := readConfig(c.view)
+	config, err := readConfig(c.view, c.stack.node)
 	if err != nil {
 		return nil, nil, err
 	}

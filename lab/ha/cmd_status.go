@@ -36,7 +36,7 @@ func localTime(stamp int64) string {
 
 // current is /cluster/ha/status/current: one entry for each line of `ha-manager status`.
 func (s *Stack) current(v *vfs.View) ([]object, error) {
-	config, err := readConfig(v)
+	config, err := readConfig(v, s.node)
 	if err != nil {
 		return nil, err
 	}

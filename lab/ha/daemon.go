@@ -199,13 +199,13 @@ func (d *daemon) config() (*configured, configStamp, error) {
 	if stamp.resources == absent && stamp.groups == absent && stamp.rules == absent {
 		return &configured{}, stamp, nil // the usual lab, which must cost nothing
 	}
-	c, err := d.stack.site.configs.get(stamp, func() (*configured, error) { return readConfig(d.view) })
+	c, err := d.stack.site.configs.get(stamp, func() (*configured, error) { return readConfig(d.view, d.node) })
 	return c, stamp, err
 }
 
-func readConfig(v *vfs.View) (*configured, error) {
-	var texts [4][]byte
-	for i, name := range []string{resourcesFile, groupsFile, rulesFile, ".vmlist"} {
+func readConfig(v *vfs.View, node *cluster.Node) (*configured, error) {
+	var texts [3][]byte
+	for i, name := range []string{resourcesFile, groupsFile, rulesFile} {
 		text, err := read(v, name)
 		if err != nil {
 			return &configured{}, err
@@ -213,7 +213,7 @@ func readConfig(v *vfs.View) (*configured, error) {
 		texts[i] = text
 	}
 	return &configured{
-		conf: parseResources(string(texts[0]), nodesOf(guestNodes(texts[3]))), groups: parseGroups(string(texts[1])), rules: parseRules(string(texts[2])),
+		conf: parseResources(string(texts[0]), node.HolderOf), groups: parseGroups(string(texts[1])), rules: parseRules(string(texts[2])),
 	}, nil
 }
 

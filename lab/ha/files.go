@@ -100,15 +100,6 @@ func (g guest) sid(id string) string {
 	return "vm:" + id
 }
 
-// nodesOf are the nodes of guests by their numbers.
-func nodesOf(guests map[string]guest) map[string]string {
-	out := make(map[string]string, len(guests))
-	for id, g := range guests {
-		out[id] = g.Node
-	}
-	return out
-}
-
 // datacenter is what the HA stack reads in datacenter.cfg.
 type datacenter struct {
 	policy     string // ha: shutdown_policy

@@ -117,16 +117,37 @@ func (m *Machine) killAll() {
 }
 
 // Processes lists the running processes by PID, the daemons of active units included.
-func (m *Machine) Processes() []Process {
-	list := []Process{{PID: 1, Argv: []string{"/sbin/init"}}}
-	list = append(list, m.daemonProcesses()...)
+func (m *Machine) Processes() []Process { return m.ProcessesWith(func(Process) bool { return true }) }
+
+// ProcessesWith lists those that match. A node may have thousands of others.
+func (m *Machine) ProcessesWith(matches func(Process) bool) []Process {
+	list := append([]Process{{PID: 1, Argv: []string{"/sbin/init"}}}, m.daemonProcesses()...)
+	list = slices.DeleteFunc(list, func(p Process) bool { return !matches(p) })
 	m.procs.mu.Lock()
 	for _, p := range m.procs.all {
-		list = append(list, Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started})
+		if one := p.listed(); matches(one) {
+			list = append(list, one)
+		}
 	}
 	m.procs.mu.Unlock()
 	slices.SortFunc(list, func(a, b Process) int { return a.PID - b.PID })
 	return list
+}
+
+// Process finds one by its ID.
+func (m *Machine) Process(pid int) (Process, bool) {
+	m.procs.mu.Lock()
+	if p := m.procs.all[pid]; p != nil {
+		defer m.procs.mu.Unlock()
+		return p.listed(), true
+	}
+	m.procs.mu.Unlock()
+	found := m.ProcessesWith(func(p Process) bool { return p.PID == pid })
+	return append(found, Process{})[0], len(found) > 0
+}
+
+func (p *process) listed() Process {
+	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started}
 }
 
 // Command is the process's command line as ps shows it.

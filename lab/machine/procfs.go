@@ -179,12 +179,8 @@ func (p *procFS) process(path string) (proc Process, rest string, ok bool) {
 	if err != nil {
 		return Process{}, "", false
 	}
-	for _, one := range p.m.Processes() {
-		if one.PID == pid {
-			return one, rest, true
-		}
-	}
-	return Process{}, "", false
+	proc, ok = p.m.Process(pid)
+	return proc, rest, ok
 }
 
 var processFiles = []string{"cmdline", "comm", "maps", "stat", "status"}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -52,7 +53,16 @@ func runGrep(_ context.Context, p *Proc) int {
 	if err != nil {
 		return p.Fail(2, "%v", err)
 	}
-	g.match = func(line string) [][]int { return re.FindAllStringIndex(line, -1) }
+	literals := patterns // a match has one of them, which is quick to rule out
+	if prefix, _ := re.LiteralPrefix(); !fixed || opts.has("i") {
+		literals = []string{prefix}
+	}
+	g.match = func(line string) [][]int {
+		if !slices.ContainsFunc(literals, func(text string) bool { return strings.Contains(line, text) }) {
+			return nil
+		}
+		return re.FindAllStringIndex(line, -1)
+	}
 	paths := rest
 	if len(paths) == 0 {
 		paths = []string{"-"}
@@ -203,9 +213,10 @@ func (g *grep) search(name string, all []string) (count int, done bool) {
 			printed = i
 		}
 	}
+	invert := g.opts.has("v")
 	for i, line := range all {
 		found := g.match(line)
-		if (len(found) > 0) == g.opts.has("v") {
+		if (len(found) > 0) == invert {
 			if last >= 0 && i <= last+g.after && !silent && !g.opts.has("o") {
 				show(i, "-")
 			}

@@ -16,7 +16,7 @@ func runKill(_ context.Context, p *Proc) int {
 func runPs(_ context.Context, p *Proc) int {
 	args := p.Args()
 	columns, header, pids := []string{"pid", "tty", "time", "cmd"}, true, []int(nil)
-	all := false
+	all, command := false, ""
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		switch {
@@ -36,6 +36,9 @@ func runPs(_ context.Context, p *Proc) int {
 					pids = append(pids, n)
 				}
 			}
+		case arg == "-C" && i+1 < len(args):
+			i++
+			all, command = true, args[i]
 		case arg == "--no-headers" || arg == "h":
 			header = false
 		case strings.Trim(arg, "-") != "" && strings.IndexByte("eAax", strings.Trim(arg, "-")[0]) >= 0:
@@ -59,7 +62,8 @@ func runPs(_ context.Context, p *Proc) int {
 		rows = append(rows, title)
 	}
 	found := false
-	for _, one := range p.Machine.Processes() {
+	named := func(one Process) bool { return command == "" || lastName(one.Argv[0]) == command }
+	for _, one := range p.Machine.ProcessesWith(named) {
 		if pids != nil && !slices.Contains(pids, one.PID) || pids == nil && !all && one.UID != p.UID {
 			continue
 		}

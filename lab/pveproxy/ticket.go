@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -48,15 +47,14 @@ func (c credential) valid(p *machine.Proc, given string) bool {
 	return err == nil && given == want && age > -maxSkew && age < lifetime
 }
 
-var rootDisabled = regexp.MustCompile(`(?m)^user:root@pam:0:`)
-
 // authenticate returns why a call is refused, or "".
 func authenticate(p *machine.Proc, c call) string {
-	users, _ := p.View().ReadFile("/etc/pve/user.cfg") // root exists without the file
+	users, _ := p.View().ReadText("/etc/pve/user.cfg") // root exists without the file
+	_, root, _ := strings.Cut(users, "user:root@pam:")
 	switch {
 	case c.ticket == "":
 		return "No ticket"
-	case !ticket.valid(p, c.ticket) || rootDisabled.Match(users):
+	case !ticket.valid(p, c.ticket) || strings.HasPrefix(root, "0:"):
 		return "Authentication failed!"
 	case c.method != http.MethodGet && !csrfToken.valid(p, c.csrf):
 		return "Permission denied - invalid csrf token"

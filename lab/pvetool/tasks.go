@@ -158,8 +158,10 @@ func (t *Tasks) end(upid string, task *Task, text string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.write(LogPath(upid), []byte(text+last+"\n"), 0o640)
-	index, _ := t.m.FS.ReadFile(taskIndex)
-	t.write(taskIndex, append(index, fmt.Sprintf("%s %08X %s\n", upid, t.m.Now().Unix(), status)...), 0o644)
+	if index, err := t.m.FS.Open(taskIndex, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644); err == nil {
+		fmt.Fprintf(index, "%s %08X %s\n", upid, t.m.Now().Unix(), status)
+		_ = index.Close() // see write
+	}
 	active, _ := t.m.FS.ReadFile(taskActive)
 	t.write(taskActive, []byte(strings.Replace(string(active), upid+" 1\n", "", 1)), 0o644)
 }

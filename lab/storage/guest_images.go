@@ -31,13 +31,18 @@ func (w *World) activated(ctx context.Context, node *cluster.Node, id string) (*
 	return n, &v, s, err
 }
 
-// Images lists the sizes of the guests' volumes on a storage, by volume ID.
-func (w *World) Images(ctx context.Context, node *cluster.Node, id string) (map[string]int64, error) {
+// Images lists the sizes of a guest's volumes on a storage, by volume ID. The owner 0 stands for all guests.
+func (w *World) Images(ctx context.Context, node *cluster.Node, id string, owner int) (map[string]int64, error) {
 	n, v, s, err := w.activated(ctx, node, id)
 	if err != nil {
 		return nil, err
 	}
-	items, err := n.itemsOf(v, s, "images")
+	var items []item
+	if s.Values["path"] == "" {
+		items = n.blockVolumes(v, s, owner)
+	} else {
+		items, err = images(v, s, owner)
+	}
 	sizes := map[string]int64{}
 	for _, i := range items {
 		sizes[i.volid] = i.size
@@ -56,7 +61,7 @@ func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, 
 		return setImageFile(v, fmt.Sprintf("%s/%d/%s", subdir(s, "images"), vmid, path.Base(name)), size)
 	}
 	if thick := s.Type == "lvm" || s.Type == "zfspool" && s.Values["sparse"] != "1" && strings.HasPrefix(name, "vm-"); thick && size > 0 {
-		had, _ := w.Images(ctx, node, id) // the storage is active
+		had, _ := w.Images(ctx, node, id, vmid) // the storage is active
 		if u, err := n.status(v, s); err == nil && size-had[volid] > u.total-u.used {
 			return fmt.Errorf("cannot create '%s': out of space", name)
 		}

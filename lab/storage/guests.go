@@ -31,8 +31,21 @@ var (
 	suffix  = map[string]int64{"K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 )
 
-// guests reads the configs of all guests of the cluster, by id.
-func guests(v *vfs.View) []guestConfig {
+// anyGuest stands for all guests where one can be named.
+const anyGuest = 0
+
+// entriesOf lists a folder whose entries are named after guests, or only the entry of one guest.
+func entriesOf(v *vfs.View, dir string, id int, suffix string) ([]vfs.Info, error) {
+	if id == anyGuest {
+		return v.ReadDir(dir)
+	}
+	name := strconv.Itoa(id) + suffix
+	_, err := v.Stat(dir + "/" + name)
+	return []vfs.Info{{Name: name}}, err
+}
+
+// guests reads the config of one guest of the cluster or of all, by id.
+func guests(v *vfs.View, only int) []guestConfig {
 	nodes, err := v.ReadDir("/etc/pve/nodes")
 	if err != nil {
 		return nil
@@ -41,7 +54,7 @@ func guests(v *vfs.View) []guestConfig {
 	for _, node := range nodes {
 		for folder, kind := range map[string]string{"qemu-server": "qemu", "lxc": "lxc"} {
 			dir := "/etc/pve/nodes/" + node.Name + "/" + folder
-			files, err := v.ReadDir(dir)
+			files, err := entriesOf(v, dir, only, ".conf")
 			if err != nil {
 				continue
 			}
@@ -110,7 +123,7 @@ func parseDisk(key, value string) (disk, bool) {
 
 // guest returns one of the cluster's guests.
 func guest(v *vfs.View, id int) (guestConfig, bool) {
-	all := guests(v)
+	all := guests(v, id)
 	i := slices.IndexFunc(all, func(g guestConfig) bool { return g.id == id })
 	if i < 0 {
 		return guestConfig{}, false

@@ -22,7 +22,7 @@ func (w *World) LogicalVolumes(node *cluster.Node, s pvetool.Section) []LogicalV
 	w.mu.Lock()
 	n := w.nodes[node.Name()]
 	w.mu.Unlock()
-	items := n.blockVolumes(node.Machine().FS.As(0), s)
+	items := n.blockVolumes(node.Machine().FS.As(0), s, anyGuest)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := make([]LogicalVolume, len(items))

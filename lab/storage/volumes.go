@@ -81,9 +81,9 @@ func (n *Node) itemsOf(v *vfs.View, s pvetool.Section, content string) ([]item, 
 	case s.Type == "pbs":
 		return n.snapshots(v, s)
 	case s.Values["path"] == "":
-		return n.blockVolumes(v, s), nil
+		return n.blockVolumes(v, s, anyGuest), nil
 	case content == "images" || content == "rootdir":
-		return images(v, s)
+		return images(v, s, anyGuest)
 	}
 	entries, err := v.ReadDir(subdir(s, content))
 	if err != nil {
@@ -140,8 +140,8 @@ func extension(name string) string {
 }
 
 // images lists disk images in files.
-func images(v *vfs.View, s pvetool.Section) ([]item, error) {
-	guests, err := v.ReadDir(subdir(s, "images"))
+func images(v *vfs.View, s pvetool.Section, owner int) ([]item, error) {
+	guests, err := entriesOf(v, subdir(s, "images"), owner, "")
 	if err != nil {
 		return nil, nil //nolint:nilerr // a folder that is not there holds nothing
 	}
@@ -169,14 +169,14 @@ func images(v *vfs.View, s pvetool.Section) ([]item, error) {
 }
 
 // blockVolumes lists the volumes of a block storage: those that were allocated, and those that configs of guests name.
-func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section) []item {
+func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section, owner int) []item {
 	var out []item
 	elsewhere := map[string]bool{} // a config that comes here does not bring these along
 	n.w.mu.Lock()
 	for _, other := range n.w.nodes {
 		for _, one := range other.held {
 			switch {
-			case one.storage != s.ID:
+			case owner != anyGuest && one.vmid != owner, one.storage != s.ID:
 			case other != n && !sharedStorage(s):
 				elsewhere[one.name] = elsewhere[one.name] || one.snapshot == ""
 			default:
@@ -185,7 +185,7 @@ func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section) []item {
 		}
 	}
 	n.w.mu.Unlock()
-	for _, g := range guests(v) {
+	for _, g := range guests(v, owner) {
 		if g.node != n.n.Name() && !sharedStorage(s) {
 			continue
 		}
@@ -267,7 +267,7 @@ func (n *Node) allocate(ctx context.Context, p *machine.Proc, id string, vmid in
 		}
 		return fmt.Sprintf("%s:%d/%s", id, vmid, name), nil
 	}
-	taken := n.blockVolumes(p.View(), s)
+	taken := n.blockVolumes(p.View(), s, anyGuest)
 	has := func(name string) bool {
 		return slices.ContainsFunc(taken, func(i item) bool { return i.volid == id+":"+name })
 	}

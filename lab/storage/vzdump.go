@@ -108,7 +108,7 @@ func (n *Node) chosen(v *vfs.View, values map[string]string) ([]guestConfig, err
 	ids, members := list(values["vmid"]), pool(v, values["pool"])
 	excluded := list(values["exclude"])
 	var out []guestConfig
-	for _, g := range guests(v) {
+	for _, g := range guests(v, anyGuest) {
 		id := strconv.Itoa(g.id)
 		wanted := slices.Contains(ids, id) || values["all"] == "1" && !slices.Contains(excluded, id)
 		if values["pool"] != "" {

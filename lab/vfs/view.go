@@ -281,6 +281,20 @@ func (v *View) ReadFile(path string) ([]byte, error) {
 	return content, nil
 }
 
+// ReadText is ReadFile without a copy for each reader, where the file can share its text.
+func (v *View) ReadText(path string) (string, error) {
+	f, err := v.Open(path, os.O_RDONLY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if shared, ok := f.(interface{ Text() (string, error) }); ok {
+		return shared.Text()
+	}
+	content, err := v.ReadFile(path)
+	return string(content), err
+}
+
 // readAll is io.ReadAll into a buffer that is there.
 func readAll(r io.Reader, into []byte) ([]byte, error) {
 	for {

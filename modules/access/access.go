@@ -31,7 +31,7 @@ var (
 	realms = &reconcile.Collection{Name: "realm", Noun: "realm", Path: "/access/domains", Key: "realm", Items: true}
 	groups = &reconcile.Collection{Name: "user_group", Noun: "group", Path: "/access/groups", Key: "groupid"}
 	roles  = &reconcile.Collection{Name: "role", Noun: "role", Path: "/access/roles", Key: "roleid"}
-	users  = &reconcile.Collection{Name: "user", Noun: "user", Path: usersPath, Key: "userid", List: listUsers}
+	users  = &reconcile.Collection{Name: "user", Noun: "user", Path: usersPath, Key: "userid", List: listUsers, One: readUser}
 	tokens = &reconcile.Collection{Name: "api_token", Noun: "API token", Path: usersPath, Key: "tokenid", List: listTokens}
 	pools  = &reconcile.Collection{Name: "pool", Noun: "pool", Path: "/pools", Key: "poolid", List: listPools}
 	acls   = &reconcile.Collection{Name: "acl", Noun: "ACL entry", Path: aclPath, List: listACL}

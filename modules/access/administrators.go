@@ -58,8 +58,12 @@ func keepAdministrators[A interface{ allowed() []string }](
 
 // mayTakeRights spares most changes the reads. A new entry on / can: it replaces those of the user's groups.
 func mayTakeRights(c module.Change) bool {
-	if kind, key, _ := strings.Cut(c.ID, "/"); kind == acls.Name {
+	switch kind, key, _ := strings.Cut(c.ID, "/"); {
+	case kind == acls.Name:
 		return parseGrant(key).path == "/"
+	case kind == users.Name && c.Action == module.Update:
+		fields, _ := forecast.Last[forecast.Fields](forecast.Own(0, c))
+		return slices.ContainsFunc([]string{"enable", "expire", "groups"}, func(name string) bool { _, set := fields[name]; return set })
 	}
 	return c.Action != module.Create
 }

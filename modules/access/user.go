@@ -77,13 +77,31 @@ func listUsers(ctx context.Context, s *reconcile.Session) (object.Objects, error
 	err := s.Get(ctx, usersPath, url.Values{"full": {"1"}}, &list)
 	all := make(object.Objects, len(list))
 	for _, listed := range list {
-		values := object.Values{}
-		for _, name := range []string{"firstname", "lastname", "email", "comment", "groups", "enable", "expire"} {
-			values[name] = listed[name]
-		}
-		all[listed["userid"]] = listedExpiry(values)
+		all[listed["userid"]] = userValues(listed)
 	}
 	return all, err
+}
+
+func readUser(ctx context.Context, s *reconcile.Session, id string) (object.Values, error) {
+	if utf8.RuneCountInString(id) != len(id) { // see refuseNonASCII
+		all, err := s.List(ctx, &reconcile.Collection{Name: "user", Path: usersPath, List: listUsers})
+		return all[id], err
+	}
+	read := object.Values{}
+	err := s.Get(ctx, api.Join(usersPath, id), nil, &read)
+	if api.Says(err, "no such user") {
+		return nil, nil
+	}
+	read["groups"] = strings.ReplaceAll(read["groups"], "\n", ",")
+	return userValues(read), err
+}
+
+func userValues(read object.Values) object.Values {
+	values := object.Values{}
+	for _, name := range []string{"firstname", "lastname", "email", "comment", "groups", "enable", "expire"} {
+		values[name] = read[name]
+	}
+	return listedExpiry(values)
 }
 
 // checkUser judges only what is written: an existing user may have what a new one cannot get.
@@ -126,14 +144,12 @@ func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	if err := s.Needs(ctx, realms, realmOf(id)); err != nil {
 		return err
 	}
+	if realm, err := s.Find(ctx, realms, realmOf(id)); err != nil || realm["case-sensitive"] != "0" {
+		return err
+	}
 	all, err := s.List(ctx, users)
 	for other := range all {
-		if other == id || !strings.EqualFold(other, id) {
-			continue
-		}
-		if realm, err := s.Find(ctx, realms, realmOf(id)); err != nil {
-			return err
-		} else if realm["case-sensitive"] == "0" {
+		if other != id && strings.EqualFold(other, id) {
 			return s.Refuse("user "+other+" exists, and its realm ignores case", "one user of the name", fmt.Sprintf("write id = %q", other))
 		}
 	}

@@ -67,8 +67,8 @@ func observe(ctx context.Context, t module.Target, id int) (observed, error) {
 	if err != nil {
 		return observed{}, err
 	}
-	running, err := guest.ReadRunning(ctx, g.Node, conn)
-	return observed{withPower(g, running[id] != ""), w.texts[id]}, err
+	running, err := guest.Runs(ctx, conn, g)
+	return observed{withPower(g, running), w.texts[id]}, err
 }
 
 func (o observed) config() guestconf.Config { return guestconf.Parse(o.Kind, o.text) }

@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -128,7 +129,11 @@ type capacity struct {
 
 // ask lets nodes say what they have, all at once.
 func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capacity {
-	c, _ := module.Remember(t, "capacity "+strings.Join(nodes, " "), module.UntilWrite, func() (*capacity, error) {
+	key := "capacity " + strings.Join(nodes, " ")
+	if module.Performing(t) {
+		key += fmt.Sprint(slices.Sorted(maps.Keys(w.texts)))
+	}
+	c, _ := module.Remember(t, key, module.UntilWrite, func() (*capacity, error) {
 		c := &capacity{nodes: map[string]*guest.Node{}, running: map[int]bool{}, free: map[string]int64{}, promised: map[string]int64{}}
 		for _, n := range (iter.Mapper[string, *guest.Node]{MaxGoroutines: 64}).Map(nodes, func(name *string) *guest.Node {
 			if w.offline(*name) {
@@ -137,6 +142,9 @@ func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capa
 			conn, err := t.Conn(ctx, *name)
 			if err != nil {
 				return &guest.Node{Name: *name, Err: err}
+			}
+			if module.Performing(t) {
+				return guest.ReadNodeFor(ctx, *name, conn, w.Guests)
 			}
 			return guest.ReadNode(ctx, *name, conn)
 		}) {

@@ -19,16 +19,22 @@ import (
 // memory tells what the node has, and what its OSDs and the cache of ZFS take of it.
 const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; :' 2>/dev/null`
 
-var nodeProbe = transport.Command{Timeout: probeTimeout, Script: frame.Script(
-	frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
-	frame.Read{Name: "memory", Seconds: readSeconds, Command: memory},
-	frame.Read{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
-	frame.Read{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
-	frame.Read{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
-	frame.Read{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
-	frame.Read{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
-	frame.Read{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager`},
-)}
+var nodeProbe = nodeProbeWith(listRunning)
+
+func nodeProbeWith(running string) transport.Command {
+	first := frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(running)}
+	return transport.Command{Timeout: probeTimeout, Script: frame.Script(append([]frame.Read{first}, nodeReads...)...)}
+}
+
+var nodeReads = []frame.Read{
+	{Name: "memory", Seconds: readSeconds, Command: memory},
+	{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
+	{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
+	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
+	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
+	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
+	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager`},
+}
 
 // NodeProbe is the command that ReadNode runs: the same text each time.
 func NodeProbe() transport.Command { return nodeProbe }
@@ -36,7 +42,16 @@ func NodeProbe() transport.Command { return nodeProbe }
 // ReadNode reads what a node alone knows: which guests run on it, and what it can run. It takes one round trip. What went
 // wrong is in Node.Err.
 func ReadNode(ctx context.Context, node string, conn transport.Conn) *Node {
-	answers, err := frame.Ask(ctx, conn, nodeProbe)
+	return readNode(ctx, node, conn, nodeProbe)
+}
+
+// ReadNodeFor is ReadNode for a caller that needs to know only of some guests whether they run.
+func ReadNodeFor(ctx context.Context, node string, conn transport.Conn, guests []Guest) *Node {
+	return readNode(ctx, node, conn, nodeProbeWith(listRunningOf(guests)))
+}
+
+func readNode(ctx context.Context, node string, conn transport.Conn, probe transport.Command) *Node {
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return &Node{Name: node, Err: fmt.Errorf("read guests of %s: %w", node, err)}
 	}

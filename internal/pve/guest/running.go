@@ -45,11 +45,38 @@ const RunningFunc = `running_guests() (
 // listRunning ends with a line of its own, so that output that was cut off is not taken for an empty node.
 const listRunning = RunningFunc + "running_guests && echo end"
 
+// listRunningOf is listRunning for some guests, so that its cost does not grow with the others.
+func listRunningOf(guests []Guest) string {
+	files, sockets := "", ""
+	for _, g := range guests {
+		if g.Kind == CT {
+			sockets += fmt.Sprintf(" -e /lxc/%d/", g.ID)
+		} else {
+			files += fmt.Sprintf(" /run/qemu-server/%d.pid", g.ID)
+		}
+	}
+	source := `echo "Num "`
+	if sockets != "" {
+		source = `grep -aF -e "Num "` + sockets + " /proc/net/unix"
+	}
+	return strings.NewReplacer(" /run/qemu-server/[1-9]*.pid", files, "$(grep", "$("+source+" | grep", "/proc/net/unix", "-").Replace(listRunning)
+}
+
 var errRunningUnknown = errors.New("which guests run cannot be read")
 
 // ReadRunning asks a node which guests run on it. It is cheaper than ReadNode, and meant for polling.
 func ReadRunning(ctx context.Context, node string, conn transport.Conn) (map[int]Kind, error) {
-	r, err := conn.Run(ctx, transport.Command{Script: listRunning, Timeout: 2 * readSeconds * time.Second})
+	return readRunning(ctx, node, conn, listRunning)
+}
+
+// Runs asks a guest's node whether it runs.
+func Runs(ctx context.Context, conn transport.Conn, g Guest) (bool, error) {
+	running, err := readRunning(ctx, g.Node, conn, listRunningOf([]Guest{g}))
+	return running[g.ID] != "", err
+}
+
+func readRunning(ctx context.Context, node string, conn transport.Conn, script string) (map[int]Kind, error) {
+	r, err := conn.Run(ctx, transport.Command{Script: script, Timeout: 2 * readSeconds * time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("read guests of %s: %w", node, err)
 	}

@@ -30,6 +30,8 @@ type Collection struct {
 	Items bool
 	// List, if set, replaces reading Path.
 	List func(ctx context.Context, s *Session) (object.Objects, error)
+	// One, if set, reads one object as the list has it; nil if it does not exist. See Session.Find.
+	One func(ctx context.Context, s *Session, key string) (object.Values, error)
 }
 
 func (c *Collection) perNode() bool { return strings.Contains(c.Path, "{node}") }

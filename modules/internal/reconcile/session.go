@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -95,12 +96,28 @@ func (s *Session) List(ctx context.Context, c *Collection) (object.Objects, erro
 	})
 }
 
-// Find reads one object; nil if it does not exist. The result must not be modified.
+// listedPerCall is about how many objects of a list cost as much as one call.
+const listedPerCall = 32
+
+// Find reads one object; nil if it does not exist. The result must not be modified. Each write outdates the list. So a
+// run asks for single objects after a write, until these have cost as much as the list would.
 func (s *Session) Find(ctx context.Context, c *Collection, key string) (object.Values, error) {
+	counter := func(name string, lifetime module.Lifetime) *atomic.Int64 {
+		n, _ := module.Remember(s.Target, name+c.Name, lifetime, func() (*atomic.Int64, error) { // it cannot fail
+			return new(atomic.Int64), nil
+		})
+		return n
+	}
+	size := counter("size of ", module.AcrossSettings)
+	running := s.Target != nil && module.Performing(s.Target)
+	if c.One != nil && running && counter("asked of ", module.UntilWrite).Add(listedPerCall) < size.Load() {
+		return c.One(ctx, s, key)
+	}
 	all, err := s.List(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+	size.Store(int64(len(all)))
 	return s.complete(ctx, c, key, all[key])
 }
 
