@@ -56,7 +56,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 		}
 	}
 	members := pve.MembersOf(v.States, v.Cluster)
-	planned := forecast.Of(t).Members()
+	planned := forecast.Members(t)
 	switch {
 	case len(failed) == len(v.States):
 		return nil, errors.Join(failed...)
@@ -108,7 +108,7 @@ func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
 	if t.Cluster() == nil {
 		return nil, ErrNoCluster
 	}
-	key := fmt.Sprint("members ", t.Cluster().Name, forecast.Of(t).Members())
+	key := fmt.Sprint("members ", t.Cluster().Name, forecast.Members(t))
 	return module.Remember(t, key, module.AcrossSettings, func() (*View, error) { return Look(ctx, t, gate) })
 }
 

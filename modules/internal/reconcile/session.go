@@ -136,14 +136,8 @@ func (s *Session) complete(ctx context.Context, c *Collection, key string, liste
 }
 
 // Planned is the last change that an earlier task of the plan makes to an object; nil if there is none.
-func (s *Session) Planned(c *Collection, key string) (last *forecast.Change) {
-	id := c.ID(s.Node, key)
-	for earlier := range forecast.Of(s.Target).All() {
-		if storage, _ := forecast.Value[forecast.Storage](earlier); earlier.ID == id || storage.ID == key && id == "storage/"+key {
-			last = new(earlier)
-		}
-	}
-	return last
+func (s *Session) Planned(c *Collection, key string) *forecast.Change {
+	return forecast.LastOf(s.Target, c.ID(s.Node, key))
 }
 
 // Needs refuses unless objects exist when the earlier tasks of the plan are done. If one of these is deferred or

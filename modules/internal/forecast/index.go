@@ -1,0 +1,58 @@
+package forecast
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// index answers what every task of a plan asks. The plan grows from task to task, so each adds only what is new.
+type index struct {
+	mu      sync.Mutex
+	seen    Earlier
+	lastID  string
+	byID    map[string]Change
+	members []string
+}
+
+// indexOf returns the index for a task. It is locked.
+func indexOf(t module.Target) *index {
+	x, all := &index{}, Of(t)
+	if len(all.planned) > 0 {
+		x, _ = module.Remember(t, "forecast", module.AcrossSettings, func() (*index, error) { return x, nil }) // it cannot fail
+	}
+	x.mu.Lock()
+	n := len(x.seen.planned)
+	if n == 0 || n > len(all.planned) || &all.planned[0] != &x.seen.planned[0] || all.planned[n-1].ID != x.lastID {
+		n, x.byID, x.members = 0, map[string]Change{}, nil
+	}
+	for c := range all.From(n).All() {
+		x.byID[c.ID], x.lastID = c, c.ID
+		if s, ok := Value[Storage](c); ok {
+			x.byID["storage/"+s.ID] = c
+		}
+		if c.Does(Joins) && c.Host != "" && !slices.Contains(x.members, c.Host) {
+			x.members = append(x.members, c.Host)
+		}
+	}
+	x.seen = all
+	return x
+}
+
+// LastOf is the last earlier change of an object; nil if there is none.
+func LastOf(t module.Target, id string) *Change {
+	x := indexOf(t)
+	defer x.mu.Unlock()
+	if c, ok := x.byID[id]; ok {
+		return &c
+	}
+	return nil
+}
+
+// Members are the hosts that earlier changes make members, the one that creates the cluster first.
+func Members(t module.Target) []string {
+	x := indexOf(t)
+	defer x.mu.Unlock()
+	return slices.Clone(x.members)
+}
