@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/input"
 	"github.com/pxrun/pxrun/internal/report"
 	"github.com/pxrun/pxrun/internal/safefile"
+	"github.com/pxrun/pxrun/internal/scaffold"
 	"github.com/pxrun/pxrun/internal/siteimport"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -43,11 +44,13 @@ func newImportCommand(a *app) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
 		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site file from an existing cluster or an Ansible inventory", GroupID: groupLook, Args: cobra.ExactArgs(1),
-		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes one HCL file. The file has
-the inventory with links, ids and votes, and a runbook with the cluster's configuration: QDevice, datacenter options, storages,
-Ceph, HA, replication and backup jobs. With --guests it also has the VMs and containers.
+		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes a site. It has
+the inventory with links, ids and votes, and a runbook with the cluster's configuration: options, storages, Ceph, HA, jobs, users,
+firewall and the nodes' networks. With --guests it also has the VMs and containers.
 
-The cluster is not changed. The file is loaded and planned before it is written: what would fail or change something becomes a
+In a folder, a large site is split by topic. A FILE gets further files beside it only if pxrun could not read it otherwise.
+
+The cluster is not changed. The site is loaded and planned before it is written: what would fail or change something becomes a
 comment. All that is left out is listed on standard error. With --lab the node belongs to the lab of the site in -i.
 
 With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it and the login
@@ -58,45 +61,56 @@ settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnre
 			return runImport(cmd.Context(), a, o)
 		},
 	}
-	f := cmd.Flags()
-	o.site.flags(f)
-	o.network.flags(f)
-	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
-	f.BoolVar(&o.ansible, "ansible", false, "the argument is an Ansible inventory: a file or a folder")
-	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
-	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
-	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
-	o.loginFlags(f)
-	for _, name := range []string{"identity", "host-keys", "lab", "guests"} {
-		cmd.MarkFlagsMutuallyExclusive("ansible", name)
-	}
+	o.flags(cmd)
+	cmd.Flags().StringVarP(&o.out, "out", "o", "", "write to this `FILE`, or FOLDER/, instead of standard output")
+	cmd.Flags().BoolVar(&o.force, "force", false, "overwrite existing files")
 	return cmd
 }
 
-func (o *importOptions) loginFlags(f *pflag.FlagSet) {
+// flags are those of import and init, which say what is read and how.
+func (o *importOptions) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	o.site.flags(f)
+	o.network.flags(f)
+	f.BoolVar(&o.ansible, "ansible", false, "the argument is an Ansible inventory: a file or a folder")
+	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
+	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
 	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
 	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: require known host keys; accept_new: trust a new host's key")
+	for _, name := range []string{"identity", "host-keys", "lab", "guests"} {
+		cmd.MarkFlagsMutuallyExclusive("ansible", name)
+	}
 }
 
 func runImport(ctx context.Context, a *app, o importOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
-	if o.out != "" && !o.force {
-		if _, err := os.Stat(o.out); err == nil {
-			return invalid("%s already exists; use --force to overwrite it", o.out)
+	info, err := os.Stat(o.out)
+	inFolder := err == nil && info.IsDir() || strings.HasSuffix(o.out, "/")
+	switch {
+	case err != nil || o.force:
+	case !inFolder:
+		return invalid("%s already exists; use --force to overwrite it", o.out)
+	default:
+		if err := scaffold.Check(o.out); err != nil {
+			return invalid("%s: %w; use a new folder, or --force", o.out, err)
 		}
 	}
-	if o.ansible {
-		return importAnsible(ctx, a, o)
-	}
-	if len(o.clusters) > 0 {
-		return invalid("--cluster needs --ansible")
-	}
-	result, err := importCluster(ctx, a, o)
+	result, err := o.read(ctx, a)
 	if err != nil {
 		return err
 	}
-	return writeImported(a, o.out, result, report.Count(result.Nodes, "node")+". Check it with: pxrun plan")
+	return writeImported(a, o, result, inFolder)
+}
+
+func (o importOptions) read(ctx context.Context, a *app) (importedObject, error) {
+	switch {
+	case o.ansible:
+		return importAnsible(ctx, a, o)
+	case len(o.clusters) > 0:
+		return importedObject{}, invalid("--cluster needs --ansible")
+	}
+	return importCluster(ctx, a, o)
 }
 
 // importCluster reads the cluster of a host and returns its site.
@@ -148,40 +162,81 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	return importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...)}, nil
 }
 
-func importAnsible(ctx context.Context, a *app, o importOptions) error {
+func importAnsible(ctx context.Context, a *app, o importOptions) (result importedObject, err error) {
 	inv, err := ansible.Load(o.host, ansible.Env{Config: a.Env("ANSIBLE_CONFIG"), Home: a.Home})
 	if err != nil {
-		return invalid("%w", err)
+		return result, invalid("%w", err)
 	}
 	site, err := inv.Site(ctx, o.clusters, a.loadImported)
 	if err != nil {
-		return invalid("%s: %w", o.host, err)
+		return result, invalid("%s: %w", o.host, err)
 	}
 	if site.Nodes == 0 {
 		site.Notes = append(site.Notes, "the site has no cluster; --cluster GROUP makes one of a group of Proxmox VE nodes")
 	}
-	result := importedObject{Nodes: site.Nodes, Hosts: site.Hosts, HCL: string(site.HCL), Notes: site.Notes}
-	return writeImported(a, o.out, result, report.Count(site.Hosts, "host")+". Check it with: pxrun inventory -i")
+	return importedObject{Nodes: site.Nodes, Hosts: site.Hosts, HCL: string(site.HCL), Notes: site.Notes}, nil
 }
 
-// writeImported prints the site, or saves it and prints summary, which ends with a command that takes the file.
-func writeImported(a *app, file string, result importedObject, summary string) error {
+// files lays an imported site out. In a folder of its own it is split if people would, else only if it must be.
+func (o importOptions) files(result importedObject, main string, inFolder bool) (scaffold.Files, error) {
+	site := siteimport.Site{Text: result.HCL, Notes: result.Notes}
+	switch {
+	case o.ansible && site.Readable():
+		return scaffold.Files{main: site.Text}, nil
+	case site.Handy(), site.Readable() && !inFolder:
+		return scaffold.Files{main: site.Whole()}, nil
+	case inFolder:
+		return site.Split(main, strings.TrimSuffix(main, scaffold.SiteFile))
+	}
+	return site.Split(main, strings.TrimSuffix(main, ".hcl")+"-")
+}
+
+// writeImported prints the site, or saves it and prints the command that checks it.
+func writeImported(a *app, o importOptions, result importedObject, inFolder bool) error {
+	result.Type = "imported"
+	place := filepath.Clean(o.out)
+	dir, main := filepath.Dir(place), filepath.Base(place)
+	if result.File = o.out; inFolder {
+		main, result.File = main+"/"+scaffold.SiteFile, filepath.Join(place, scaffold.SiteFile)
+	}
+	files, err := o.files(result, main, inFolder)
+	switch {
+	case err != nil:
+	case len(files) > 1 && filepath.Ext(result.File) != ".hcl":
+		err = errors.New("the site is too large for one file, so nothing was written; give it a folder: -o FOLDER/")
+	case o.out == "":
+	case !o.force:
+		err = scaffold.Create(dir, files)
+	case len(files) > 1 || inFolder:
+		err = scaffold.Replace(dir, files)
+	default:
+		const mode = 0o644
+		err = safefile.WriteFile(o.out, []byte(files[main]), mode)
+	}
+	if err != nil {
+		return err
+	}
 	for _, note := range result.Notes {
 		a.note(note)
 	}
-	result.Type = "imported"
-	text := result.HCL
-	if file != "" {
-		const mode = 0o644
-		if err := safefile.WriteFile(file, []byte(text), mode); err != nil {
-			return err
+	text := files[main]
+	if result.HCL = text; o.out != "" {
+		for _, name := range files.Names() {
+			result.Files = append(result.Files, filepath.Join(dir, name))
 		}
-		result.File, result.HCL, text = file, "", fmt.Sprintf("Wrote %s: %s %s\n", file, summary, file)
+		written, summary := result.File, report.Count(result.Nodes, "node")+". Check it with: pxrun plan"
+		if o.ansible {
+			summary = report.Count(result.Hosts, "host") + ". Check it with: pxrun inventory -i"
+		}
+		if place = written; len(files) > 1 {
+			written, place = written+" and "+report.Count(len(files)-1, "file")+" beside it", filepath.Dir(written)
+		}
+		result.HCL, text = "", fmt.Sprintf("Wrote %s: %s %s\n", written, summary, place)
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, result)
 	}
-	_, err := fmt.Fprint(a.Out, text)
+	_, err = fmt.Fprint(a.Out, text)
 	return err
 }
 
@@ -190,6 +245,7 @@ type importedObject struct {
 	Type  string   `json:"type"` // imported
 	Nodes int      `json:"nodes"`
 	File  string   `json:"file,omitempty"`
+	Files []string `json:"files,omitempty"` // all that were written
 	HCL   string   `json:"hcl,omitempty"`
 	Hosts int      `json:"hosts,omitempty"` // of an Ansible inventory, nodes included
 	Notes []string `json:"notes,omitempty"`

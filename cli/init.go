@@ -29,7 +29,7 @@ func newInitCommand(a *app) *cobra.Command {
 		Args: checked(cobra.MaximumNArgs(1)), ValidArgsFunction: cobra.NoFileCompletions,
 		Long: long(`Writes a site into the current folder, and shows the next command. It never overwrites, and refuses a folder that has a site.
 
-With a HOST it reads that node and its cluster, as "pxrun import" does, and changes nothing there. On a Proxmox VE node it needs no
+With a HOST it reads that node and its cluster, with the flags of "pxrun import", and changes nothing there. On a node it needs no
 HOST: it reads this node, and the site logs in with root's key and the host keys in /etc/pve. On any other machine it writes a
 short site for you to fill in. With --lab the HOST belongs to the lab of the site in -i.
 
@@ -47,8 +47,7 @@ Examples for --example:
 	f := cmd.Flags()
 	f.StringVar(&o.example, "example", "", "write the example with this `NAME`")
 	f.BoolVar(&o.blank, "blank", false, "write the site to fill in, even on a Proxmox VE node")
-	o.loginFlags(f)
-	o.network.flags(f)
+	o.flags(cmd)
 	return cmd
 }
 
@@ -66,6 +65,9 @@ func (o initOptions) check(a *app, cmd *cobra.Command, args []string) error {
 		}
 		return invalid("there is no example %q.%s\n%s\nChoose one: pxrun init --example NAME",
 			o.example, diag.DidYouMean(o.example, names), exampleList())
+	case o.guests && (fromExample || o.blank), (o.ansible || len(o.clusters) > 0) && len(args) == 0:
+		return invalid("--guests needs a HOST, and --ansible the path of an inventory\nSee: pxrun init --help")
+	case o.ansible:
 	case hostIsExample:
 		return invalid("%[1]s is an example; for a host of that name write root@%[1]s\nRun: pxrun init --example %[1]s", o.host)
 	case len(args) > 0 && !strings.Contains(o.host, "@") && (o.host == "" || looksLikePath(o.host) || exists(o.host)),
@@ -152,18 +154,28 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 			return site, invalid("%w\nFor a site to fill in yourself: pxrun init --blank", err)
 		}
 	}
-	if o.host == "" {
+	if o.host == "" && o.guests {
+		return site, invalid("--guests needs a node to read: pxrun init root@NODE --guests")
+	} else if o.host == "" {
 		return newSite{
 			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank},
 			lead:  "Put your nodes' names and addresses into it, then run pxrun status. To try it on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
 	}
-	found, err := importCluster(ctx, a, o.importOptions)
-	return newSite{
-		files: scaffold.Files{scaffold.SiteFile: found.HCL}, notes: found.Notes,
-		lead: "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:", next: []string{"pxrun status"},
-	}, err
+	found, err := o.read(ctx, a)
+	if err != nil {
+		return site, err
+	}
+	site = newSite{
+		notes: found.Notes,
+		lead:  "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:", next: []string{"pxrun status"},
+	}
+	if o.ansible {
+		site.lead, site.next = "It has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
+	}
+	site.files, err = o.files(found, scaffold.SiteFile, true)
+	return site, err
 }
 
 // useLocalNode makes this machine the host, if it is a node.

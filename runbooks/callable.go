@@ -182,7 +182,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		return nil, wrong
 	}
 	inner.collectTasks(content.Blocks)
-	if l.taskCount += len(inner.all); l.taskCount > maxExpandedTasks {
+	if l.usedOnce[called] { // the size of the files bounds the first use
+		l.taskCount += len(inner.all)
+	}
+	if l.usedOnce[called] = true; l.taskCount > maxExpandedTasks {
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))
 		return nil, wrong
 	}

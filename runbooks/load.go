@@ -85,6 +85,7 @@ type loader struct {
 	bareSite  *inventory.Site // see namesOnly
 	selves    *sync.Map       // see environment.objects
 	taskCount int             // see maxExpandedTasks
+	usedOnce  map[*hcl.Block]bool
 
 	site      *inventory.Site
 	values    map[string]cty.Value // of the runbooks' expressions
@@ -102,6 +103,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		ctx: ctx, opts: o, src: src, hidden: hidden,
 		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
+		usedOnce:    map[*hcl.Block]bool{},
 		argumentsOf: map[*engine.Task]*arguments{},
 		secretBy:    map[string]*secretDecl{},
 		secretText:  map[string]secret.String{},

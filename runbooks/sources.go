@@ -24,7 +24,7 @@ import (
 // Limits of what is read. A file that people write is far below them; what is above is a mistake (a database dump, a
 // disk image), and reading it would take all memory before the mistake could be named.
 const (
-	maxFileSize = 1 << 20
+	maxFileSize = budget.MaxFileSize
 	maxFiles    = 1000
 )
 

@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/input"
 )
 
+// MaxFileSize is the size of the largest file of a site. What is above is a mistake, such as a disk image.
+const MaxFileSize = 1 << 20
+
 // The parser and the evaluator call themselves for each level of nesting and for each operator of a chain. Go ends the
 // whole process when a stack outgrows its limit, so what nobody writes by hand is refused before it is parsed.
 const (

@@ -77,10 +77,35 @@ func steps(name string) (all []string) {
 }
 
 // Write creates the files in dir. If one fails, it removes what it has created.
-func Write(dir string, files Files) (err error) {
+func Write(dir string, files Files) error {
 	if err := Check(dir, files.Names()...); err != nil {
 		return err
 	}
+	return Create(dir, files)
+}
+
+// Replace is Create for files that may exist. None is replaced before all have been written beside their places.
+func Replace(dir string, files Files) error {
+	beside := Files{}
+	aside := func(name string) string { return fmt.Sprintf("%s.%d.new", name, os.Getpid()) }
+	for name, text := range files {
+		if info, err := os.Lstat(filepath.Join(dir, name)); err == nil && info.IsDir() {
+			return fmt.Errorf("%q is a folder", name)
+		}
+		beside[aside(name)] = text
+	}
+	if err := Create(dir, beside); err != nil {
+		return err
+	}
+	var errs []error
+	for name := range files {
+		errs = append(errs, os.Rename(filepath.Join(dir, aside(name)), filepath.Join(dir, name)))
+	}
+	return errors.Join(errs...)
+}
+
+// Create is Write for a folder that may hold other files of a site.
+func Create(dir string, files Files) (err error) {
 	var created []string
 	defer func() {
 		if err != nil {

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 
@@ -39,6 +40,21 @@ var (
 
 // InText reports whether a text has a part in a known form of a secret, such as a private key or password=VALUE.
 func InText(text string) bool { return secretText.MatchString(text) }
+
+var (
+	placeholder = lazy.Compile(`\{\{[^{}]*\bsecrets\.[^{}]*\}\}`)
+	// leadsToMark matches from the last character of a form of secretText, if the secret that follows is the mark.
+	leadsToMark = lazy.Compile(`^(?:[\\"']*|[/=:][\w/-]*)\x00`)
+)
+
+// InTemplate is InText for a text in which {{ secrets.NAME }} may stand where the secret would.
+func InTemplate(text string) bool {
+	text = placeholder.ReplaceAllString(text, "\x00")
+	return slices.ContainsFunc(secretText.FindAllStringIndex(text, -1), func(at []int) bool {
+		lead := leadsToMark.FindString(text[at[1]-1:])
+		return (lead == "" || LooksRandom(lead)) && !strings.HasSuffix(text[:at[1]], ":\x00@")
+	})
+}
 
 // ByName reports whether a setting is a secret, judged by its name. text is its value, or "" if that is no string.
 func ByName(name, text string) bool {

@@ -29,16 +29,16 @@ type part struct {
 	lines hcl.Range
 }
 
-// omission is a part that is left out. It stays in the file as a comment, unless it is secret.
+// omission is a part that is left out. It stays in the file as a comment, unless it is secret or too large.
 type omission struct {
 	part
 	why    string
-	secret bool
+	erased bool
 }
 
 // check leaves out one part after another, until the text holds no secret, loads, and plans to no changes.
 func (w *writer) check(ctx context.Context, text []byte, try Planner) ([]byte, error) {
-	text = w.omit(text, secretsIn(text))
+	text = w.omit(text, unwritableIn(text))
 	for {
 		plan, problems, err := try(ctx, text, w.env)
 		var out []omission
@@ -111,13 +111,25 @@ func taskName(text []byte, b *hclsyntax.Block) string {
 	return strings.Join(b.Labels, " ")
 }
 
-func secretsIn(text []byte) (out []omission) {
+// unwritableIn finds the smallest parts that hold a secret, and the tasks that no file could hold.
+func unwritableIn(text []byte) (out []omission) {
+	judged := map[string]bool{}                                           // by line, since a line belongs to several parts
+	plain := strings.NewReplacer(`\n`, "\n", "= true", "", "= false", "") // a switch holds no secret
+	isSecret := func(line string) bool {
+		line = plain.Replace(strings.TrimSpace(line))
+		if _, ok := judged[line]; !ok {
+			judged[line] = secret.InTemplate(line)
+		}
+		return judged[line]
+	}
 	for _, p := range partsOf(text) {
-		inner := func(o omission) bool { return p.lines.Overlaps(o.lines) }
-		source := strings.ReplaceAll(string(p.lines.SliceBytes(text)), `\n`, "\n")
-		source = strings.NewReplacer("= true", "", "= false", "").Replace(source) // a switch holds no secret
-		if secret.InText(source) && !slices.ContainsFunc(out, inner) {
-			out = append(out, omission{part: p, why: "it seems to contain a secret", secret: true})
+		source := string(p.lines.SliceBytes(text))
+		switch {
+		case p.task != "" && len(source) > maxTaskSize:
+			out = append(out, omission{part: p, why: "it is too large for a file of a site", erased: true})
+		case len(out) > 0 && p.lines.Overlaps(out[len(out)-1].lines):
+		case slices.ContainsFunc(strings.Split(source, "\n"), isSecret):
+			out = append(out, omission{part: p, why: "it seems to contain a secret", erased: true})
 		}
 	}
 	return out
@@ -136,21 +148,23 @@ func invalidIn(parts []part, problems diag.List) (out []omission) {
 	return out
 }
 
-// unsettledIn finds the tasks that would fail or change something, and those that could not reach their hosts. It stops
-// at the first task with changes, because the plans of later tasks build on these.
+// unsettledIn finds the tasks that would fail or change something, and those that could not reach their hosts. The plans
+// of later tasks build on changes. So after the first, it takes only the further changes of the same module.
 func unsettledIn(parts []part, plan *engine.Plan) (out []omission, away []string) {
+	tasks := map[string]part{}
+	for _, p := range parts {
+		tasks[p.task] = p
+	}
+	var changing string
 	for _, t := range plan.Tasks {
-		label := path.Base(t.Step)
-		i := slices.IndexFunc(parts, func(p part) bool { return p.task == label })
-		if i < 0 {
-			continue
-		}
+		p, known := tasks[path.Base(t.Step)]
 		switch why, changes, unreachable := verdict(t); {
+		case !known, changing != "" && (t.Module != changing || !changes):
 		case unreachable:
-			away = append(away, parts[i].task)
+			away = append(away, p.task)
 		case why != "":
-			if out = append(out, omission{part: parts[i], why: why}); changes {
-				return out, away
+			if out = append(out, omission{part: p, why: why}); changes {
+				changing = t.Module
 			}
 		}
 	}
@@ -180,6 +194,9 @@ func verdict(t engine.TaskPlan) (why string, changes, unreachable bool) {
 
 // omit takes parts out of a text, and notes each.
 func (w *writer) omit(text []byte, out []omission) []byte {
+	if len(out) == 0 {
+		return text
+	}
 	lines, done := bytes.SplitAfter(text, []byte("\n")), map[hcl.Range]bool{}
 	for _, o := range out {
 		if done[o.lines] {
@@ -191,7 +208,7 @@ func (w *writer) omit(text []byte, out []omission) []byte {
 		first := o.lines.Start.Line - 1
 		indent := len(lines[first]) - len(bytes.TrimLeft(lines[first], " "))
 		for i := first; i < o.lines.End.Line; i++ {
-			if o.secret {
+			if o.erased {
 				lines[i] = nil
 			} else {
 				lines[i] = append([]byte("# "), bytes.TrimPrefix(lines[i], bytes.Repeat([]byte(" "), indent))...)

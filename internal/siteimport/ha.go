@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -20,8 +19,12 @@ func (w *writer) highAvailability() {
 	}
 	alike := map[likeness][]string{}
 	var order []likeness
+	guests := map[string]bool{}
+	for _, g := range w.Storage.Guests {
+		guests[g.ID] = true
+	}
 	for _, r := range w.HA.Resources {
-		if why := w.unusable(r); why != "" { // it would take all others of its task with it
+		if why := w.unusable(r, guests); why != "" { // it would take all others of its task with it
 			w.note("HA resource %s is left out: %s", r.SID, why)
 			continue
 		}
@@ -63,10 +66,10 @@ func (w *writer) highAvailability() {
 }
 
 // unusable says why no task can declare a resource; "" if one can.
-func (w *writer) unusable(r ha.Resource) string {
+func (w *writer) unusable(r ha.Resource, guests map[string]bool) string {
 	_, id, _ := strings.Cut(r.SID, ":")
 	switch {
-	case !slices.ContainsFunc(w.Storage.Guests, func(g pve.Guest) bool { return g.ID == id }):
+	case !guests[id]:
 		return "there is no such guest"
 	case w.HA.Manager != nil && w.HA.Manager.Services[r.SID].State == "error":
 		return "it is in the state error"

@@ -1,18 +1,26 @@
 package siteimport
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // objectTask is a task for objects that a module has listed.
 type objectTask struct {
 	module string
 	object.Declared
-	hosts []string // nil for a module of the whole cluster
+	perHost bool
+	// nodes are those that it is for, and each has the arguments of each. They are nil for a task of the whole cluster.
+	nodes []string
+	each  [][]object.Arg
 }
 
 func makesGuests(module string) bool { return module == "vm" || module == "container" }
@@ -28,18 +36,54 @@ func (w *writer) objects(guests bool) {
 	for _, t := range w.objectTasks(guests) {
 		t.Args = slices.DeleteFunc(t.Args, func(arg object.Arg) bool { return guests && arg.Name == "pool" })
 		name := t.Name
+		if len(t.nodes) > 1 {
+			name = cmp.Or(strings.TrimSuffix(strings.TrimSuffix(name, t.nodes[0]), "_"), t.module)
+		}
 		if w.tasks[word(name)] > 0 {
 			name = t.module + "_" + name
 		}
 		b := w.task(t.module, name)
 		switch {
-		case t.hosts == nil:
-		case len(t.hosts) == len(w.Nodes):
+		case t.perHost && len(t.nodes) == len(w.Nodes):
 			b.SetAttributeTraversal("hosts", traversal("cluster", w.cluster, "nodes"))
-		default:
-			setList(b, "hosts", t.hosts)
+		case t.perHost:
+			setList(b, "hosts", t.nodes)
+		case len(t.nodes) > 1:
+			b.SetAttributeRaw("for_each", hclwrite.TokensForFunctionCall("toset", hclwrite.TokensForValue(listOf(t.nodes))))
 		}
 		object.Write(b, t.Args)
+		if len(t.nodes) > 1 {
+			writeOwn(b, t.nodes, t.each)
+		}
+	}
+}
+
+// ownArguments are those in which equal nodes differ.
+var ownArguments = []string{"node", "address", "address6"}
+
+// writeOwn lets the arguments in which nodes differ choose their value by the node.
+func writeOwn(b *hclwrite.Body, nodes []string, each [][]object.Arg) {
+	blocks := b.Blocks()
+	for i, first := range each[0] {
+		var inner [][]object.Arg
+		values, differ := map[string]cty.Value{}, false
+		for n, args := range each {
+			if first.Block != nil {
+				inner = append(inner, args[i].Block.Args)
+			} else {
+				values[nodes[n]], differ = args[i].Value, differ || !args[i].Value.RawEquals(first.Value)
+			}
+		}
+		switch {
+		case first.Block != nil:
+			writeOwn(blocks[0].Body(), nodes, inner)
+			blocks = blocks[1:]
+		case differ && first.Name == "node":
+			b.SetAttributeTraversal(first.Name, traversal("each", "key"))
+		case differ:
+			index := &hclwrite.Token{Type: hclsyntax.TokenIdent, Bytes: []byte("[self.name]")}
+			b.SetAttributeRaw(first.Name, append(hclwrite.TokensForValue(cty.ObjectVal(values)), index))
+		}
 	}
 }
 
@@ -61,14 +105,18 @@ func (w *writer) objectTasks(guests bool) (tasks []*objectTask) {
 			if d.Args == nil {
 				continue
 			}
-			t := &objectTask{module: l.Module, Declared: d}
-			if l.PerHost {
-				text := l.Module + "\n" + argsText(d.Args)
-				if same := byText[text]; same != nil && !slices.Contains(same.hosts, l.Node) {
-					same.hosts = append(same.hosts, l.Node)
+			t, node := &objectTask{module: l.Module, Declared: d, perHost: l.PerHost}, l.Node
+			ofNode := !l.PerHost && len(d.Args) > 0 && d.Args[0].Name == "node"
+			if ofNode {
+				node = d.Args[0].Value.AsString()
+			}
+			if l.PerHost || ofNode {
+				text := l.Module + "\n" + sharedText(d.Args)
+				if same := byText[text]; same != nil && !slices.Contains(same.nodes, node) {
+					same.nodes, same.each = append(same.nodes, node), append(same.each, d.Args)
 					continue
 				}
-				byText[text], t.hosts = t, []string{l.Node}
+				byText[text], t.nodes, t.each = t, []string{node}, [][]object.Arg{d.Args}
 			}
 			tasks = append(tasks, t)
 		}
@@ -76,8 +124,15 @@ func (w *writer) objectTasks(guests bool) (tasks []*objectTask) {
 	return tasks
 }
 
-func argsText(args []object.Arg) string {
-	file := hclwrite.NewEmptyFile()
-	object.Write(file.Body(), args)
-	return string(file.Bytes())
+// sharedText is the same for the arguments of equal nodes.
+func sharedText(args []object.Arg) (text string) {
+	for _, arg := range args {
+		switch text += "\n" + arg.Name; {
+		case arg.Block != nil:
+			text += fmt.Sprintf("%q{%s}", arg.Block.Labels, sharedText(arg.Block.Args))
+		case !slices.Contains(ownArguments, arg.Name):
+			text += "=" + string(hclwrite.TokensForValue(arg.Value).Bytes())
+		}
+	}
+	return text
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/sourcegraph/conc/iter"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -75,6 +76,9 @@ func Read(
 	}
 	if f.Ceph != nil {
 		notes = append(notes, f.disks(ctx)...)
+	}
+	for _, more := range iter.Map(f.reached, func(n *existing.Node) []string { return otherLines(ctx, *n, n.Name == f.First) }) {
+		notes = append(notes, more...)
 	}
 	f.Objects = existing.List(ctx, modules, f.reached)
 	return f, notes, ctx.Err()

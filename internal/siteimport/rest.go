@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -43,6 +45,51 @@ var sectionKeys = map[string][]string{
 	"ha/rules.cfg":     {"resources", "nodes", "strict", "affinity", "disable", "comment"},
 }
 
+// lineFiles are files of lines, each with the pattern of the lines that are imported, or that every node has. NODE is its name.
+var lineFiles = []struct{ path, known string }{
+	{"/etc/pve/user.cfg", `(token|group|pool|role|acl):|user(:[^:]*){1,7}:*$`},
+	{"/etc/pve/datacenter.cfg", `[\w-]+\s*:`},
+	{"/etc/resolv.conf", `;|(nameserver|search|domain)\s`},
+	{"/etc/hosts", `127\.|::1\s|f[ef]0\d::|.*\sNODE\b`},
+	{"/etc/vzdump.conf", `$`},
+}
+
+// otherLines notes the lines of lineFiles that nothing stands for. It gives their numbers, since a line may hold a secret.
+func otherLines(ctx context.Context, n existing.Node, first bool) (notes []string) {
+	var reads []frame.Read
+	for _, f := range lineFiles {
+		if shared := strings.HasPrefix(f.path, "/etc/pve/"); first || !shared {
+			reads = append(reads, frame.Read{Name: f.path, Seconds: 10, Command: "cat " + f.path, Pmxcfs: shared})
+		}
+	}
+	answers, err := frame.Ask(ctx, n.Conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	if err != nil {
+		return []string{fmt.Sprintf("reading the files of %s failed, so more may be left out than is named here: %v", n.Name, err)}
+	}
+	for _, f := range lineFiles {
+		known := regexp.MustCompile(`^(#|$|` + strings.ReplaceAll(f.known, "NODE", regexp.QuoteMeta(n.Name)) + `)`)
+		var numbers []string
+		for i, line := range strings.Split(string(answers.Text(f.path)), "\n") {
+			if !known.MatchString(strings.TrimSpace(line)) {
+				numbers = append(numbers, strconv.Itoa(i+1))
+			}
+		}
+		if numbers != nil {
+			notes = append(notes, fmt.Sprintf("not imported from %s on %s: line %s", f.path, n.Name, some(numbers)))
+		}
+	}
+	return notes
+}
+
+// some lists the first few names.
+func some(names []string) string {
+	const few = 5
+	if len(names) > few {
+		names = append(names[:few:few], fmt.Sprintf("%d more", len(names)-few))
+	}
+	return strings.Join(names, ", ")
+}
+
 // fileList is the read that names the files with content.
 const fileList = "files"
 
@@ -78,6 +125,8 @@ func (w *writer) rest() {
 	asked := slices.ContainsFunc(w.Objects, func(l existing.Listing) bool { return makesGuests(l.Module) })
 	if n := len(w.Storage.Guests); n > 0 && !asked {
 		w.note("not imported: guests (%d); --guests writes them", n)
+	} else if n > 0 {
+		w.note("not imported: the guests' data, nodes, power states and UUIDs, and the storages of their cloud-init drives")
 	}
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's CRUSH rules, users and further options")
@@ -110,13 +159,8 @@ func (w *writer) restOfFiles(list string) {
 			files[holds(name)] = append(files[holds(name)], name)
 		}
 	}
-	const few = 5
 	for _, what := range slices.Sorted(maps.Keys(files)) {
-		names := slices.Compact(slices.Sorted(slices.Values(files[what])))
-		if len(names) > few {
-			names = append(names[:few], fmt.Sprintf("%d more", len(names)-few))
-		}
-		w.note("not imported: %s (in /etc/pve: %s)", what, strings.Join(names, ", "))
+		w.note("not imported: %s (in /etc/pve: %s)", what, some(slices.Compact(slices.Sorted(slices.Values(files[what])))))
 	}
 }
 

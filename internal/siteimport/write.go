@@ -50,8 +50,9 @@ type writer struct {
 	root    *hclwrite.Body
 	book    *hclwrite.Body // the runbook
 	notes   []string
+	noted   map[string]bool
 	env     []string       // NAME=VALUE for the secrets that the site declares
-	tasks   map[string]int // labels that are taken
+	tasks   map[string]int // how often each label was wanted
 }
 
 // Write makes one HCL file of what was found, and checks it with try. The notes name all that is left out.
@@ -108,8 +109,11 @@ func (w *writer) unused(wanted string) string {
 }
 
 func (w *writer) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(w.notes, text) {
-		w.notes = append(w.notes, text)
+	if w.noted == nil {
+		w.noted = map[string]bool{}
+	}
+	if text := fmt.Sprintf(format, args...); !w.noted[text] {
+		w.notes, w.noted[text] = append(w.notes, text), true
 	}
 }
 
@@ -134,8 +138,9 @@ func traversal(names ...string) hcl.Traversal {
 func (w *writer) task(module, name string) *hclwrite.Body {
 	wanted := word(name)
 	name = wanted
-	for n := 2; w.tasks[name] > 0; n++ {
-		name = fmt.Sprintf("%s_%d", wanted, n)
+	for w.tasks[name] > 0 {
+		w.tasks[wanted]++
+		name = fmt.Sprintf("%s_%d", wanted, w.tasks[wanted])
 	}
 	w.tasks[name]++
 	w.book.AppendNewline()
@@ -159,11 +164,15 @@ func word(name string) string {
 func set(b *hclwrite.Body, name, value string) { b.SetAttributeValue(name, cty.StringVal(value)) }
 
 func setList(b *hclwrite.Body, name string, values []string) {
+	b.SetAttributeValue(name, listOf(values))
+}
+
+func listOf(values []string) cty.Value {
 	list := make([]cty.Value, len(values))
 	for i, v := range values {
 		list[i] = cty.StringVal(v)
 	}
-	b.SetAttributeValue(name, cty.TupleVal(list))
+	return cty.TupleVal(list)
 }
 
 func setBool(b *hclwrite.Body, name string, v bool) { b.SetAttributeValue(name, cty.BoolVal(v)) }

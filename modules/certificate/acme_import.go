@@ -55,6 +55,11 @@ func declarePlugin(id string, have object.Values) object.Declared {
 	if have["data"] != "" {
 		task.Notes = []string{"data of ACME plugin " + id + " is a secret and is not imported"}
 	}
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		if !slices.Contains([]string{"plugin", "type", "digest", "api", "validation-delay", "data"}, name) && have[name] != "" {
+			task.Notes = append(task.Notes, name+" of ACME plugin "+id+" is not imported")
+		}
+	}
 	return task
 }
 

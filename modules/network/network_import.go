@@ -14,14 +14,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Existing implements object.Source: one task for the node. Lines that no argument stands for stay in the node's file.
+// Existing implements object.Source: one task for the node. Lines that no argument stands for are noted.
 func (networkModule) Existing(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error) {
 	n, err := readNetwork(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
 	task := object.Declared{Name: "network_" + node}
-	var hooked []string
+	var declared []interfaces.Declared
+	var hooked, left []string
 	for _, i := range interfaces.Read(n.file) {
 		if i.Name == "lo" || i.Kind == interfaces.NIC && len(i.Addresses)+len(i.Hooks) == 0 && (i.MTU == 0 || !i.Auto) {
 			continue
@@ -29,8 +30,10 @@ func (networkModule) Existing(ctx context.Context, node string, conn transport.C
 		args, block := importInterface(i)
 		if block == nil || n.definedIn(i.Name) != "" || !declares(n.file, block) {
 			task.Notes = append(task.Notes, fmt.Sprintf("not imported: the interface %s of %s", i.Name, node))
+			left = append(left, i.Name)
 			continue
 		}
+		declared = append(declared, declaredBy([]declarer{block})...)
 		task.IDs = append(task.IDs, interfaceID(node, i.Name))
 		task.Args = append(task.Args, object.Arg{Name: string(i.Kind), Block: &object.Block{Labels: []string{i.Name}, Args: args}})
 		if len(i.Hooks) > 0 {
@@ -39,6 +42,14 @@ func (networkModule) Existing(ctx context.Context, node string, conn transport.C
 	}
 	if len(hooked) > 0 { // they have not cut this node off, and a node that is built from the site needs them
 		task.Args = slices.Insert(task.Args, 0, object.Arg{Name: "allow", Value: object.Texts(hooked)})
+	}
+	for _, what := range n.file.Beyond(declared, left) {
+		task.Notes = append(task.Notes, fmt.Sprintf("not imported from %s on %s: %s", interfaces.Path, node, what))
+	}
+	for _, s := range n.sourced {
+		if names := s.Names(); len(names) > 0 {
+			task.Notes = append(task.Notes, fmt.Sprintf("not imported from %s on %s: %s", s.path, node, strings.Join(names, ", ")))
+		}
 	}
 	return []object.Declared{task}, nil
 }

@@ -162,14 +162,15 @@ func (m *guestModule[A]) Existing(ctx context.Context, node string, conn transpo
 	}
 	for _, g := range site.Guests {
 		if g.Kind == m.kind {
-			tasks = append(tasks, declareGuest(g, guestconf.Parse(g.Kind, texts[g.ID])))
+			tasks = append(tasks, declareGuest(g, texts[g.ID]))
 		}
 	}
 	return tasks, nil
 }
 
 // declareGuest writes the task of a guest. It leaves out where the guest is, and whether it runs.
-func declareGuest(g guest.Guest, c guestconf.Config) object.Declared {
+func declareGuest(g guest.Guest, text string) object.Declared {
+	c := guestconf.Parse(g.Kind, text)
 	task := object.Declared{Name: cmp.Or(c.Name(), fmt.Sprint(g.Kind, g.ID)), IDs: []string{guestID(g.ID)}}
 	if g.Unfinished || creationLock(g) {
 		task.Notes = []string{fmt.Sprintf("%s is still being created, and is not imported", g)}
@@ -187,7 +188,7 @@ func declareGuest(g guest.Guest, c guestconf.Config) object.Declared {
 	}
 	args, leftOut := guestconf.Declare(c)
 	task.Args = append(task.Args, args...)
-	if len(leftOut) > 0 {
+	if leftOut = append(leftOut, guest.Besides(text)...); len(leftOut) > 0 {
 		task.Notes = []string{fmt.Sprintf("%s of %s: not imported, and left alone", strings.Join(leftOut, ", "), g)}
 	}
 	return task

@@ -41,6 +41,7 @@ type sections struct {
 	cloudInit        map[string]string
 	snapshots        map[string]map[string]string
 	unknown          []string // names of sections
+	garbled          bool     // a line is no option
 }
 
 func sectionsOf(text string) sections {
@@ -72,6 +73,8 @@ func sectionsOf(text string) sections {
 		}
 		if ok {
 			into[key] = value
+		} else if line != "" && line[0] != '#' {
+			c.garbled = true
 		}
 	}
 	return c
@@ -90,6 +93,21 @@ type File struct {
 func ParseFile(text string) File {
 	c := sectionsOf(text)
 	return File{Current: c.current, Next: c.next(), CloudInit: c.cloudInit, Snapshots: c.snapshots}
+}
+
+// Besides names what a config has beside its present and pending options.
+func Besides(text string) (names []string) {
+	c := sectionsOf(text)
+	for _, name := range slices.Sorted(maps.Keys(c.snapshots)) {
+		names = append(names, "snapshot "+name)
+	}
+	for _, name := range c.unknown {
+		names = append(names, "section "+name)
+	}
+	if c.garbled {
+		names = append(names, "lines that are no options")
+	}
+	return names
 }
 
 // cutOption takes "key: value" apart, and "lxc.key = value". ok is false for any other line.

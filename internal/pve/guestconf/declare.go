@@ -142,7 +142,7 @@ func (d *declaration) device(key string, cloudInit bool) {
 	case slices.Contains(families["device"], name) && p["mapping"]+p["dirid"] != "":
 		p["mapping"] += p["dirid"]
 		delete(p, "dirid")
-		d.block("device", key, body[Device](f, p))
+		d.block("device", key, body[Device](d, key, p))
 	default:
 		return
 	}
@@ -150,7 +150,7 @@ func (d *declaration) device(key string, cloudInit bool) {
 }
 
 func (d *declaration) nic(key string, p properties, cloudInit bool) {
-	f, ipconfig := formatOf(d.Kind, key), ipconfigOf(key)
+	ipconfig := ipconfigOf(key)
 	if addresses := config.ParseProperties(d.rest[ipconfig], ""); cloudInit && d.valid(ipconfig, wish{props: addresses}) {
 		maps.Copy(p, addresses)
 		delete(d.rest, ipconfig)
@@ -163,9 +163,9 @@ func (d *declaration) nic(key string, p properties, cloudInit bool) {
 	}
 	if d.Kind == guest.CT {
 		delete(p, "type")
-		d.block("nic", key, body[ContainerNIC](f, p))
+		d.block("nic", key, body[ContainerNIC](d, key, p))
 	} else {
-		d.block("nic", key, body[VMNIC](f, p))
+		d.block("nic", key, body[VMNIC](d, key, p))
 	}
 }
 
@@ -179,15 +179,19 @@ func (d *declaration) drive(key string, p properties, volume string) {
 	fixed := properties{fixedProperties[key]: cmp.Or(p[fixedProperties[key]], f.unset[fixedProperties[key]])}
 	switch {
 	case isCloudInit(volume):
+		d.leaveFurther(key, p)
 	case key == "efidisk0" && d.rest["bios"] == "ovmf":
 		delete(d.rest, "bios")
-		d.block("uefi", "", append(place, body[UEFI](f, fixed)...))
+		d.leaveFurther(key, p)
+		d.block("uefi", "", append(place, body[UEFI](d, key, fixed)...))
 	case key == "tpmstate0":
-		d.block("tpm", "", append(place, body[TPM](f, fixed)...))
+		d.leaveFurther(key, p)
+		d.block("tpm", "", append(place, body[TPM](d, key, fixed)...))
 	case p["media"] == "cdrom":
+		d.leaveFurther(key, p)
 		d.block("cdrom", key, text(nil, "image", volume))
 	case key == "rootfs":
-		d.block(key, "", append(place, body[RootFS](f, p)...))
+		d.block(key, "", append(place, body[RootFS](d, key, p)...))
 	case key == "efidisk0", storage == "" && !strings.HasPrefix(volume, "/"):
 		d.leave(key)
 	default:
@@ -195,19 +199,39 @@ func (d *declaration) drive(key string, p properties, volume string) {
 			place = text(nil, "volume", volume)
 		}
 		if d.Kind == guest.CT {
-			d.block("mount", key, append(place, body[Mount](f, p)...))
+			d.block("mount", key, append(place, body[Mount](d, key, p)...))
 		} else {
-			d.block("disk", key, append(place, body[Disk](f, p)...))
+			d.block("disk", key, append(place, body[Disk](d, key, p)...))
 		}
 	}
 }
 
 // body writes the properties of a device as the arguments of A, and the others as its options.
-func body[A any](f format, p properties) []object.Arg {
-	fields := object.FieldsOf[A]()
-	maps.DeleteFunc(p, func(name, _ string) bool { return fields.Named(name).Arg == "" && reservedProperty(f, name) })
-	args, _ := fields.Declare("", p) // a property that looks like a secret is left alone
+func body[A any](d *declaration, key string, p properties) []object.Arg {
+	fields, f := object.FieldsOf[A](), formatOf(d.Kind, key)
+	for name := range p {
+		if fields.Named(name).Arg == "" && reservedProperty(f, name) {
+			if !keyForm.MatchString(name) || strings.HasPrefix(name, "bps") { // the others are in the block in another form
+				d.leftOut = append(d.leftOut, key+"."+name)
+			}
+			delete(p, name)
+		}
+	}
+	args, secrets := fields.Declare("", p)
+	for _, name := range secrets {
+		d.leftOut = append(d.leftOut, key+"."+name)
+	}
 	return args
+}
+
+// leaveFurther notes the properties of a drive whose block has no options, unless a new drive gets them anyway.
+func (d *declaration) leaveFurther(key string, p properties) {
+	for name, value := range p {
+		if !slices.Contains([]string{"file", "size", "media", "format", "ms-cert", fixedProperties[key]}, name) &&
+			name+"="+value != "efitype=4m" {
+			d.leftOut = append(d.leftOut, key+"."+name)
+		}
+	}
 }
 
 // text appends an argument unless it is empty.
