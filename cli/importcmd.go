@@ -19,7 +19,6 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // importOptions are the flags of import.

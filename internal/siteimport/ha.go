@@ -20,8 +20,10 @@ func (w *writer) highAvailability() {
 	alike := map[likeness][]string{}
 	var order []likeness
 	guests := map[string]bool{}
-	for _, g := range w.Storage.Guests {
-		guests[g.ID] = true
+	if len(w.HA.Resources) > 0 {
+		for _, g := range w.Storage.Guests {
+			guests[g.ID] = true
+		}
 	}
 	for _, r := range w.HA.Resources {
 		if why := w.unusable(r, guests); why != "" { // it would take all others of its task with it

@@ -141,7 +141,7 @@ func numberOf(values map[string]string, key string, otherwise int) int {
 }
 
 // parseResources reads resources.cfg; nodes holds the node of each guest by its number.
-func parseResources(text string, nodeOf func(id int) (string, bool)) map[string]*serviceConf {
+func parseResources(text string, nodes map[string]string) map[string]*serviceConf {
 	out := map[string]*serviceConf{}
 	for _, s := range pvetool.ParseSections(text) {
 		sid := strings.ToLower(s.Type) + ":" + s.ID
@@ -149,10 +149,8 @@ func parseResources(text string, nodeOf func(id int) (string, bool)) map[string]
 		if !ok {
 			continue
 		}
-		number, _ := strconv.Atoi(id) // no guest has 0
-		node, _ := nodeOf(number)
 		c := &serviceConf{
-			SID: sid, Type: kind, Node: node, State: s.Values["state"], Group: s.Values["group"], Comment: s.Values["comment"],
+			SID: sid, Type: kind, Node: nodes[id], State: s.Values["state"], Group: s.Values["group"], Comment: s.Values["comment"],
 			MaxRestart: numberOf(s.Values, "max_restart", 1), MaxRelocate: numberOf(s.Values, "max_relocate", 1),
 			Failback: flagOf(s.Values, "failback", true), NoRebalance: !flagOf(s.Values, "auto-rebalance", true),
 		}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"hash/fnv"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -212,8 +214,13 @@ func readConfig(v *vfs.View, node *cluster.Node) (*configured, error) {
 		}
 		texts[i] = text
 	}
+	nodes := map[string]string{}
+	for _, s := range pvetool.ParseSections(string(texts[0])) {
+		id, _ := strconv.Atoi(s.ID) // no guest has 0
+		nodes[s.ID], _ = node.HolderOf(id)
+	}
 	return &configured{
-		conf: parseResources(string(texts[0]), node.HolderOf), groups: parseGroups(string(texts[1])), rules: parseRules(string(texts[2])),
+		conf: parseResources(string(texts[0]), nodes), groups: parseGroups(string(texts[1])), rules: parseRules(string(texts[2])),
 	}, nil
 }
 
