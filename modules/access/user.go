@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -87,6 +88,9 @@ func readUser(ctx context.Context, s *reconcile.Session, id string) (object.Valu
 		all, err := s.List(ctx, &reconcile.Collection{Name: "user", Path: usersPath, List: listUsers})
 		return all[id], err
 	}
+	if missing, err := surelyMissing(ctx, s, id); missing || err != nil {
+		return nil, err
+	}
 	read := object.Values{}
 	err := s.Get(ctx, api.Join(usersPath, id), nil, &read)
 	if api.Says(err, "no such user") {
@@ -94,6 +98,19 @@ func readUser(ctx context.Context, s *reconcile.Session, id string) (object.Valu
 	}
 	read["groups"] = strings.ReplaceAll(read["groups"], "\n", ",")
 	return userValues(read), err
+}
+
+// surelyMissing looks into user.cfg before a user is first asked for, since pveproxy ends the connection after an error.
+func surelyMissing(ctx context.Context, s *reconcile.Session, id string) (bool, error) {
+	key := "missing user " + id
+	return module.Remember(s.Target, key, module.UntilWrite, func() (bool, error) {
+		if module.Noted(s.Target, "was "+key) { // it has been added since
+			return false, nil
+		}
+		module.Note(s.Target, "was "+key)
+		r, err := s.Conn.Run(ctx, transport.Command{Argv: []string{"timeout", "10", "grep", "-qF", "-e", id, "/etc/pve/user.cfg"}})
+		return err == nil && r.Exit == 1, err
+	})
 }
 
 func userValues(read object.Values) object.Values {
