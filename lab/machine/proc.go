@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -215,6 +216,10 @@ func (p *Proc) ReadInput(path string) ([]byte, error) {
 	defer f.Close()
 	if i, err := f.Stat(); err == nil && i.Mode.IsDir() {
 		return nil, syscall.EISDIR
+	} else if err == nil && i.Size > 0 && i.Size < memoryLimit && i.Mode.IsRegular() {
+		content := bytes.NewBuffer(make([]byte, 0, i.Size+bytes.MinRead))
+		_, err := content.ReadFrom(io.LimitReader(f, memoryLimit))
+		return content.Bytes(), err
 	}
 	return readAll(f)
 }

@@ -13,15 +13,16 @@ import (
 
 // grep is one run of the program.
 type grep struct {
-	p       *Proc
-	opts    flags
-	match   func(line string) [][]int
-	max     int
-	after   int
-	before  int
-	names   bool
-	found   bool
-	problem bool
+	p        *Proc
+	opts     flags
+	match    func(line string) [][]int
+	literals []string // a match has one of them
+	max      int
+	after    int
+	before   int
+	names    bool
+	found    bool
+	problem  bool
 }
 
 func runGrep(_ context.Context, p *Proc) int {
@@ -53,15 +54,10 @@ func runGrep(_ context.Context, p *Proc) int {
 	if err != nil {
 		return p.Fail(2, "%v", err)
 	}
-	literals := patterns // a match has one of them, which is quick to rule out
+	g.match = func(line string) [][]int { return re.FindAllStringIndex(line, -1) }
+	g.literals = patterns
 	if prefix, _ := re.LiteralPrefix(); !fixed || opts.has("i") {
-		literals = []string{prefix}
-	}
-	g.match = func(line string) [][]int {
-		if !slices.ContainsFunc(literals, func(text string) bool { return strings.Contains(line, text) }) {
-			return nil
-		}
-		return re.FindAllStringIndex(line, -1)
+		g.literals = []string{prefix}
 	}
 	paths := rest
 	if len(paths) == 0 {
@@ -165,7 +161,7 @@ func (g *grep) file(path string) bool {
 		}
 		return false
 	}
-	count, done := g.search(name, lines(content))
+	count, done := g.search(name, lines(g.candidates(content)))
 	if done {
 		return true
 	}
@@ -183,6 +179,19 @@ func (g *grep) file(path string) bool {
 		g.p.Println(g.prefix(name, 0, ":") + strconv.Itoa(count))
 	}
 	return false
+}
+
+// candidates leaves out the lines that cannot match, unless they count. That is far quicker than a regular expression.
+func (g *grep) candidates(content []byte) (kept []byte) {
+	if g.opts.has("v", "n") || g.before+g.after > 0 {
+		return content
+	}
+	for line := range bytes.Lines(content) {
+		if slices.ContainsFunc(g.literals, func(text string) bool { return bytes.Contains(line, []byte(text)) }) {
+			kept = append(kept, line...)
+		}
+	}
+	return kept
 }
 
 func (g *grep) prefix(name string, line int, sep string) string {
