@@ -36,6 +36,10 @@ var makers = map[string]maker{
 	"storage":      {names: byID, noun: "storage"},
 	"image":        {names: []string{"name", "url", "source", "template"}, files: true},
 
+	"mapping_pci": {names: byName, noun: "mapping"},
+	"mapping_usb": {names: byName, noun: "mapping"},
+	"mapping_dir": {names: byName, noun: "mapping"},
+
 	"vm":          {names: byID},
 	"container":   {names: byID},
 	"ha_resource": {names: []string{"resources"}, noun: "HA"},

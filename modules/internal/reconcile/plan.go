@@ -51,6 +51,15 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 	}
 	for _, want := range wanted {
 		s.gate = p.Noun + " " + want.Key
+		if p.Resolve != nil && !want.Absent {
+			have, err := s.Find(ctx, p.Collection, want.Key)
+			if err == nil {
+				err = p.Resolve(ctx, s, a, have, &want)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
 		p.claim(s, want)
 		step, err := p.step(ctx, s, want)
 		if err != nil {
