@@ -15,7 +15,10 @@ type maker struct {
 var (
 	byID   = []string{"id"}
 	byName = []string{"name"}
-	onCeph = []string{"ceph_mon", "ceph_mgr", "ceph_osd", "ceph_mds", "ceph_pool", "ceph_fs", "ceph_crush", "ceph_flag"}
+	onCeph = []string{
+		"ceph_mon", "ceph_mgr", "ceph_osd", "ceph_mds", "ceph_pool", "ceph_fs", "ceph_crush", "ceph_flag",
+		"ceph_config", "ceph_mgr_module",
+	}
 )
 
 var makers = map[string]maker{
@@ -32,7 +35,8 @@ var makers = map[string]maker{
 	"ceph_init":    {names: byName, noun: "storage", carries: onCeph},
 	"ceph_pool":    {names: byName, noun: "storage"},
 	"ceph_fs":      {names: byName, noun: "storage"},
-	"local_disk":   {names: []string{"pool"}, noun: "storage"},
+	"local_disk":   {names: []string{"pool"}, noun: "storage", carries: []string{"zfs_dataset"}},
+	"zfs_dataset":  {names: byName, files: true},
 	"storage":      {names: byID, noun: "storage"},
 	"image":        {names: []string{"name", "url", "source", "template"}, files: true},
 
@@ -56,7 +60,7 @@ var makers = map[string]maker{
 
 	"apt_repository": {carries: []string{"package"}},
 	"repository":     {carries: []string{"package"}},
-	"package":        {names: []string{"names"}, carries: []string{"service"}},
+	"package":        {names: []string{"names"}, carries: []string{"service", "ceph_mgr_module"}},
 	"account":        {names: byName},
 	"file":           {names: []string{"path"}, files: true},
 	"template":       {names: []string{"path"}, files: true},

@@ -80,6 +80,10 @@ var needs = map[string]need{
 			addStorage(f, "zfspool: local-zfs\n\tpool tank\n\tcontent images,rootdir\n")
 		},
 	},
+	"ZFS pool": {
+		name: "tank", probe: "zpool list -H -o name",
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Pools = append(h.Pools, "tank") },
+	},
 	"spare NIC": {
 		name: "nic1",
 		probe: `for n in /sys/class/net/*; do

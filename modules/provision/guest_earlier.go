@@ -42,7 +42,7 @@ type takesMemory struct {
 }
 
 // system are the effects that may provide a folder or a device.
-const system = forecast.Devices | forecast.Installs | forecast.Storages
+const system = forecast.Devices | forecast.Installs | forecast.Storages | forecast.Mounts
 
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {

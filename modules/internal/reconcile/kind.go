@@ -72,6 +72,8 @@ type Kind[A any] struct {
 	Wants func(a A, o object.Object) []object.Object
 	// Resolve completes a wanted object with what only the cluster can tell. It may refuse.
 	Resolve func(ctx context.Context, s *Session, a A, have object.Values, want *object.Object) error
+	// Foresee returns an existing object as it is once earlier tasks have changed other objects.
+	Foresee func(s *Session, key string, have object.Values) object.Values
 	// Claim corrects the identity under which a task claims an object's fields. It may claim more.
 	Claim func(t module.Target, usual claim.Object, want object.Object) claim.Object
 	// Natural gives the natural keys of an object: see KeyOf.

@@ -124,6 +124,9 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 		step.Action = module.Delete
 		return step, nil
 	}
+	if p.Foresee != nil {
+		have = p.Foresee(s, want.Key, have)
+	}
 	step.Diffs = p.diff(have, want.Values)
 	for _, name := range slices.Sorted(maps.Keys(want.Secrets)) {
 		same := true
