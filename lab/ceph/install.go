@@ -123,6 +123,12 @@ func (n *Node) packages(version string) []machine.Package {
 	return all
 }
 
+// usualPackages are those that pveceph install brings.
+func (n *Node) usualPackages(version string) []machine.Package {
+	all := n.packages(version)
+	return all[:len(all)-len(packagedModules)]
+}
+
 // installed is the version of an installed package, or "".
 func (n *Node) installed(name string) string {
 	p, _ := n.m.Installed(name)

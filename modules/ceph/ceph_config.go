@@ -278,11 +278,11 @@ func importSettings(_ *reconcile.Session, all object.Objects, usual []object.Dec
 			tasks, values = append(tasks, object.Declared{Name: "ceph_" + who}), map[string]cty.Value{}
 		}
 		task := &tasks[len(tasks)-1]
-		if task.IDs = append(task.IDs, one.IDs...); secret.ByName(name, value) || secret.InText(value) || value == "" {
+		if secret.ByName(name, value) || secret.InText(value) || value == "" {
 			task.Notes = append(task.Notes, "not imported: Ceph setting "+one.Name+", which is secret or empty")
 			continue
 		}
-		values[name] = cty.StringVal(value)
+		values[name], task.IDs = cty.StringVal(value), append(task.IDs, one.IDs...)
 		task.Args = []object.Arg{{Name: "who", Value: cty.StringVal(who)}, {Name: "settings", Value: cty.ObjectVal(values)}}
 	}
 	return tasks
