@@ -129,6 +129,11 @@ func (n *Node) usualPackages(version string) []machine.Package {
 	return all[:len(all)-len(packagedModules)]
 }
 
+// modulePackages are the others.
+func (n *Node) modulePackages(version string) []machine.Package {
+	return n.packages(version)[len(n.usualPackages(version)):]
+}
+
 // installed is the version of an installed package, or "".
 func (n *Node) installed(name string) string {
 	p, _ := n.m.Installed(name)
