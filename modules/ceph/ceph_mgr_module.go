@@ -83,7 +83,11 @@ func cephMgrModule() module.Module {
 				c.Summary = verb + " manager module " + step.Want.Key + "; the managers restart"
 			},
 			Review: func(_ context.Context, s *reconcile.Session, a mgrModuleArgs, changes []module.Change) ([]module.Change, error) {
-				if name := cmp.Or(a.Name, s.Target.Task()); !w.Answers && a.Ensure == "absent" && len(changes) == 0 { // a new Ceph may have it
+				switch name := cmp.Or(a.Name, s.Target.Task()); {
+				case w.Answers:
+				case slices.Contains(alwaysOn, name):
+					return nil, nil
+				case a.Ensure == "absent" && len(changes) == 0: // a new Ceph may have it
 					changes = append(changes, module.Change{
 						ID: mgrModules.ID("", name), Host: s.Node, Action: module.Delete, Summary: "disable manager module " + name,
 						Apply: func(context.Context, module.Target) error { return nil }, // a forecast is planned again
