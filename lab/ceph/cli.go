@@ -69,9 +69,9 @@ func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 			return 1
 		}
 	}
-	if len(k.args) == 0 { // of the interactive mode, only one command with a quoted last word
+	if len(k.args) == 0 { // of the interactive mode, only one command that ends in a quoted --value
 		line, _ := io.ReadAll(p.Stdin) // what could not be read is no valid command
-		command, last, _ := strings.Cut(strings.TrimSpace(string(line)), " -- '")
+		command, last, _ := strings.Cut(strings.TrimSpace(string(line)), " '--value=")
 		k.args = append(strings.Fields(command), strings.ReplaceAll(strings.TrimSuffix(last, "'"), `'\''`, "'"))
 	}
 	handle, words := k.lookup()

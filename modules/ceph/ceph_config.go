@@ -257,10 +257,10 @@ func writeSetting(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	case step.Want.Secrets == nil:
 		return tell(ctx, s.Target, s.Node, "config", "set", who, name, "--", step.Want.Values["value"])
 	}
-	// Without arguments, ceph reads commands. Its status then says nothing; the next plan proves the value.
-	quoted := "'" + strings.ReplaceAll(step.Want.Secrets["value"][0].Reveal(), "'", `'\''`) + "'"
+	// Without arguments, ceph reads commands, in which it takes no "--". Its status says nothing: the next plan is the proof.
+	quoted := "'--value=" + strings.ReplaceAll(step.Want.Secrets["value"][0].Reveal(), "'", `'\''`) + "'"
 	_, err := s.Run(ctx, transport.Command{
-		Script: "exec " + ceph.Concurrent + " >/dev/null 2>&1", Stdin: fmt.Appendf(nil, "config set %s %s -- %s\n", who, name, quoted), Mutates: true,
+		Script: "exec " + ceph.Concurrent + " >/dev/null 2>&1", Stdin: fmt.Appendf(nil, "config set %s %s %s\n", who, name, quoted), Mutates: true,
 	})
 	return err
 }
