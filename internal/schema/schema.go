@@ -13,7 +13,8 @@
 //	each_min:"0" each_max:"9"  bounds of each element of a list or map
 //	example:"…"           shown in the docs
 //	pve:"name,…"          its name in Proxmox VE (see package object); a list or props map may then be written as one text
-//	also:"on=true"        further spellings of values. Words of oneof are taken in any case, and 0 and 1 as booleans
+//	also:"on=true"        further spellings of values; "," lets a list be one text. Words of oneof are taken in any
+//	                      case, and 0 and 1 as booleans
 //	literal:"ok"          a secret.String may be written into the files after all
 //
 // Field types: string, bool, int, float64, time.Duration (written "2m"), netip.Addr, netip.Prefix, fs.FileMode (written
@@ -28,6 +29,7 @@ package schema
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -61,7 +63,9 @@ func bodyOf(t reflect.Type, outer []reflect.Type) *Body {
 	b := &Body{typ: t}
 	b.collect(t, nil, append(outer[:len(outer):len(outer)], t))
 	b.spec = hcldec.ObjectSpec{}
+	ofAPI := slices.ContainsFunc(b.fields, func(f *Field) bool { return f.API != "" })
 	for _, f := range b.fields {
+		f.spelling.untyped = ofAPI
 		if _, twice := b.spec[f.Name]; twice {
 			panic(fmt.Sprintf("schema: %s declares %q twice", t, f.Name))
 		}

@@ -15,6 +15,8 @@ type spelling struct {
 	// joined is a list that Proxmox VE has as one text, and props such a map. bare is the key that may be left out.
 	joined, props bool
 	bare          string
+	// untyped says that the field's block has parameters of the API, which has numbers as texts too.
+	untyped bool
 }
 
 // readSpelling reads the tags pve and also.
@@ -28,8 +30,11 @@ func (f *Field) readSpelling(tag reflect.StructTag) {
 		}
 	}
 	for pair := range strings.FieldsSeq(tag.Get("also")) {
-		theirs, ours, _ := strings.Cut(pair, "=")
-		f.spelling.also[theirs] = ours
+		if theirs, ours, ok := strings.Cut(pair, "="); ok {
+			f.spelling.also[theirs] = ours
+		} else {
+			f.spelling.joined = true
+		}
 	}
 }
 
@@ -53,6 +58,10 @@ func (f *Field) respell(v cty.Value, t reflect.Type) cty.Value {
 		return typed(ours, t)
 	case k == kindBool && v.Type() == cty.Number && (text == "0" || text == "1"):
 		return cty.BoolVal(text == "1")
+	case k == kindInt && f.spelling.untyped:
+		return typed(text, t)
+	case k == kindString && f.spelling.joined && len(f.OneOf) == 0 && f.kind == kindList:
+		return asText
 	case k == kindString && !slices.Contains(f.OneOf, text):
 		if i := slices.IndexFunc(f.OneOf, func(word string) bool { return strings.EqualFold(word, text) }); i >= 0 {
 			return cty.StringVal(f.OneOf[i])

@@ -117,8 +117,11 @@ func TestValuesInTheSpellingOfProxmoxMeanTheSame(t *testing.T) {
 			`type = "dir"; path = "/a"; content = ["iso", "images"]; nodes = ["a", "b"]`,
 		`backup_job schedule = "daily"; storage = "nas"; guests = "100,101"; compress = 0`: `backup_job ` +
 			`schedule = "daily"; storage = "nas"; guests = [100, 101]; compress = "0"`,
-		`container id = 100; features = "nesting=1"`: `container id = 100; features = { nesting = 1 }`,
-		`role privileges = "VM.Audit VM.Console"`:    `role privileges = ["VM.Audit", "VM.Console"]`,
+		`vm id = "100"; nic "net0" { vlan = "20" }`:                       `vm id = 100; nic "net0" { vlan = 20 }`,
+		`network bridge "br" {; vlan_aware = 1; vlans = [10, "20-30"]; }`: `network bridge "br" {; vlan_aware = true; vlans = ["10", "20-30"]; }`,
+		`acl path = "/"; roles = "A,B"; groups = "ops"`:                   `acl path = "/"; roles = ["A", "B"]; groups = ["ops"]`,
+		`container id = 100; features = "nesting=1"`:                      `container id = 100; features = { nesting = 1 }`,
+		`role privileges = "VM.Audit VM.Console"`:                         `role privileges = ["VM.Audit", "VM.Console"]`,
 	} {
 		assert.Equal(t, argumentsOf(ours), argumentsOf(theirs))
 	}

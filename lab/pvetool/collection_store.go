@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -31,19 +30,11 @@ func Digest(text string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(text)
 
 // ReadSections reads a section config with its arrays, and its digest. A missing file is empty.
 func ReadSections(v *vfs.View, file string) (sections []Section, digest string, err error) {
-	return readSections(v, file, "")
-}
-
-var unindented = regexp.MustCompile(`(?m)^[^\s#]`)
-
-// readSections puts a text before each header.
-func readSections(v *vfs.View, file, header string) (sections []Section, digest string, err error) {
 	data, err := v.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}
-	text := unindented.ReplaceAllString(string(data), header+"$0")
-	return parseSections(text, func(string) bool { return true }), Digest(string(data)), nil
+	return parseSections(string(data), func(string) bool { return true }), Digest(string(data)), nil
 }
 
 // store answers the requests of a collection.
@@ -53,11 +44,7 @@ type store struct {
 }
 
 func (s store) read(v *vfs.View) (sections []Section, digest string, err error) {
-	header := ""
-	if s.Bare {
-		header = s.bareHeader()
-	}
-	sections, digest, err = readSections(v, s.File, header)
+	sections, digest, err = ReadSections(v, s.File)
 	for _, builtin := range s.Builtin {
 		if !slices.ContainsFunc(sections, func(have Section) bool { return have.ID == builtin.ID }) {
 			values := map[string]string{}
@@ -68,14 +55,12 @@ func (s store) read(v *vfs.View) (sections []Section, digest string, err error) 
 	return sections, digest, err
 }
 
-func (s store) bareHeader() string { return slices.Collect(maps.Keys(s.Types))[0] + ": " }
-
 func (s store) index(sections []Section, id string) int {
 	return slices.IndexFunc(sections, func(have Section) bool { return have.ID == id && s.Types[have.Type] != nil })
 }
 
 func (s store) list(_ context.Context, r Request) (any, error) {
-	sections, digest, err := s.read(r.Proc.View())
+	sections, _, err := s.read(r.Proc.View())
 	slices.SortFunc(sections, func(a, b Section) int { return strings.Compare(a.ID, b.ID) })
 	out := []Object{}
 	for _, section := range sections {
@@ -83,9 +68,6 @@ func (s store) list(_ context.Context, r Request) (any, error) {
 			continue
 		}
 		o := s.object(section)
-		if s.Bare {
-			o["digest"] = digest
-		}
 		if s.Show != nil {
 			s.Show(r, o, true)
 		}
@@ -175,11 +157,7 @@ func (s store) edit(ctx context.Context, r Request, verb, id string) error {
 	if sections = e.Others; verb != "delete" {
 		sections = slices.Insert(sections, min(at, len(sections)), e.New)
 	}
-	text := FormatSections(sections, s.required())
-	if s.Bare {
-		text = strings.ReplaceAll("\n"+text, "\n"+s.bareHeader(), "\n")[1:]
-	}
-	return s.replace(v, s.File, text)
+	return s.replace(v, s.File, FormatSections(sections, s.required()))
 }
 
 func (s store) required() map[string][]string {

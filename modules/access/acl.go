@@ -27,10 +27,10 @@ const aclPath = "/access/acl"
 
 type aclArgs struct {
 	Path         string   `hcl:"path" min:"1" doc:"What the roles apply to." example:"\"/pool/prod\""`
-	Roles        []string `hcl:"roles" min:"1" doc:"The roles." example:"[\"PVEVMUser\"]"`
-	Users        []string `hcl:"users,optional" doc:"Users who get them." example:"[\"ann@pve\"]"`
-	Groups       []string `hcl:"groups,optional" doc:"Groups that get them." example:"[\"ops\"]"`
-	Tokens       []string `hcl:"tokens,optional" doc:"API tokens that get them." example:"[\"ann@pve!ci\"]"`
+	Roles        []string `hcl:"roles" also:"," min:"1" doc:"The roles." example:"[\"PVEVMUser\"]"`
+	Users        []string `hcl:"users,optional" also:"," doc:"Users who get them." example:"[\"ann@pve\"]"`
+	Groups       []string `hcl:"groups,optional" also:"," doc:"Groups that get them." example:"[\"ops\"]"`
+	Tokens       []string `hcl:"tokens,optional" also:"," doc:"API tokens that get them." example:"[\"ann@pve!ci\"]"`
 	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether they also apply to the paths below."`
 	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths whose object need not exist yet." example:"[\"/vms/200\"]"`
 	Guard

@@ -18,8 +18,6 @@ func All() []module.Module {
 		cephPool(),
 		cephFS(),
 		cephFlag(),
-		cephMgrModule(),
-		cephConfig(),
 		cephKeys(),
 		cephNode(),
 		cephUpgradePackages(),

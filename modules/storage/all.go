@@ -9,7 +9,6 @@ func All() []module.Module {
 	return []module.Module{
 		localDisk(),
 		multipath(),
-		zfsDataset(),
 		storageModule(),
 		replication(),
 		backupJob(),
