@@ -107,7 +107,7 @@ func runExec(ctx context.Context, a *app, o execOptions) error {
 			return err
 		}
 	}
-	bus, began := a.execBus(), a.Now()
+	bus, began := a.execBus(net), a.Now()
 	_ = bus.Emit(ctx, "", "", event.RunStarted{Command: "exec", Runbook: "exec", Tasks: 1, Hosts: hosts})
 	results := a.execAll(ctx, net, bus, doc.Site, hosts, command, o.parallelism)
 	if !a.global.json {
@@ -124,10 +124,10 @@ func runExec(ctx context.Context, a *app, o execOptions) error {
 }
 
 // execBus carries exec's events to --json; for people the results are shown grouped at the end.
-func (a *app) execBus() *event.Bus {
+func (a *app) execBus(net *network) *event.Bus {
 	cfg := event.BusConfig{Now: a.Now, Redact: a.secrets.Redact}
 	if a.global.json {
-		cfg.Sinks = []event.Sink{report.NewJSON(a.Out)}
+		cfg.Sinks, cfg.LastWarnings = []event.Sink{report.NewJSON(a.Out)}, net.LastWarnings
 	}
 	return event.NewBus(cfg)
 }

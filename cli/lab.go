@@ -269,6 +269,9 @@ func (a *app) showLab(access lab.Access) error {
 		return nil
 	}
 	a.noteStandIns(access.StandIns)
+	if assumed := access.Spec.Assumed; len(assumed) > 0 {
+		a.note(labsite.AssumedNote(assumed))
+	}
 	var rows [][]string
 	for _, h := range access.Spec.Hosts {
 		rows = append(rows, []string{h.Name, h.Address, access.Listen[h.Name], labKind(h)})
@@ -292,7 +295,8 @@ func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 		Use: "down [PATH...]", Short: "Stop the lab of a site",
 		Long: long("Ends the running lab of a site and removes its files. Everything in it is lost.", exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, access, err := a.openLab(cmd.Context(), *site, args)
+			site.paths = args
+			access, err := a.labIn(cmd.Context(), site.files(a)[0])
 			if err != nil {
 				return err
 			}
@@ -332,10 +336,12 @@ func (a *app) openLab(ctx context.Context, site siteOptions, paths []string) (*r
 	}
 	access, err := a.runningLab(ctx, doc)
 	if errors.Is(err, lab.ErrNoLab) {
-		return nil, lab.Access{}, invalid("no lab of this site is running\nStart it with: pxrun lab up")
+		return nil, lab.Access{}, noLab()
 	}
 	return doc, access, err
 }
+
+func noLab() error { return invalid("no lab of this site is running\nStart it with: pxrun lab up") }
 
 func newLabStatusCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
@@ -379,6 +385,9 @@ func (a *app) showLabStatus(access lab.Access, s *lab.Status) error {
 	}
 	if _, err := fmt.Fprintf(a.Out, "\nModel time %s at speed %g, process %d\n", report.Duration(s.Elapsed), s.Speed, access.PID); err != nil {
 		return err
+	}
+	for _, line := range labsite.NotTriedNotes(s.NotTried) {
+		a.note(line)
 	}
 	for _, f := range s.Faults {
 		if _, err := fmt.Fprintf(a.Out, "fault %s\n", f); err != nil {

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/labsite"
@@ -31,6 +33,33 @@ func (a *app) runningLab(ctx context.Context, doc *runbooks.Document) (lab.Acces
 	if err != nil {
 		return lab.Access{}, err
 	}
+	return answeringLab(ctx, dir)
+}
+
+// labIn finds the running lab of the site that a file or folder belongs to. It does not read the site, which may be broken.
+func (a *app) labIn(ctx context.Context, path string) (lab.Access, error) {
+	if a.practice != nil {
+		return a.practice.Access, nil
+	}
+	state, err := a.stateDir()
+	if err != nil {
+		return lab.Access{}, noLab() // a running lab is found only through the state folder
+	}
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		path = filepath.Dir(path)
+	}
+	dir, err := labsite.DirOf(state, path)
+	if err != nil {
+		return lab.Access{}, err
+	}
+	access, err := answeringLab(ctx, dir)
+	if errors.Is(err, lab.ErrNoLab) {
+		err = noLab()
+	}
+	return access, err
+}
+
+func answeringLab(ctx context.Context, dir string) (lab.Access, error) {
 	access, err := lab.LoadAccess(dir)
 	if err != nil {
 		return lab.Access{}, err

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -30,6 +32,53 @@ func (a *app) noteStandIns(standIns []string) {
 	if len(standIns) > 0 && !a.global.quiet {
 		a.note(labsite.StandInNote(standIns))
 	}
+}
+
+// labNotes says what a command on a lab has not proved.
+type labNotes struct {
+	a       *app
+	doc     *runbooks.Document
+	access  *labsite.Access
+	running bool // the lab was there before the command
+}
+
+// expect tells a lab what is about to run. It returns nil for a lab that cannot be told.
+func (a *app) expect(ctx context.Context, doc *runbooks.Document, access *labsite.Access, running bool) *labNotes {
+	if err := access.Expect(ctx, doc, a.command == "run"); err != nil {
+		a.note("The lab fails at what it cannot simulate (" + err.Error() + "). Start it again: pxrun lab down, pxrun lab up")
+		return nil
+	}
+	return &labNotes{a, doc, access, running}
+}
+
+func (l *labNotes) notTried(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	return l.access.NotTried(ctx)
+}
+
+// close has the list for a command that is no run.
+func (l *labNotes) close() {
+	if l != nil && l.a.practice == nil {
+		for _, line := range l.notTried(context.Background()) {
+			l.a.note(line)
+		}
+	}
+}
+
+// LastWarnings is for event.BusConfig.
+func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines []string) {
+	l := n.lab
+	if l == nil {
+		return nil
+	}
+	if len(l.access.Assumed) > 0 {
+		lines = append(lines, labsite.AssumedNote(l.access.Assumed))
+	}
+	if l.running && (status == event.Refused || status == event.Failed) && l.access.Outgrown(l.doc) {
+		lines = append(lines, "The site has changed since the lab got its hardware. To fit it anew: pxrun lab down, pxrun lab up")
+	}
+	return append(lines, l.notTried(ctx)...)
 }
 
 // noteUnusedLab warns a person who may have forgotten --lab.

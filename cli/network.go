@@ -48,6 +48,7 @@ type network struct {
 	dialer  *sshx.Dialer
 	sandbox *testbench.Sandbox // of a test; else nil
 	close   func()             // of a lab made for this command; may be nil
+	lab     *labNotes          // nil for real hosts
 	trace   *output.Tracer
 	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
 
@@ -86,6 +87,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 			return nil, err
 		}
 		n.close, n.site, cfg.Site = stop, access.Site, access.Site
+		n.lab = a.expect(ctx, doc, access, stop == nil && a.practice == nil)
 		cfg.DialContext = access.DialContext
 		cfg.ExtraIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
 	} else {
@@ -210,6 +212,7 @@ func (n *network) Close() error {
 		err = errors.Join(err, conn.Close())
 	}
 	n.dialer.Close()
+	n.lab.close()
 	if n.close != nil {
 		n.close()
 	}

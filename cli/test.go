@@ -145,6 +145,7 @@ type testObject struct {
 	Duration float64 `json:"duration"` // seconds
 	Failure  string  `json:"failure,omitempty"`
 	Output   string  `json:"output,omitempty"`
+	NotTried string  `json:"not_tried,omitempty"`
 }
 
 // failedOutput is the output that explains a failure; of a test that passed nobody asks for it.
@@ -158,8 +159,8 @@ func failedOutput(t report.Tested) string {
 func (a *app) showTest(t report.Tested, live bool) error {
 	switch {
 	case a.global.json:
-		return report.WriteObject(a.Out, testObject{"test", t.File, t.Line, t.Name, t.Failure == "", t.Took.Seconds(), t.Failure, failedOutput(t)})
-	case !live || a.global.quiet && t.Failure == "":
+		return report.WriteObject(a.Out, testObject{"test", t.File, t.Line, t.Name, t.Failure == "", t.Took.Seconds(), t.Failure, failedOutput(t), t.NotTried})
+	case !live || a.global.quiet && t.Failure == "" && t.NotTried == "":
 		return nil
 	}
 	return a.look().WriteTest(a.Out, t, a.global.verbose > 0)

@@ -71,6 +71,14 @@ type Node struct {
 	// Votes is the number of quorum votes.
 	Votes int
 	OSDs  []OSD
+	Lab   Lab
+}
+
+// Lab describes the machine that stands for a node in a lab. What is zero follows from the site's tasks.
+type Lab struct {
+	CPUs, MemoryMiB, StorageGiB int
+	// Has, unless it is nil, names all that the machine may have of what tasks take as given.
+	Has []string
 }
 
 // Link is one corosync link of a node. Priority is knet_link_priority: in passive mode the connected link with the

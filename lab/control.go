@@ -17,7 +17,8 @@ import (
 
 // Request is one question to a running lab over its control socket: a JSON object on a line.
 type Request struct {
-	// Op is status, fault-add, fault-list, fault-clear, guest-add, guest-remove, guest-list, updates-add, updates-list, writes, writes-reset, reach or down.
+	// Op is status, fault-add, fault-list, fault-clear, guest-add, guest-remove, guest-list, updates-add, updates-list, writes, writes-reset,
+	// reach, expect, not-tried or down.
 	Op    string `json:"op"`
 	Fault Fault  `json:"fault"`
 	// Address is of reach: where somebody wants to connect to.
@@ -28,6 +29,9 @@ type Request struct {
 	// Nodes and Updates are of updates-add; no node means all.
 	Nodes   []string `json:"nodes,omitempty"`
 	Updates []string `json:"updates,omitempty"`
+	// Expected is of expect. Since is of not-tried: the Mark of an earlier answer.
+	Expected Expected `json:"expected,omitzero"`
+	Since    int      `json:"since,omitempty"`
 }
 
 // Response is the answer: a JSON object on a line.
@@ -45,6 +49,9 @@ type Response struct {
 	Listen string `json:"listen,omitempty"`
 	// Updates is the answer to updates-list.
 	Updates []Pending `json:"updates,omitempty"`
+	// NotTried and Mark are those of Lab.NotTried. The answer to expect has only the mark.
+	NotTried []Untried `json:"not_tried,omitempty"`
+	Mark     int       `json:"mark,omitempty"`
 }
 
 // Status is how a lab stands.
@@ -54,6 +61,8 @@ type Status struct {
 	Speed   float64       `json:"speed"`
 	Hosts   []HostStatus  `json:"hosts"`
 	Faults  []Fault       `json:"faults,omitempty"`
+	// NotTried is all that was not tried since the start.
+	NotTried []Untried `json:"not_tried,omitempty"`
 }
 
 // HostStatus is how one machine stands. Node is nil for a plain Debian host.
@@ -68,6 +77,7 @@ type HostStatus struct {
 // Status returns how the lab stands now.
 func (l *Lab) Status() Status {
 	s := Status{Elapsed: l.clock.Elapsed(), Speed: l.clock.Speed(), Faults: l.Faults()}
+	s.NotTried, _ = l.NotTried(0)
 	for _, h := range l.all() {
 		one := HostStatus{Name: h.spec.Name, Address: h.spec.Address, Listen: h.listen(), Up: h.machine.Up()}
 		if v, ok := l.Node(h.spec.Name); ok {
@@ -117,7 +127,9 @@ func (l *Lab) answer(conn net.Conn) {
 	stop := context.AfterFunc(l.ctx, func() { _ = conn.Close() })
 	defer stop()
 	defer conn.Close()
+	const longest = 256 << 20 // a request has all scripts of a site
 	lines := bufio.NewScanner(conn)
+	lines.Buffer(nil, longest)
 	encoder := json.NewEncoder(conn)
 	for lines.Scan() {
 		var request Request
@@ -178,6 +190,15 @@ func (l *Lab) handle(r Request) Response {
 	case "writes-reset":
 		l.ResetWrites()
 		return Response{}
+	case "expect":
+		if err := l.Expect(r.Expected); err != nil {
+			return Response{Error: err.Error()}
+		}
+		_, mark := l.NotTried(0)
+		return Response{Mark: mark}
+	case "not-tried":
+		list, mark := l.NotTried(r.Since)
+		return Response{NotTried: list, Mark: mark}
 	case "reach":
 		return l.reachOf(r.Address)
 	case "down":

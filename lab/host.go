@@ -44,7 +44,11 @@ type host struct {
 	server  *sshd.Server
 	// codename is Debian's, "" being the newest.
 	codename string
-	standIns []string // see Lab.StandIns
+
+	wanting     sync.Mutex
+	wanted      Wanted
+	lackedUnits []string // those of wanted that come with other software
+	standIns    []string // see Lab.StandIns
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -251,7 +255,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		l.storage.Attach(node, storage.NodeOptions{
-			Pools: h.spec.Pools, Groups: h.spec.Groups,
+			Pools: h.spec.Pools, Groups: h.spec.Groups, Size: int64(h.spec.StorageGiB) << 30,
 			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools, OnNode: guests.HandleOnNode,
 		})
 	}
@@ -295,7 +299,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 	}
-	if err := h.standIn(); err != nil {
+	if err := h.standIn(h.spec.Wanted); err != nil {
 		return err
 	}
 	return h.addGuests()

@@ -26,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/ha"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/storage"
 )
 
@@ -56,8 +57,10 @@ type Lab struct {
 	writes       audit
 	costs        costs
 	untried      untried
-	advanced     atomic.Int64 // nanoseconds that AdvanceTo has added to the time of day
-	skipped      atomic.Int64 // nanoseconds that the time of day is ahead
+	kept         pvetool.Keeper
+	expected     atomic.Pointer[Expected] // for hosts that are installed anew
+	advanced     atomic.Int64             // nanoseconds that AdvanceTo has added to the time of day
+	skipped      atomic.Int64             // nanoseconds that the time of day is ahead
 
 	cancel context.CancelFunc
 	ctx    context.Context //nolint:containedctx // ends with Close; the machines live in it

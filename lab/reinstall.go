@@ -35,6 +35,11 @@ func (l *Lab) Reinstall(name string) error {
 	}
 	h := l.net.host(spec.Name)
 	l.net.change(func(n *network) { maps.DeleteFunc(n.hosts, func(_ string, owner *host) bool { return owner == old }) })
+	if e := l.expected.Load(); e != nil {
+		if err := h.expect(*e); err != nil {
+			return err
+		}
+	}
 	h.disks.Inherit(old.disks)
 	l.world.NetworkChanged()
 	if old.listen() == "" {

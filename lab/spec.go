@@ -34,6 +34,8 @@ type Spec struct {
 	DiskSpeed int `json:"disk_speed,omitempty"`
 	// Controller is the address from which connections from outside come. "" is the one beside each host's that ends in 254.
 	Controller string `json:"controller,omitempty"`
+	// Assumed names what the hosts have only because their user takes it as given, such as "bridge vmbr1".
+	Assumed []string `json:"assumed,omitempty"`
 	// Common is what the lab shares with others of the process; nil for nothing.
 	Common *Common `json:"-"`
 }
@@ -115,6 +117,8 @@ type HostSpec struct {
 	// ("data", "data/thin"). Every node has the group pve with its thin pool data.
 	Pools  []string `json:"pools,omitempty"`
 	Groups []string `json:"groups,omitempty"`
+	// StorageGiB is the size of each of these; 0 is 900 for a pool and 400 for a group.
+	StorageGiB int `json:"storage_gib,omitempty"`
 	// Wanted is what the lab stands in for, if the host lacks it.
 	Wanted Wanted `json:"wanted,omitzero"`
 }

@@ -19,13 +19,16 @@ type Wanted struct {
 	Packages []string `json:"packages,omitempty"`
 	// Units that are named like no package come with any unknown one, as smbd does with samba.
 	Units []string `json:"units,omitempty"`
-	// Paths are empty files in /etc, or folders if they end in a slash.
+	// Paths are empty files, or folders if they end in a slash.
 	Paths []string `json:"paths,omitempty"`
-	// Programs succeed and do nothing. Accounts are users, each with its group.
+	// Programs are not tried. Accounts are users, each with its group.
 	Programs []string `json:"programs,omitempty"`
 	Accounts []string `json:"accounts,omitempty"`
 	// Sysctls are there from the start, with the value "unknown".
 	Sysctls []string `json:"sysctls,omitempty"`
+	// Modules are the kernel's. Ports are open while a unit runs that the lab stands in for.
+	Modules []string `json:"modules,omitempty"`
+	Ports   []int    `json:"ports,omitempty"`
 }
 
 // standInVersion is older than any that the repositories may get later.
@@ -33,10 +36,9 @@ const standInVersion = "0~stand-in"
 
 var (
 	// modelled names what comes and goes with the lab's own repositories and packages.
-	modelled = regexp.MustCompile(`^(ceph|corosync|proxmox-kernel-[0-9]|pve-?(ha|cluster)|multipathd|rsyslog)`)
-	// onEveryNode are units of a real node that the lab lacks.
-	onEveryNode = []string{"apparmor", "ksmtuned", "lxcfs", "postfix", "rpcbind", "smartd", "smartmontools", "zfs-zed"}
-	nameWord    = regexp.MustCompile(`[a-z0-9]{3,}`)
+	modelled     = regexp.MustCompile(`^(ceph|corosync|proxmox-kernel-[0-9]|pve-?(ha|cluster)|multipathd|rsyslog)`)
+	commonFolder = regexp.MustCompile(`^/(etc/default|etc|opt|var/lib|var/log|usr/share|(usr/)?(local/)?s?bin)/`)
+	nameWord     = regexp.MustCompile(`[a-z0-9]{3,}`)
 )
 
 // namedLike reports whether the first word of a name and a word of a package begin alike: audit-rules and auditd.
@@ -50,15 +52,34 @@ func namedLike(name, pkg string) bool {
 // StandIns lists what the hosts have only because it is Wanted, such as "package nginx".
 func (l *Lab) StandIns() (all []string) {
 	for _, h := range l.all() {
+		h.wanting.Lock()
 		all = append(all, h.standIns...)
+		h.wanting.Unlock()
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// standIn gives the machine what it lacks of the spec's Wanted.
-func (h *host) standIn() error {
-	m, w := h.machine, h.spec.Wanted
+// standIn gives the machine what it lacks of what is wanted.
+func (h *host) standIn(w Wanted) error {
+	h.wanting.Lock()
+	defer h.wanting.Unlock()
+	m := h.machine
+	h.wanted = w
+	for _, name := range w.Modules {
+		if h.startup != nil {
+			h.startup.StandInForModule(name)
+		}
+	}
+	var shipped []string
+	for _, name := range w.Paths {
+		if _, err := m.FS.Lstat(name); err != nil && h.spec.PVE != "" && machine.Shipped(name) {
+			shipped, h.standIns = append(shipped, name), append(h.standIns, "path "+name)
+		}
+	}
+	if err := addPaths(m, shipped); err != nil {
+		return err
+	}
 	for _, key := range w.Sysctls {
 		file := "/sys/" + strings.ReplaceAll(key, ".", "/")
 		if _, err := m.FS.Stat("/proc" + file); err != nil {
@@ -70,7 +91,7 @@ func (h *host) standIn() error {
 	for _, name := range w.Units {
 		switch _, known := m.Unit(name); {
 		case known || modelled.MatchString(name):
-		case h.spec.PVE != "" && slices.Contains(onEveryNode, strings.TrimSuffix(name, ".service")):
+		case h.spec.PVE != "" && slices.Contains(machine.ShippedUnits, strings.TrimSuffix(name, path.Ext(name))):
 			m.AddUnit(h.emptyUnit(name))
 			if err := m.StartUnit(h.lab.ctx, name); err != nil {
 				return err
@@ -84,7 +105,22 @@ func (h *host) standIn() error {
 			m.Offer(h.fill(p, units))
 		}
 	}
+	h.lackedUnits = units
 	return nil
+}
+
+// standInForCommand gives the machine what a command that was not tried may have installed.
+func (h *host) standInForCommand(text string) {
+	h.wanting.Lock()
+	defer h.wanting.Unlock()
+	m, p := h.machine, h.fill(machine.Package{Name: text, Version: standInVersion}, h.lackedUnits)
+	for _, u := range p.Units {
+		if _, there := m.Unit(u.Name); !there {
+			m.AddUnit(u)
+			_ = m.StartUnit(h.lab.ctx, u.Name) // the task that needs it reports a failure
+		}
+	}
+	_ = addThings(m, text, h.wanted) // as above
 }
 
 // emptyPackage is a new package, or one on offer that is no more than a program.
@@ -102,38 +138,47 @@ func (h *host) emptyPackage(name string) (_ machine.Package, empty bool) {
 
 func (h *host) emptyUnit(name string) machine.Unit {
 	h.standIns = append(h.standIns, "unit "+name)
-	return machine.Unit{Name: name, Description: "stand-in", Enabled: true, OnReload: func(context.Context) error { return nil }}
+	untried := func(context.Context) error { h.machine.NotTried("the unit " + name); return nil }
+	return machine.Unit{Name: name, Description: "stand-in", Enabled: true, Ports: h.wanted.Ports, OnStart: untried, OnReload: untried}
 }
 
 // fill gives a package what is named like it.
 func (h *host) fill(p machine.Package, units []string) machine.Package {
-	w := h.spec.Wanted
+	w := h.wanted
 	for _, name := range units {
 		orphan := !slices.ContainsFunc(w.Packages, func(pkg string) bool { return namedLike(name, pkg) })
 		if namedLike(name, p.Name) || orphan && p.Version == standInVersion {
 			p.Units = append(p.Units, h.emptyUnit(name))
 		}
 	}
-	own := func(kind string, names []string, word func(string) string) (list []string) {
-		for _, name := range names {
-			if namedLike(word(name), p.Name) {
-				list, h.standIns = append(list, name), append(h.standIns, kind+" "+name)
-			}
+	for kind, names := range map[string][]string{"program": w.Programs, "account": w.Accounts, "path": w.Paths} {
+		for _, name := range namedAfter(p.Name, names) {
+			h.standIns = append(h.standIns, kind+" "+name)
 		}
-		return list
 	}
 	if p.Programs == nil {
 		p.Programs = map[string]machine.Program{}
-		for _, name := range own("program", w.Programs, path.Base) {
-			p.Programs[name] = func(context.Context, *machine.Proc) int { return 0 }
+		for _, name := range namedAfter(p.Name, w.Programs) {
+			p.Programs[name] = machine.Omitted
 		}
 	}
-	accounts := own("account", w.Accounts, path.Base)
-	paths := own("path", w.Paths, func(name string) string { return strings.TrimPrefix(strings.TrimPrefix(name, "/etc/"), "default/") })
 	p.OnInstall = func(_ context.Context, m *machine.Machine) error {
-		return errors.Join(addAccounts(m, accounts), addPaths(m, paths))
+		if p.Version == standInVersion {
+			m.NotTried("the package " + p.Name)
+			m.SetForeign()
+		}
+		return addThings(m, p.Name, w)
 	}
 	return p
+}
+
+// namedAfter selects the names and paths that are named like a package.
+func namedAfter(pkg string, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !namedLike(commonFolder.ReplaceAllString(name, ""), pkg) })
+}
+
+func addThings(m *machine.Machine, pkg string, w Wanted) error {
+	return errors.Join(addAccounts(m, namedAfter(pkg, w.Accounts)), addPaths(m, namedAfter(pkg, w.Paths)))
 }
 
 func addAccounts(m *machine.Machine, names []string) (err error) {

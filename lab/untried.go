@@ -2,9 +2,50 @@ package lab
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync"
+
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
+
+// Expected is what a user is going to ask of a lab. What the lab lacks of it is not tried, and stops nothing.
+type Expected struct {
+	// Commands and Wanted are by host. For Loose see machine.Expectation.
+	Commands map[string][]machine.Command `json:"commands,omitempty"`
+	Wanted   map[string]Wanted            `json:"wanted,omitempty"`
+	Loose    bool                         `json:"loose,omitempty"`
+	Objects  []pvetool.Declared           `json:"objects,omitempty"`
+}
+
+// Expect replaces what the lab expects.
+func (l *Lab) Expect(e Expected) (err error) {
+	l.expected.Store(&e)
+	for _, h := range l.all() {
+		err = errors.Join(err, h.expect(e))
+	}
+	return err
+}
+
+func (h *host) expect(e Expected) error {
+	name := h.spec.Name
+	h.machine.Expect(machine.Expectation{
+		Commands: e.Commands[name], Loose: e.Loose, Installed: h.standInForCommand,
+		Faulty: func() bool {
+			return slices.ContainsFunc(h.lab.Faults(), func(f Fault) bool { return f.Hits > 0 && cmp.Or(h.lab.net.host(f.Target), h) == h })
+		},
+	})
+	if node := h.lab.world.Node(name); node != nil {
+		for _, d := range e.Objects {
+			h.lab.kept.Keep(node.API(), d)
+		}
+	}
+	if w, given := e.Wanted[name]; given && h.machine.Up() {
+		return h.standIn(w)
+	}
+	return nil
+}
 
 // Untried is something that a host was asked to do and that the lab cannot simulate. It went on as if it had worked.
 type Untried struct {

@@ -40,6 +40,7 @@ func (l *loader) evalHost(h *hostDecl) cty.Value {
 		a.whole("id", 1, math.MaxInt32, &host.Node.ID)
 		host.Node.Links, h.linkRanges = l.evalLinks(h)
 		host.Node.OSDs = l.evalOSDs(h)
+		host.Node.Lab = l.evalLab(a)
 	}
 	h.host = host
 	h.object = hostObject(host)

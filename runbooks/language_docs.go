@@ -17,6 +17,7 @@ var languageDocs = map[string]string{
 	"node.id":               "The node's number in corosync.",
 	"node.previous_address": "Where the node answers until a task network has moved it to its address.",
 	"node.votes":            "How many votes the node has. A node cannot join with 0: Proxmox VE would give it one.",
+	"node.lab":              "The node in the lab: an object with cpus, memory, storage, and has, the list of its bridges, storages and devices.",
 	"node.osds":             "Disks for Ceph OSDs: objects with device, and optionally db_device, wal_device and more.",
 
 	"group":         "Hosts and nodes under one name.",

@@ -18,7 +18,7 @@ var (
 		Blocks:     []hcl.BlockHeaderSchema{sshBlock},
 	}
 	nodeSchema = &hcl.BodySchema{
-		Attributes: append([]hcl.AttributeSchema{{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "previous_address"}}, hostSchema.Attributes...),
+		Attributes: append([]hcl.AttributeSchema{{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "lab"}, {Name: "previous_address"}}, hostSchema.Attributes...),
 		Blocks:     hostSchema.Blocks,
 	}
 	groupSchema = &hcl.BodySchema{

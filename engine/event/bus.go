@@ -25,6 +25,8 @@ type BusConfig struct {
 	// RedactCommand does that for the command of an UndoRegistered, which another run may have to execute. nil means Redact.
 	RedactCommand func(string) string
 	Sinks         []Sink
+	// LastWarnings, if set, is asked just before a RunDone is told.
+	LastWarnings func(context.Context, Status) []string
 }
 
 // Bus numbers, redacts and hands out events. It is safe for concurrent use; every sink sees the same order.
@@ -48,6 +50,11 @@ func NewBus(cfg BusConfig) *Bus {
 // Emit tells all sinks. For the events that resume relies on it returns only when every Syncer has them on disk. The
 // error is that of a Syncer: who gets one must not act. A broken sink for people, such as a closed pipe, stops nothing.
 func (b *Bus) Emit(ctx context.Context, step, host string, body Body) error {
+	if done, ok := body.(RunDone); ok && b.cfg.LastWarnings != nil {
+		for _, text := range b.cfg.LastWarnings(ctx, done.Status) {
+			_ = b.Emit(ctx, "", "", Warning{Text: text}) // a sink that fails does so for the end too
+		}
+	}
 	if b.cfg.Redact != nil {
 		body = b.cfg.redacted(body)
 	}

@@ -54,7 +54,9 @@ func (s *session) connect(ctx context.Context) (err error) {
 
 // planOnly makes an engine that changes and records nothing.
 func (s *session) planOnly(signals *Interrupts) {
-	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}})
+	bus := event.NewBus(event.BusConfig{
+		Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}, LastWarnings: s.lastWarnings,
+	})
 	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
 }
 
@@ -98,7 +100,9 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	if s.messages = s.notifier(run, past); s.messages != nil {
 		sinks = append(sinks, s.messages)
 	}
-	bus := event.NewBus(event.BusConfig{Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks})
+	bus := event.NewBus(event.BusConfig{
+		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks, LastWarnings: s.lastWarnings,
+	})
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
 	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
@@ -185,6 +189,16 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 		cfg.Approve = s.approve
 	}
 	s.engine = engine.New(cfg)
+}
+
+// lastWarnings are what the network has to say about a whole run.
+func (s *session) lastWarnings(ctx context.Context, status event.Status) []string {
+	if net, ok := s.net.(interface {
+		LastWarnings(ctx context.Context, status event.Status) []string
+	}); ok {
+		return net.LastWarnings(ctx, status)
+	}
+	return nil
 }
 
 // note tells the user something that concerns no host in particular.

@@ -24,6 +24,9 @@ type Access struct {
 	IdentityFile, KnownHostsFile string
 	Site                         *inventory.Site // as it is reached in the lab
 	StandIns                     []string        // see lab.Lab.StandIns
+	Assumed                      []string        // see lab.Spec.Assumed
+	lab                          lab.Access
+	mark                         int // of what was not tried
 	dial                         Dialer
 	names                        map[string]string // address in the inventory → name in the lab
 }
@@ -54,7 +57,7 @@ func (a wantedAddr) String() string  { return string(a) }
 // stays as it is.
 func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 	l := &Access{IdentityFile: keys.IdentityFile, KnownHostsFile: keys.KnownHosts, dial: dial, names: map[string]string{}}
-	l.StandIns = keys.StandIns
+	l.StandIns, l.Assumed, l.lab = keys.StandIns, keys.Spec.Assumed, keys
 	inLab := *site
 	inLab.Hosts = slices.Clone(site.Hosts)
 	for i := range inLab.Hosts {
@@ -78,7 +81,12 @@ func Dir(state string, doc *runbooks.Document) (string, error) {
 	if len(doc.Names) == 0 {
 		return "", controller.Invalid("the site has no files")
 	}
-	folder, err := filepath.Abs(filepath.Dir(doc.Names[0]))
+	return DirOf(state, filepath.Dir(doc.Names[0]))
+}
+
+// DirOf is Dir for the folder of a site.
+func DirOf(state, folder string) (string, error) {
+	folder, err := filepath.Abs(folder)
 	if err != nil {
 		return "", err
 	}
@@ -89,9 +97,9 @@ func Dir(state string, doc *runbooks.Document) (string, error) {
 	return filepath.Join(state, "lab", filepath.Base(folder)+"-"+hex.EncodeToString(sum[:4])), nil
 }
 
-// Temporary starts a fresh lab in this process. stop takes it down and removes its files.
+// Temporary starts a lab in this process. stop takes it down and removes its files.
 func Temporary(ctx context.Context, doc *runbooks.Document, o Options) (_ *Access, stop func(), err error) {
-	made, err := Fresh(ctx, doc, o)
+	made, err := asAssumed(ctx, doc, o)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,10 +10,11 @@ import (
 )
 
 // addBackends gives a lab what the storage tasks of a site need to be there: a host of the inventory exports what tasks mount
-// from it, and nodes have the ZFS pools and volume groups that tasks name. A server that is no host of the inventory is not in
-// the lab.
+// from it, and nodes have the ZFS pools and volume groups that tasks name. A server that is no host of the inventory gets a
+// machine of its own.
 func addBackends(spec *lab.Spec, doc *runbooks.Document) {
 	for _, b := range backends(doc) {
+		addServer(spec, b.Server)
 		for i := range spec.Hosts {
 			addBackend(&spec.Hosts[i], b)
 		}
@@ -23,7 +24,7 @@ func addBackends(spec *lab.Spec, doc *runbooks.Document) {
 func addBackend(h *lab.HostSpec, b storage.Backend) {
 	used := len(b.Nodes) == 0 || slices.Contains(b.Nodes, h.Name)
 	switch {
-	case b.Server != "" && (b.Server == h.Name || b.Server == h.Address || slices.Contains(h.Links, b.Server)):
+	case b.Server != "" && serves(*h, b.Server):
 		e := labstorage.Export{Kind: b.Type, Name: b.Name, Username: b.Username, Password: b.Password}
 		same := func(o labstorage.Export) bool { return o.Kind == e.Kind && o.Name == e.Name }
 		if e.Validate() == nil && !slices.ContainsFunc(h.Exports, same) {

@@ -64,15 +64,13 @@ func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Set
 			h.Subscription = labSubscription
 		}
 	}
-	if g.machine(sharedName) == nil {
-		g.spec.Hosts = append(g.spec.Hosts, lab.HostSpec{Name: sharedName, Address: sharedAddress, Exports: []labstorage.Export{{Kind: "nfs", Name: sharedExport}}})
-	}
+	sharedServer(&g.spec)
 	device := ""
 	if o.QDevice != "" {
 		device = g.arbiter(o.QDevice)
 	}
 	g.formed.Corosync = g.corosync(device)
-	storages := "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\nlvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n\n" +
+	storages := installedStorages(release) +
 		fmt.Sprintf("nfs: shared\n\texport %s\n\tpath /mnt/pve/shared\n\tserver %s\n\tcontent images,rootdir\n\n", sharedExport, sharedAddress)
 	if o.Ceph {
 		g.formed.Ceph = g.ceph()
@@ -93,13 +91,25 @@ func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Set
 }
 
 // machine is the machine of a name; nil if there is none.
-func (g *grown) machine(name string) *lab.HostSpec {
-	for i := range g.spec.Hosts {
-		if h := &g.spec.Hosts[i]; h.Name == name {
-			return h
-		}
+func (g *grown) machine(name string) *lab.HostSpec { return machineOf(&g.spec, name) }
+
+// sharedServer is the lab's own server of storage, which is added if it is missing.
+func sharedServer(spec *lab.Spec) *lab.HostSpec {
+	if machineOf(spec, sharedName) == nil {
+		exports := []labstorage.Export{{Kind: "nfs", Name: sharedExport}}
+		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: sharedName, Address: sharedAddress, Exports: exports})
 	}
-	return nil
+	return machineOf(spec, sharedName)
+}
+
+// installedStorages is the storage.cfg that the installer of a release writes.
+func installedStorages(release string) string {
+	content := "iso,vztmpl,backup"
+	if !strings.HasPrefix(release, "8") {
+		content += ",import"
+	}
+	return "dir: local\n\tpath /var/lib/vz\n\tcontent " + content +
+		"\n\nlvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n\n"
 }
 
 // arbiter gives the cluster a QDevice and returns its address.

@@ -24,6 +24,7 @@ func addDisks(spec *lab.Spec, doc *runbooks.Document) {
 		h, pool := &spec.Hosts[task.host], cmp.Or(task.args.Pool, task.task)
 		for _, path := range task.args.Disks {
 			addDisk(h, diskAt(path), 1)
+			spec.Assumed = append(spec.Assumed, aDevice+" "+path)
 		}
 		created := func(name string) bool { return strings.HasPrefix(name+"/", pool+"/") }
 		// If no storage lies on a new ZFS pool, a similar name is a typo and no second pool.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -36,12 +37,37 @@ type Options struct {
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
 func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	return start(ctx, "inventory", FreshSpec(doc, o), nil)
+	spec, _ := siteSpec(doc, o, true)
+	reloads := assume(&spec, doc, o.Release)
+	return start(ctx, "inventory", spec, reloads)
+}
+
+// asAssumed is Fresh, unless the site puts guests or storages on clusters and has no task that forms one.
+func asAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
+	several := func(c *inventory.Cluster) bool { return len(c.Nodes) > 1 }
+	if !slices.ContainsFunc(doc.Site.Clusters, several) || len(declarations(doc, "cluster_create", "node_join")) > 0 ||
+		len(declarations(doc, "storage", "backup_job", "ha_resource", "user", "api_object", "image", "container", "vm")) == 0 {
+		return Fresh(ctx, doc, o)
+	}
+	spec, wirings := siteSpec(doc, o, false)
+	var clusters []lab.Formed
+	for _, c := range slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool { return !several(c) }) {
+		g, err := grow(spec, doc.Site, c, Setup{}, o.Release)
+		if err != nil {
+			return nil, err
+		}
+		g.formed.Node, g.formed.Files["storage.cfg"] = c.Nodes[0], installedStorages(o.Release)
+		spec, clusters = g.spec, append(clusters, g.formed)
+		spec.Assumed = append(spec.Assumed, "cluster "+c.Name)
+	}
+	wirings = append(wirings, assume(&spec, doc, o.Release, clusters...)...)
+	return start(ctx, "inventory", spec, wirings, clusters...)
 }
 
 // FreshSpec describes the lab that Fresh starts.
 func FreshSpec(doc *runbooks.Document, o Options) lab.Spec {
 	spec, _ := siteSpec(doc, o, true)
+	assume(&spec, doc, o.Release)
 	return spec
 }
 
@@ -52,6 +78,8 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 	if err != nil {
 		return nil, err
 	}
+	g.formed.Node = c.Nodes[0]
+	wirings = append(wirings, assume(&g.spec, doc, o.Release, g.formed)...)
 	return start(ctx, "inventory", g.spec, wirings, g.formed)
 }
 
@@ -62,6 +90,7 @@ func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, e
 	if err != nil {
 		return nil, err
 	}
+	wirings = append(wirings, assume(&spec, doc, o.Release, clusters...)...)
 	return start(ctx, "inventory", spec, wirings, clusters...)
 }
 
@@ -121,8 +150,16 @@ func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring
 	addDisks(&spec, doc)
 	addWanted(&spec, doc)
 	wirings := addNICs(&spec, doc, fresh)
-	for i := range spec.Hosts {
+	for i, h := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates
+		for _, nic := range h.NICs {
+			if !strings.HasPrefix(nic.Name, "nic") {
+				spec.Assumed = append(spec.Assumed, "NIC "+nic.Name)
+			}
+		}
+		for _, pool := range slices.Concat(h.Pools, h.Groups) {
+			spec.Assumed = append(spec.Assumed, "storage-pool "+pool)
+		}
 	}
 	return spec, wirings
 }

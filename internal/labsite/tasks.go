@@ -63,16 +63,21 @@ func hostsOf(task *engine.Task, rb *engine.Runbook) (places []int) {
 }
 
 func (o *onNode[A]) evaluate(doc *runbooks.Document, task *engine.Task, scope engine.Scope) (known bool) {
+	o.all, o.whole = knownArguments(doc, task, scope)
+	text, err := json.Marshal(o.all)
+	return o.all != nil && err == nil && json.Unmarshal(text, &o.args) == nil
+}
+
+// knownArguments are those that need no run; nil if they are wrong.
+func knownArguments(doc *runbooks.Document, task *engine.Task, scope engine.Scope) (args any, whole bool) {
 	args, unknown, problems := task.Args(scope)
-	if unknown != nil {
-		args = doc.KnownArguments(task, scope)
+	switch {
+	case problems.HasErrors():
+		return nil, false
+	case unknown != nil:
+		return doc.KnownArguments(task, scope), false
 	}
-	if problems.HasErrors() || args == nil {
-		return false
-	}
-	o.all, o.whole = args, unknown == nil
-	text, err := json.Marshal(args)
-	return err == nil && json.Unmarshal(text, &o.args) == nil
+	return args, true
 }
 
 func tasksOf(module string, steps []engine.Step) []*engine.Task {

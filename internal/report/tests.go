@@ -17,6 +17,8 @@ type Tested struct {
 	Failure string
 	// Output is what its last run of pxrun printed, Log what it printed itself.
 	Output, Log string
+	// NotTried has lines on what its labs have not tried, or have only assumed.
+	NotTried string
 }
 
 // Tests are those of a whole run, in the order of their files.
@@ -69,6 +71,7 @@ func (l Look) WriteTest(w io.Writer, t Tested, log bool) error {
 		part("", Clean(t.Failure))
 		part("The last run printed:", tail(t.Output))
 	}
+	part("", Clean(t.NotTried))
 	if t.Failure != "" || log {
 		part("The test printed:", tail(t.Log))
 	}

@@ -24,6 +24,7 @@ func WriteTAP(w io.Writer, all Tests) error {
 		fmt.Fprintf(&b, "  line: %d\n  duration_ms: %d\n", t.Line, t.Took.Milliseconds())
 		detail(&b, "output", tail(failing(t, t.Output)))
 		detail(&b, "log", tail(t.Log))
+		detail(&b, "not_tried", Clean(t.NotTried))
 		b.WriteString("  ...\n")
 	}
 	_, err := io.WriteString(w, b.String())
@@ -60,6 +61,7 @@ func WriteJUnit(w io.Writer, all Tests, took time.Duration) error {
 		}
 		s := &root.Suites[n-1]
 		one := junitCase{Name: Clean(t.Name), Class: t.File, File: t.File, Line: t.Line, Time: seconds(t.Took), Log: tail(t.Log)}
+		one.NotTried = Clean(t.NotTried)
 		if t.Failure != "" {
 			text := Clean(t.Failure)
 			first, _, _ := strings.Cut(text, "\n")
@@ -103,13 +105,14 @@ type junitSuite struct {
 }
 
 type junitCase struct {
-	Name    string        `xml:"name,attr"`
-	Class   string        `xml:"classname,attr"`
-	File    string        `xml:"file,attr"`
-	Line    int           `xml:"line,attr"`
-	Time    string        `xml:"time,attr"`
-	Failure *junitFailure `xml:"failure"`
-	Log     string        `xml:"system-out,omitempty"`
+	Name     string        `xml:"name,attr"`
+	Class    string        `xml:"classname,attr"`
+	File     string        `xml:"file,attr"`
+	Line     int           `xml:"line,attr"`
+	Time     string        `xml:"time,attr"`
+	Failure  *junitFailure `xml:"failure"`
+	Log      string        `xml:"system-out,omitempty"`
+	NotTried string        `xml:"system-err,omitempty"`
 }
 
 type junitFailure struct {

@@ -125,6 +125,8 @@ func encodeCustom(body *Body, rv reflect.Value) cty.Value {
 		}
 	case reflect.String:
 		return cty.StringVal(rv.String())
+	case reflect.Int:
+		return cty.NumberIntVal(rv.Int())
 	}
 	return cty.NullVal(cty.DynamicPseudoType)
 }

@@ -47,6 +47,22 @@ func (b *bench) Close() error {
 	return errors.Join(failed, os.RemoveAll(b.dir))
 }
 
+// notTried says what the labs have not tried, and what they have only because the site assumes it.
+func (b *bench) notTried() string {
+	var lines []string
+	for _, l := range b.labs {
+		if l.made == nil {
+			continue
+		}
+		if assumed := l.made.Spec().Assumed; len(assumed) > 0 {
+			lines = append(lines, labsite.AssumedNote(assumed))
+		}
+		list, _ := l.made.NotTried(0)
+		lines = append(lines, labsite.NotTriedNotes(list)...)
+	}
+	return strings.Join(lines, "\n")
+}
+
 // place is a path as a test has written it.
 func (b *bench) place(path string) string {
 	if filepath.IsAbs(path) {

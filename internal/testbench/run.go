@@ -131,7 +131,7 @@ func (r *Runner) run(ctx context.Context, job Job) (t report.Tested) {
 	err := r.perform(ctx, job, &t)
 	t.Took = time.Since(began)
 	defer func() {
-		for _, text := range []*string{&t.Failure, &t.Output, &t.Log} {
+		for _, text := range []*string{&t.Failure, &t.Output, &t.Log, &t.NotTried} {
 			*text = r.Secrets.Redact(*text)
 		}
 	}()
@@ -162,7 +162,7 @@ func (r *Runner) perform(ctx context.Context, job Job, t *report.Tested) (err er
 	}
 	b := &bench{runner: r, dir: dir, folder: folder, sites: sites}
 	defer func() {
-		t.Output = b.last
+		t.Output, t.NotTried = b.last, b.notTried()
 		err = errors.Join(err, b.Close())
 	}()
 	return luatest.Run(ctx, job.script, job.number, luatest.Call{

@@ -73,11 +73,9 @@ func (n *Node) offer() error {
 func (n *Node) common(version string) machine.Package {
 	return machine.Package{
 		Name: "ceph-common", Version: version, Section: "admin", Origin: "Proxmox",
-		Programs: map[string]machine.Program{"ceph": n.ceph, "rados": n.rados, "rbd": n.rbd, "ceph-authtool": quiet, "ceph-crash": quiet},
+		Programs: map[string]machine.Program{"ceph": n.ceph, "rados": n.rados, "rbd": n.rbd, "ceph-authtool": machine.Omitted, "ceph-crash": machine.Omitted},
 	}
 }
-
-func quiet(context.Context, *machine.Proc) int { return 0 }
 
 // Packages are those of a version of Ceph.
 func (n *Node) packages(version string) []machine.Package {

@@ -16,14 +16,12 @@ func (d *Disks) register() {
 		"/usr/bin/lsblk": d.lsblk, "/usr/sbin/blkid": d.blkid, "/usr/sbin/wipefs": d.wipefs, "/usr/sbin/smartctl": d.smartctl,
 		"/usr/sbin/pvs": d.report, "/usr/sbin/vgs": d.report, "/usr/sbin/lvs": d.report,
 		"/usr/sbin/pvcreate": d.pvcreate, "/usr/sbin/vgcreate": d.vgcreate, "/usr/sbin/lvcreate": d.lvcreate,
-		"/usr/sbin/pvremove": d.lvmRemove, "/usr/sbin/vgremove": d.lvmRemove, "/usr/sbin/lvremove": d.lvmRemove, "/usr/sbin/lvchange": d.lvchange, "/usr/sbin/vgchange": quiet,
-		"/usr/bin/udevadm": quiet, "/usr/sbin/partprobe": quiet, "/usr/sbin/dmsetup": d.dmsetup,
+		"/usr/sbin/pvremove": d.lvmRemove, "/usr/sbin/vgremove": d.lvmRemove, "/usr/sbin/lvremove": d.lvmRemove, "/usr/sbin/lvchange": d.lvchange, "/usr/sbin/vgchange": machine.Omitted,
+		"/usr/sbin/partprobe": machine.Omitted, "/usr/sbin/dmsetup": d.dmsetup,
 	} {
 		d.m.Register(path, program)
 	}
 }
-
-func quiet(context.Context, *machine.Proc) int { return 0 }
 
 // Sgdisk is the program of the package gdisk.
 func (d *Disks) Sgdisk(_ context.Context, p *machine.Proc) int {

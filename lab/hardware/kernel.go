@@ -25,7 +25,7 @@ var earlyModules = []string{"zfs", "kvm"}
 
 func (s *Startup) installKernel() error {
 	s.m.Register("/usr/sbin/modprobe", s.modprobe)
-	s.m.Register("/usr/sbin/modinfo", modinfo)
+	s.m.Register("/usr/sbin/modinfo", s.modinfo)
 	return errors.Join(s.write("/etc/default/grub", "GRUB_DEFAULT=0\nGRUB_CMDLINE_LINUX_DEFAULT=\"quiet\"\nGRUB_CMDLINE_LINUX=\"\"\n"), s.startModules())
 }
 
@@ -88,11 +88,27 @@ func (s *Startup) readAll(kind string) (text string) {
 	return text
 }
 
+// StandInForModule lets the kernel have a module that the lab does not know.
+func (s *Startup) StandInForModule(name string) {
+	s.otherModules.Store(strings.ReplaceAll(name, "-", "_"), true)
+}
+
+func (s *Startup) hasModule(name string) bool {
+	if _, known := modules[name]; known || name == "vfio_virqfd" { // which has been a part of vfio since Linux 6.2
+		return known
+	}
+	_, wanted := s.otherModules.Load(name)
+	if wanted {
+		s.m.NotTried("the kernel module " + name)
+	}
+	return wanted
+}
+
 func (s *Startup) load(name, config string) error {
 	name = strings.ReplaceAll(name, "-", "_")
-	defaults, exists := modules[name]
+	defaults := modules[name]
 	switch {
-	case !exists:
+	case !s.hasModule(name):
 		return errors.New("Module " + name + " not found")
 	case s.loader.exists(sysModule + name):
 		return nil
@@ -120,16 +136,19 @@ func (s *Startup) modprobe(_ context.Context, p *machine.Proc) int {
 		p.Printf("%s", s.readAll("modprobe.d"))
 		return 0
 	}
+	if name := strings.ReplaceAll(p.Args()[0], "-", "_"); !s.hasModule(name) && name != "vfio_virqfd" {
+		return p.Fail(1, "Module %s not found: other modules are not simulated", name)
+	}
 	return exit(p, s.load(p.Args()[0], s.readAll("modprobe.d")))
 }
 
-func modinfo(_ context.Context, p *machine.Proc) int {
+func (s *Startup) modinfo(_ context.Context, p *machine.Proc) int {
 	name, simulated := strings.CutPrefix(strings.Join(p.Args(), " "), "-F name ")
 	if !simulated {
 		return p.Fail(1, "not simulated: anything but -F name")
 	}
 	name = strings.ReplaceAll(name, "-", "_")
-	if _, exists := modules[name]; !exists {
+	if !s.hasModule(name) {
 		return p.Fail(1, "ERROR: Module %s not found.", name)
 	}
 	p.Println(name)

@@ -41,6 +41,8 @@ type Startup struct {
 	applying sync.Mutex
 
 	defaultNames sync.Map // of added NICs, by slot
+
+	otherModules sync.Map // see StandInForModule
 }
 
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.

@@ -107,15 +107,18 @@ func (s *Startup) nameCards(kernel string) error {
 	return nil
 }
 
-func (s *Startup) udevadm(_ context.Context, p *machine.Proc) int {
+func (s *Startup) udevadm(ctx context.Context, p *machine.Proc) int {
 	args := slices.DeleteFunc(slices.Clone(p.Args()), func(arg string) bool { return strings.HasPrefix(arg, "--action=") })
 	if slices.Contains(args, "--version") {
 		systemd, _ := s.m.Installed("systemd")
 		version, _, _ := strings.Cut(systemd.Version, ".")
 		p.Println(version)
 	}
+	if slices.Contains(args, "--version") || slices.Contains(args, "settle") { // no event is ever pending
+		return 0
+	}
 	if len(args) != 3 || args[0] != "test-builtin" {
-		return 0 // no event is ever pending
+		return machine.Omitted(ctx, p)
 	}
 	present := strings.TrimPrefix(args[2], netDir)
 	switch slot := slices.Index(s.cardNames(), present); {

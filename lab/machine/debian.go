@@ -18,10 +18,16 @@ var runDirs = []string{"/run/lock", "/run/sshd", "/run/systemd/system"}
 var baseDirs = []string{
 	"/boot", "/etc/apt/preferences.d", "/etc/apt/sources.list.d", "/etc/cron.d", "/etc/network", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", "/etc/sysctl.d", "/etc/systemd/system", "/etc/default", "/etc/kernel",
 	"/etc/apt/apt.conf.d", "/etc/apt/keyrings", "/etc/cron.daily", "/etc/cron.weekly", "/etc/logrotate.d", "/etc/profile.d",
-	"/etc/security/limits.d", "/etc/tmpfiles.d",
+	"/etc/security/limits.d", "/etc/tmpfiles.d", "/etc/cron.hourly", "/etc/cron.monthly", "/etc/modprobe.d", "/etc/modules-load.d",
+	"/etc/udev/rules.d", "/etc/network/if-up.d", "/etc/apt/trusted.gpg.d", "/usr/share/keyrings", "/usr/local/share/ca-certificates",
 	"/home", "/media", "/mnt", "/opt", "/srv", "/sys/class/net", "/usr/lib/systemd/system", "/usr/local/bin", "/usr/local/sbin", "/usr/sbin", "/usr/share",
 	"/var/cache/apt/archives", "/var/lib/apt/lists", "/var/lib/dpkg", "/var/log", "/var/mail", "/var/spool/cron",
 }
+
+// furtherGroups are Debian's groups for devices and logs.
+const furtherGroups = "sys:x:3:\ntty:x:5:\ndisk:x:6:\nlp:x:7:\nmail:x:8:\nkmem:x:15:\ndialout:x:20:\ncdrom:x:24:\ntape:x:26:\n" +
+	"audio:x:29:\ndip:x:30:\nbackup:x:34:\noperator:x:37:\nshadow:x:42:\nutmp:x:43:\nvideo:x:44:\nplugdev:x:46:\nstaff:x:50:\n" +
+	"netdev:x:101:\ninput:x:102:\nkvm:x:103:\nrender:x:105:\ncrontab:x:106:\nsystemd-journal:x:107:\n"
 
 // installBase fills a new machine: folders, /etc, devices, /proc, programs, units, packages.
 func (m *Machine) installBase() {
@@ -91,7 +97,7 @@ func (m *Machine) baseFiles() map[string]string {
 		"/etc/os-release":     osRelease(o.Codename),
 
 		"/etc/passwd":          "root:x:0:0:root:/root:/bin/bash\ndaemon:x:1:1:daemon:/usr/sbin:/usr/sbin/nologin\nbin:x:2:2:bin:/bin:/usr/sbin/nologin\nwww-data:x:33:33:www-data:/var/www:/usr/sbin/nologin\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n",
-		"/etc/group":           "root:x:0:\ndaemon:x:1:\nbin:x:2:\nadm:x:4:\nsudo:x:27:\nwww-data:x:33:\nusers:x:100:\nssl-cert:x:104:\nnogroup:x:65534:\n",
+		"/etc/group":           "root:x:0:\ndaemon:x:1:\nbin:x:2:\nadm:x:4:\nsudo:x:27:\nwww-data:x:33:\nusers:x:100:\nssl-cert:x:104:\nnogroup:x:65534:\n" + furtherGroups,
 		"/etc/shadow":          "root:*:20000:0:99999:7:::\n",
 		"/etc/sudoers":         "Defaults\tenv_reset\nroot ALL=(ALL:ALL) ALL\n%sudo ALL=(ALL:ALL) ALL\n@includedir /etc/sudoers.d\n",
 		"/etc/resolv.conf":     "search " + o.Domain + "\nnameserver 192.0.2.53\n",

@@ -157,7 +157,7 @@ func (m *Machine) exec(ctx context.Context, p Proc, files descriptors, started f
 		p.Env = map[string]string{"PATH": defaultPath}
 	}
 	p.Machine, p.files = m, files
-	program, err := m.find(&p)
+	program, err := m.findOrOmit(ctx, &p)
 	if err != nil {
 		text, code := "not found", exitNotFound
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -187,6 +187,9 @@ func (m *Machine) runProcess(ctx context.Context, p Proc, program Program, start
 		code = m.guard(pctx, &p, program)
 		if no := entry.unwritten.Load(); no != 0 && !ended(pctx) {
 			code = p.reportUnwritten(syscall.Errno(no), code)
+		}
+		if code != 0 && entry.gap.Load() {
+			code = Omitted(pctx, &p)
 		}
 	}
 	return m.end(pctx, entry, code)
@@ -224,7 +227,7 @@ func (m *Machine) bind(p *Proc, entry *process) {
 	}
 	p.Stdout = out
 	if f := p.files.get(2); f != nil && f.w != nil {
-		p.Stderr = boundWriter{ctx: p.ctx, w: f.w, process: entry}
+		p.Stderr = boundWriter{ctx: p.ctx, w: f.w, process: entry, heard: m.lenient(p.ctx)}
 	}
 	umask := fs.FileMode(0o022)
 	if p.umask != nil {

@@ -1,6 +1,9 @@
 package machine
 
 import (
+	"context"
+	"errors"
+	"io/fs"
 	"strings"
 	"sync"
 	"syscall"
@@ -135,6 +138,15 @@ func (m *Machine) find(p *Proc) (Program, error) {
 		return nil, syscall.ELOOP
 	}
 	return m.find(p)
+}
+
+// findOrOmit is find with a stand-in for a program that only the lab lacks.
+func (m *Machine) findOrOmit(ctx context.Context, p *Proc) (Program, error) {
+	program, err := m.find(p)
+	if errors.Is(err, fs.ErrNotExist) && m.passesOver(ctx, p.Argv[0]) {
+		return Omitted, nil
+	}
+	return program, err
 }
 
 // lookup finds an executable along PATH. A name with a slash is taken as it is.

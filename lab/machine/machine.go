@@ -38,6 +38,10 @@ type Machine struct {
 	forks    atomic.Int64
 	wg       sync.WaitGroup
 
+	expected atomic.Pointer[expected]
+	outcomes sync.Map    // by the text of a guard whose command has run: whether a part of that was not tried
+	foreign  atomic.Bool // see SetForeign
+
 	mu         sync.Mutex
 	lookups    lookups
 	programs   map[string]Program

@@ -170,11 +170,15 @@ type boundWriter struct {
 	w       io.Writer
 	process *process
 	output  bool // it is standard output
+	heard   bool // it is standard error, and gaps of the lab are passed over
 }
 
 func (b boundWriter) Write(p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
+	}
+	if b.heard && hear(b.ctx, p) {
+		b.process.gap.Store(true)
 	}
 	if c, ok := b.w.(contextWriter); ok {
 		n, err = c.WriteContext(b.ctx, p)

@@ -19,6 +19,7 @@ type process struct {
 	cancel    context.CancelCauseFunc
 	session   *Session
 	killed    Signal       // set at the end, by end
+	gap       atomic.Bool  // it has said that the lab lacks a part of it
 	unwritten atomic.Int32 // errno of the first write to standard output that failed
 
 	mu      sync.Mutex

@@ -15,13 +15,8 @@ func packagePrograms() map[string]Program {
 	return map[string]Program{
 		"/usr/lib/apt/apt-helper": runAptHelper, "gpg": runGPG,
 		"dpkg-query": runDpkgQuery, "dpkg": runDpkg, "apt-get": runAptGet, "apt": runAptGet, "apt-cache": runAptCache, "apt-mark": runAptMark, "apt-config": runAptConfig,
-		"dpkg-reconfigure": runQuiet, "debconf-set-selections": runDebconf,
+		"dpkg-reconfigure": Omitted, "debconf-set-selections": Omitted,
 	}
-}
-
-func runDebconf(_ context.Context, p *Proc) int {
-	_, err := p.ReadInput("-")
-	return boolStatus(err == nil)
 }
 
 // known is a package of the dpkg database with its state.

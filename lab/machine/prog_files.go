@@ -17,7 +17,7 @@ import (
 func filePrograms() map[string]Program {
 	return map[string]Program{
 		"mkdir": runMkdir, "rmdir": runRmdir, "rm": runRm, "mv": runMv, "cp": runCp, "ln": runLn, "chmod": runChmod, "chown": runChown, "chgrp": runChown,
-		"touch": runTouch, "install": runInstall, "mktemp": runMktemp, "truncate": runTruncate, "unlink": runUnlink, "sync": runSync, "mkfifo": runTouch, "dd": runDd,
+		"touch": runTouch, "install": runInstall, "mktemp": runMktemp, "truncate": runTruncate, "unlink": runUnlink, "sync": runSync, "mkfifo": Omitted, "dd": runDd,
 		"basename": runBasename, "dirname": runDirname, "readlink": runReadlink, "realpath": runReadlink, "tempfile": runMktemp,
 	}
 }

@@ -28,7 +28,8 @@ func Mount(_ context.Context, p *Proc) int {
 		return 0
 	}
 	opts, rest, ok := p.getopt("t:o:", "types=t", "options=o")
-	if !ok || len(rest) != 2 || !slices.Contains([]string{"tmpfs", "nfs", "nfs4", "cifs"}, opts.last("t")) {
+	standsIn := p.Machine.expected.Load() != nil && opts.last("t") != "" && opts.last("t") != "tmpfs"
+	if !ok || len(rest) != 2 || !standsIn && !slices.Contains([]string{"tmpfs", "nfs", "nfs4", "cifs"}, opts.last("t")) {
 		return p.Fail(32, "mounting is not simulated, except with -t tmpfs, nfs or cifs")
 	}
 	if p.UID != 0 {
@@ -37,6 +38,9 @@ func Mount(_ context.Context, p *Proc) int {
 	at, err := p.view.Realpath(rest[1], false)
 	if err != nil {
 		return p.Fail(32, "%s: mount point does not exist.", rest[1])
+	}
+	if standsIn {
+		p.Machine.NotTried("the source of the mount " + at)
 	}
 	f := &scratchFS{vfs.NewMem(p.Machine.Now), rest[0], opts.last("t"), cmp.Or(opts.last("o"), "rw")}
 	if err := p.Machine.FS.Mount(at, f); err != nil {

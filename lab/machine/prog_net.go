@@ -15,7 +15,7 @@ import (
 func netPrograms() map[string]Program {
 	return map[string]Program{
 		"/usr/sbin/ip": runIP, "ping": runPing, "python3": runPython,
-		"nc": runNc, "netcat": runNc, "ss": runSs, "chronyc": runChronyc, "/usr/sbin/ethtool": runQuiet,
+		"nc": runNc, "netcat": runNc, "ss": runSs, "chronyc": runChronyc, "/usr/sbin/ethtool": Omitted,
 	}
 }
 

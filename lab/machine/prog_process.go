@@ -222,7 +222,7 @@ func (p *Proc) runChild(ctx context.Context, child Proc, complaint string) int {
 	if path == "" {
 		path = p.Env["PATH"]
 	}
-	if _, err := lookup(p.view, child.Argv[0], path); err != nil {
+	if _, err := lookup(p.view, child.Argv[0], path); err != nil && !p.Machine.passesOver(ctx, child.Argv[0]) {
 		code := exitNotFound
 		if !errors.Is(err, os.ErrNotExist) {
 			code = exitNotExecutable

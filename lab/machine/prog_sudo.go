@@ -75,7 +75,7 @@ func runSudo(ctx context.Context, p *Proc) int {
 	if opts.has("i") {
 		child.Dir = target.Home
 	}
-	if _, err := lookup(m.FS.View, rest[0], env["PATH"]); err != nil {
+	if _, err := lookup(m.FS.View, rest[0], env["PATH"]); err != nil && !m.passesOver(ctx, rest[0]) {
 		return p.Fail(1, "%s: command not found", rest[0])
 	}
 	m.Log(Entry{Ident: "sudo", PID: p.pid, Priority: 5, Text: fmt.Sprintf("%8s : PWD=%s ; USER=%s ; COMMAND=%s", me, p.Dir, target.Name, strings.Join(rest, " "))})

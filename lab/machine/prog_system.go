@@ -15,14 +15,12 @@ func systemPrograms() map[string]Program {
 	return map[string]Program{
 		"id": runID, "whoami": runWhoami, "groups": runGroups, "logname": runWhoami, "hostname": runHostname, "uname": runUname, "date": runDate, "nproc": runNproc,
 		"getent": runGetent, "uptime": runUptime, "free": runFree, "lsblk": runLsblk, "arch": runUname, "which": runWhich, "tty": runTty, "locale": runLocale,
-		"logger": runLogger, "/usr/sbin/sysctl": runSysctl, "/usr/sbin/modprobe": runQuiet, "/usr/sbin/ldconfig": runQuiet, "clear": runQuiet, "dmesg": runQuiet, "lsmod": runLsmod,
-		"/usr/sbin/update-initramfs": runQuiet, "/usr/sbin/update-grub": runQuiet, "getconf": runGetconf, "who": runQuiet, "w": runQuiet, "last": runQuiet,
+		"logger": runLogger, "/usr/sbin/sysctl": runSysctl, "/usr/sbin/modprobe": Omitted, "/usr/sbin/ldconfig": Omitted, "clear": Omitted, "dmesg": Omitted, "lsmod": Omitted,
+		"/usr/sbin/update-initramfs": Omitted, "/usr/sbin/update-grub": Omitted, "getconf": runGetconf, "who": Omitted, "w": Omitted, "last": Omitted,
 		"/usr/sbin/useradd": runUseradd, "/usr/sbin/usermod": runUsermod, "/usr/sbin/groupadd": runGroupadd, "/usr/sbin/chpasswd": runChpasswd, "printenv": runPrintenv,
 		"/usr/sbin/userdel": runUserdel, "/usr/sbin/visudo": runVisudo, "/usr/sbin/nologin": runNologin, "umount": Umount,
 	}
 }
-
-func runQuiet(context.Context, *Proc) int { return 0 }
 
 func runUname(_ context.Context, p *Proc) int {
 	opts, _, ok := p.getopt("asnrvmpio", "all=a", "kernel-name=s", "nodename=n", "kernel-release=r", "kernel-version=v", "machine=m", "operating-system=o")
@@ -197,6 +195,9 @@ func runSysctl(_ context.Context, p *Proc) int {
 		key, value, set := strings.Cut(name, "=")
 		path := "/sys/" + strings.ReplaceAll(key, ".", "/")
 		if set {
+			if _, err := p.view.Stat("/proc" + path); err != nil {
+				p.Machine.NotTried("sysctl " + key)
+			}
 			p.Machine.ProcFile(path, func() []byte { return []byte(value + "\n") })
 			if !opts.has("q") {
 				p.Printf("%s = %s\n", key, value)
@@ -212,11 +213,6 @@ func runSysctl(_ context.Context, p *Proc) int {
 		}
 		p.Stdout.Write(content)
 	}
-	return 0
-}
-
-func runLsmod(_ context.Context, p *Proc) int {
-	p.Println("Module                  Size  Used by\nsoftdog                16384  2")
 	return 0
 }
 

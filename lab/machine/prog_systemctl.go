@@ -13,8 +13,8 @@ import (
 // systemdPrograms control units and read the journal.
 func systemdPrograms() map[string]Program {
 	return map[string]Program{
-		"systemctl": runSystemctl, "systemd-run": runSystemdRun, "journalctl": runJournalctl, "hostnamectl": runHostnamectl, "timedatectl": runTimedatectl, "loginctl": runQuiet,
-		"systemd-cat": runSystemdCat, "systemd-detect-virt": runDetectVirt, "systemd-analyze": runQuiet, "systemd-tmpfiles": runQuiet, "/usr/sbin/service": runService, "systemd-escape": runEcho,
+		"systemctl": runSystemctl, "systemd-run": runSystemdRun, "journalctl": runJournalctl, "hostnamectl": runHostnamectl, "timedatectl": runTimedatectl, "loginctl": Omitted,
+		"systemd-cat": runSystemdCat, "systemd-detect-virt": runDetectVirt, "systemd-analyze": Omitted, "systemd-tmpfiles": Omitted, "/usr/sbin/service": runService, "systemd-escape": Omitted,
 		"/usr/lib/systemd/systemd-sysctl": runSystemdSysctl,
 	}
 }
@@ -376,11 +376,17 @@ func runHostnamectl(ctx context.Context, p *Proc) int {
 		}
 		return p.Run(ctx, "hostname", p.Argv[2])
 	}
+	if len(p.Argv) > 2 {
+		return Omitted(ctx, p)
+	}
 	p.Printf(" Static hostname: %s\nOperating System: Debian GNU/Linux %s (%s)\n          Kernel: Linux %s\n    Architecture: x86-64\n", p.Machine.Name(), debianNumbers[p.Machine.Debian()], p.Machine.Debian(), p.Machine.Kernel())
 	return 0
 }
 
-func runTimedatectl(_ context.Context, p *Proc) int {
+func runTimedatectl(ctx context.Context, p *Proc) int {
+	if slices.ContainsFunc(p.Args(), func(arg string) bool { return strings.HasPrefix(arg, "set-") }) {
+		return Omitted(ctx, p)
+	}
 	if slices.Contains(p.Args(), "list-timezones") {
 		p.Println(strings.Join(TimeZones(), "\n"))
 		return 0

@@ -23,7 +23,7 @@ import (
 func textPrograms() map[string]Program {
 	return map[string]Program{
 		"cat": runCat, "head": runHead, "tail": runTail, "wc": runWc, "cut": runCut, "sort": runSort, "uniq": runUniq, "tr": runTr,
-		"tee": runTee, "base64": runBase64, "seq": runSeq, "rev": runRev, "tac": runTac, "nl": runNl, "paste": runPaste, "fold": runCat, "yes": runYes,
+		"tee": runTee, "base64": runBase64, "seq": runSeq, "rev": runRev, "tac": runTac, "nl": runNl, "paste": runPaste, "fold": Omitted, "yes": runYes,
 		"md5sum": sumProgram(md5.New), "sha1sum": sumProgram(sha1.New), "sha256sum": sumProgram(sha256.New), "sha512sum": sumProgram(sha512.New),
 		"cmp": runCmp, "diff": runDiff, "comm": runComm, "column": runColumn, "xxd": runHexdump, "od": runHexdump,
 	}

@@ -230,7 +230,7 @@ func (s *shell) main(script *string) int {
 	if script == nil {
 		s.input()
 	} else {
-		s.sourceText(*script)
+		s.asExpected(*script, nil, func() { s.sourceText(*script) })
 	}
 	s.exiting = false
 	s.runExitTrap()
@@ -319,6 +319,9 @@ func (s *shell) complain(format string, args ...any) {
 		line = 1
 	}
 	text := fmt.Sprintf(format, args...)
+	if attemptOf(s.ctx) != nil {
+		hear(s.ctx, []byte(text))
+	}
 	if s.bash() {
 		fmt.Fprintf(s.writer(2), "%s: line %d: %s\n", s.name, line, bashWording(text))
 		return

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -27,7 +28,7 @@ func builtinTable() map[string]builtin {
 		"local": builtinLocal, "printf": builtinPrintf, "pwd": builtinPwd, "read": builtinRead, "readonly": builtinReadonly,
 		"return": builtinReturn, "set": builtinSet, "shift": builtinShift, "test": builtinTest, "[": builtinTest,
 		"times": builtinTimes, "trap": builtinTrap, "type": builtinType, "ulimit": builtinUlimit, "umask": builtinUmask,
-		"unset": builtinUnset, "wait": builtinWait, "alias": func(*shell, []string) int { return 0 }, "unalias": func(*shell, []string) int { return 0 },
+		"unset": builtinUnset, "wait": builtinWait, "alias": func(s *shell, _ []string) int { s.m.omit(s.ctx, "alias"); return 0 }, "unalias": func(*shell, []string) int { return 0 },
 	}
 }
 
@@ -43,7 +44,7 @@ func specialBuiltin(name string) bool {
 func (s *shell) evaluate(text string) {
 	interact, line := s.interact, s.line
 	s.interact = false
-	s.sourceText(text)
+	s.asExpected(text, nil, func() { s.sourceText(text) })
 	s.interact, s.line = interact, line
 }
 
@@ -210,7 +211,8 @@ func builtinExec(s *shell, args []string) int {
 		return 0
 	}
 	delete(s.traps, "EXIT")
-	status := s.external(s.ctx, args[1:], nil)
+	s.asExpected("", args[1:], func() { s.status = s.external(s.ctx, args[1:], nil) })
+	status := s.status
 	s.exiting = true
 	return status
 }
@@ -264,6 +266,9 @@ func (s *shell) describe(name string, long bool) int {
 	path, err := lookup(s.view, name, s.vars["PATH"].value)
 	if err == nil && s.view.Access(vfs.Clean(s.dir, path), 1) == nil {
 		return say(path, path)
+	}
+	if attemptOf(s.ctx) != nil && slices.Contains(shippedPrograms, name) {
+		return say("/usr/bin/"+name, "/usr/bin/"+name)
 	}
 	if long {
 		fmt.Fprintf(s.writer(1), "%s: not found\n", name)

@@ -118,7 +118,7 @@ func (s *shell) invoke(args []string, extra map[string]string) {
 		s.withVariables(extra, func() { s.status = s.runBuiltin(b, args) })
 		return
 	}
-	s.status = s.external(s.ctx, args, extra)
+	s.asExpected("", args, func() { s.status = s.external(s.ctx, args, extra) })
 	if s.gone() {
 		s.end()
 	}
@@ -176,7 +176,7 @@ func (s *shell) external(ctx context.Context, args []string, extra map[string]st
 	p.Env, p.Dir = s.environment(extra), s.dir
 	umask := s.umask()
 	p.umask, p.extra = &umask, nil
-	program, err := s.m.find(&p)
+	program, err := s.m.findOrOmit(ctx, &p)
 	if err != nil {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):

@@ -59,7 +59,9 @@ func (m *Machine) unitFromFile(name, content string) Unit {
 	command := strings.TrimLeft(settings["ExecStart"], "-@:+!")
 	u.Command = command
 	run := func(ctx context.Context, line string) error {
-		if code := m.Exec(ctx, Proc{Argv: []string{"/bin/sh", "-c", "exec " + line}, Env: map[string]string{"PATH": defaultPath}}); code != 0 {
+		ctx = m.ofUnit(ctx, name)
+		code := m.Exec(ctx, Proc{Argv: []string{"/bin/sh", "-c", "exec " + line}, Env: map[string]string{"PATH": defaultPath}})
+		if a := attemptOf(ctx); code != 0 && (a == nil || !a.incomplete.Load() || m.expected.Load().Faulty()) {
 			return fmt.Errorf("%s: exit %d", line, code)
 		}
 		return nil
@@ -69,15 +71,19 @@ func (m *Machine) unitFromFile(name, content string) Unit {
 		u.OnStart = func(ctx context.Context) error { return run(ctx, command) }
 	case command != "":
 		words := strings.Fields(command)
-		u.OnStart = func(context.Context) error {
-			if _, err := lookup(m.FS.View, words[0], defaultPath); err != nil {
+		u.OnStart = func(ctx context.Context) error {
+			ctx = m.ofUnit(ctx, name)
+			if _, err := lookup(m.FS.View, words[0], defaultPath); err != nil && !m.passesOver(ctx, words[0]) {
 				return fmt.Errorf("%s: %w", words[0], err)
+			}
+			if attemptOf(ctx) != nil {
+				m.NotTried("the program of " + name)
 			}
 			return nil
 		}
 	}
 	if reload := settings["ExecReload"]; reload != "" {
-		u.OnReload = func(ctx context.Context) error { return nil }
+		u.OnReload = func(context.Context) error { m.NotTried("the reload of " + name); return nil }
 	}
 	u.Enabled = slices.ContainsFunc([]string{"multi-user.target.wants", "timers.target.wants"}, func(dir string) bool {
 		_, err := m.FS.Lstat("/etc/systemd/system/" + dir + "/" + name)

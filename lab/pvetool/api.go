@@ -36,6 +36,8 @@ type Route struct {
 	// task's id as the body (reference §1.6). An error is a refusal; a *ParamError one of parameters. One with a method
 	// ExitCode() int says its exit status; others are 255.
 	Do func(ctx context.Context, r Request) (body any, err error)
+
+	kept bool // by a Keeper
 }
 
 // Request is one call.
@@ -98,6 +100,9 @@ func (a *API) Shell(ctx context.Context, p *machine.Proc) int {
 	if !ok {
 		if !slices.Contains(verbs, verb) {
 			return Die(p, ExitDie, "ERROR: unknown command 'pvesh %s'", verb)
+		}
+		if realPaths.MatchString(path) {
+			return Die(p, 1, "No '%s' handler defined for '%s': it is not simulated", verb, path)
 		}
 		return Die(p, 1, "No '%s' handler defined for '%s'", verb, path)
 	}

@@ -1,5 +1,5 @@
 // Package sdn simulates the configuration of Proxmox VE's software-defined networks (libpve-network-perl 1.3.0): zones,
-// VNets, subnets and controllers, which are pending until they are applied. It makes no interfaces.
+// VNets, subnets and controllers, which are pending until they are applied. A VNet is a bridge that leads nowhere.
 package sdn
 
 import (
@@ -11,10 +11,12 @@ import (
 	"io/fs"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -100,10 +102,36 @@ func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 		if err := commit(r.Proc.View()); err != nil {
 			return nil, err
 		}
-		upid, _ := node.Tasks().Run(ctx, r.Proc, &pvetool.Task{Kind: "reloadnetworkall"}, func(context.Context, io.Writer) error { return nil })
+		upid, _ := node.Tasks().Run(ctx, r.Proc, &pvetool.Task{Kind: "reloadnetworkall"}, func(ctx context.Context, _ io.Writer) error {
+			return makeBridges(ctx, node)
+		})
 		return upid, nil
 	}})
 	onNode(pvetool.Route{Verb: "get", Path: "/sdn/zones", Do: zoneStatus})
+}
+
+// makeBridges gives each node the VNets of its zones, and reloads its network.
+func makeBridges(ctx context.Context, from *cluster.Node) error {
+	const interfaces = "/etc/network/interfaces.d/sdn"
+	ran, err := readRunning(from.Machine().FS.View)
+	for _, name := range from.Members() {
+		m, text := from.World().Node(name).Machine(), ""
+		for _, id := range slices.Sorted(maps.Keys(ran["vnets"].IDs)) {
+			vnet := ran["vnets"].IDs[id]
+			if nodes := ran["zones"].IDs[vnet["zone"]]["nodes"]; nodes != "" && !slices.Contains(strings.Split(nodes, ","), name) {
+				continue
+			}
+			text += fmt.Sprintf("auto %s\niface %[1]s\n\tbridge_ports none\n", id)
+			if vnet["vlanaware"] == "1" {
+				text += "\tbridge-vlan-aware yes\n\tbridge-vids 2-4094\n"
+			}
+		}
+		if old, _ := m.FS.ReadFile(interfaces); m.Up() && string(old) != text { // it is missing at first
+			err = errors.Join(err, m.FS.MkdirAll(path.Dir(interfaces), 0o755), m.FS.WriteFile(interfaces, []byte(text), 0o644))
+			m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/ifreload", "-a"}}) // the real task ends well even if this fails
+		}
+	}
+	return err
 }
 
 func configured(v *vfs.View, kind string) (map[string]map[string]string, error) {

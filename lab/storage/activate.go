@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 		if _, err := n.status(v, s); err != nil {
 			return err
 		}
-		return mkdirs(v, s.Values["path"])
+		return n.mountCephFS(v, s)
 	case "iscsi":
 		if n.w.find("iscsi", serverOf(s), s.Values["target"]) == nil {
 			return fmt.Errorf("command '/usr/bin/iscsiadm --mode node --targetname %s --login' failed: exit code 21", s.Values["target"])
@@ -178,6 +179,21 @@ func (n *Node) activateMount(v *vfs.View, s pvetool.Section) error {
 	return n.activateFiles(v, s)
 }
 
+// mountCephFS mounts the files that all nodes share.
+func (n *Node) mountCephFS(v *vfs.View, s pvetool.Section) error {
+	m, at := n.n.Machine(), s.Values["path"]
+	if m.FS.Mounted(at) == nil {
+		files, _ := n.w.cephFiles.LoadOrStore(s.Values["fs-name"]+s.Values["subdir"], vfs.NewMem(m.Now))
+		if err := mkdirs(v, at); err != nil {
+			return err
+		}
+		if err := m.FS.Mount(at, &mount{Mem: files.(*vfs.Mem), source: m.Name() + ":/", kind: "ceph", total: poolSize}); err != nil {
+			return err
+		}
+	}
+	return n.activateFiles(v, s)
+}
+
 // admitted compares the password that the node keeps with the server's.
 func (n *Node) admitted(v *vfs.View, s pvetool.Section, e *export) bool {
 	if e.Password == "" {
@@ -222,7 +238,7 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 		}
 		return usage{total, total - free}, nil
 	case "zfspool":
-		return usage{900 << 30, 10<<30 + n.allocated(s.ID)}, nil
+		return usage{cmp.Or(n.size, 900<<30), 10<<30 + n.allocated(s.ID)}, nil
 	case "rbd", "cephfs":
 		return n.cephStatus(s)
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -19,6 +20,8 @@ type NodeOptions struct {
 	// Pools are ZFS pools and data sets: "tank", "rpool/data". Groups are LVM volume groups and thin pools in them: "data",
 	// "data/thin". Every node has the group pve with its thin pool data.
 	Pools, Groups []string
+	// Size is that of each pool and group, in bytes; 0 is the usual one.
+	Size int64
 	// GroupSpace answers for volume groups that are not listed here. nil knows none.
 	GroupSpace func(name string) (total, free int64, ok bool)
 	// DiskPools lists the ZFS pools that were created on disks, each with the indented devices of zpool status. DiskGroups lists
@@ -39,6 +42,7 @@ type Node struct {
 	old    bool // Proxmox VE 8
 	pools  []string
 	groups []string
+	size   int64
 	space  func(name string) (total, free int64, ok bool)
 	fault  func(vfs.Fault) (undo func() error) // of NodeOptions
 	onNode func(pvetool.Route)
@@ -80,7 +84,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		onNode: o.OnNode,
+		onNode: o.OnNode, size: o.Size,
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n
@@ -254,7 +258,8 @@ func (n *Node) dataset(name string) bool {
 // groupSpace is the size of a volume group.
 func (n *Node) groupSpace(name string) (total, free int64, ok bool) {
 	if slices.Contains(n.volumeGroups(), name) {
-		return 400 << 30, 300 << 30, true
+		total = cmp.Or(n.size, 400<<30)
+		return total, total / 4 * 3, true
 	}
 	if n.space != nil {
 		return n.space(name)

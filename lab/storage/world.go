@@ -26,6 +26,8 @@ type Export struct {
 	// down: they are those of the site that is rehearsed.
 	Username string `json:"username,omitempty"`
 	Password string `json:"-"`
+	// Files lie on a share from the start: a path on each line.
+	Files string `json:"files,omitempty"`
 }
 
 // Kinds are the values of Export.Kind with the TCP port that a server of the kind listens on.
@@ -73,6 +75,8 @@ type World struct {
 	cluster *cluster.World
 	ctx     context.Context //nolint:containedctx // ends with the lab; what hangs and what the scheduler runs end with it
 
+	cephFiles sync.Map // a *vfs.Mem for each CephFS
+
 	// mu guards everything below and the changing parts of nodes and exports. No file of a machine is touched while it is
 	// held.
 	mu      sync.Mutex
@@ -113,6 +117,11 @@ func (w *World) Serve(ctx context.Context, m *machine.Machine, exports []Export)
 		one := &export{Export: e, on: m}
 		if e.Kind == "nfs" || e.Kind == "cifs" {
 			one.fs = vfs.NewMem(m.Now)
+			for name := range strings.FieldsSeq(e.Files) {
+				if err := one.fs.Seed("/"+name, 0o755, []byte("stand-in\n")); err != nil {
+					return err
+				}
+			}
 			one.fs.SetLimit(one.size())
 			one.fs.SetReadOnly(e.ReadOnly)
 		}

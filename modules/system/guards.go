@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/schema"
@@ -76,7 +77,8 @@ func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted s
 	due = true
 	for i, one := range g.list() {
 		r := results[i]
-		if r.Exit >= 126 {
+		notInstalled := r.Exit == 127 && len(r.Stderr) == 0 && strings.HasPrefix(one.read.Script, "command -v ") // dash's answer
+		if r.Exit >= 126 && !notInstalled {
 			earlier := forecast.Of(t).On(t.Host().Name)
 			if first, found := earlier.First(); found || earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files) {
 				if predicted = "the guard " + one.name + " cannot be run yet; an earlier task may fix that"; found {
