@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/modules/guest"
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
+	"github.com/pxrun/pxrun/modules/mapping"
 	"github.com/pxrun/pxrun/modules/network"
 	"github.com/pxrun/pxrun/modules/node"
 	"github.com/pxrun/pxrun/modules/notification"
@@ -27,8 +28,8 @@ import (
 // All returns every built-in module. An import writes objects in this order, so a kind follows those that it refers to.
 func All() []module.Module {
 	return slices.Concat(
-		access.All(), notification.All(), storage.All(), provision.All(), node.All(), certificate.All(), firewall.All(),
-		apiobject.All(), ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(),
+		access.All(), notification.All(), storage.All(), mapping.All(), provision.All(), node.All(),
+		certificate.All(), firewall.All(), apiobject.All(), ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(),
 		network.All(), scripts.All(), system.All(), upgrade.All(),
 	)
 }

@@ -15,7 +15,10 @@ type maker struct {
 var (
 	byID   = []string{"id"}
 	byName = []string{"name"}
-	onCeph = []string{"ceph_mon", "ceph_mgr", "ceph_osd", "ceph_mds", "ceph_pool", "ceph_fs", "ceph_crush", "ceph_flag"}
+	onCeph = []string{
+		"ceph_mon", "ceph_mgr", "ceph_osd", "ceph_mds", "ceph_pool", "ceph_fs", "ceph_crush", "ceph_flag",
+		"ceph_config", "ceph_mgr_module",
+	}
 )
 
 var makers = map[string]maker{
@@ -26,15 +29,21 @@ var makers = map[string]maker{
 		carries: append([]string{"ceph_init", "ceph_install", "corosync_link", "qdevice", "ha_rule"}, onCeph...),
 	},
 
-	"ceph_install": {carries: onCeph},
-	"ceph_mon":     {carries: onCeph},
-	"ceph_osd":     {carries: []string{"ceph_pool", "ceph_fs"}},
-	"ceph_init":    {names: byName, noun: "storage", carries: onCeph},
-	"ceph_pool":    {names: byName, noun: "storage"},
-	"ceph_fs":      {names: byName, noun: "storage"},
-	"local_disk":   {names: []string{"pool"}, noun: "storage"},
-	"storage":      {names: byID, noun: "storage"},
-	"image":        {names: []string{"name", "url", "source", "template"}, files: true},
+	"ceph_install":    {carries: onCeph},
+	"ceph_mon":        {carries: onCeph},
+	"ceph_osd":        {carries: []string{"ceph_pool", "ceph_fs"}},
+	"ceph_init":       {names: byName, noun: "storage", carries: onCeph},
+	"ceph_mgr_module": {carries: []string{"ceph_config"}},
+	"ceph_pool":       {names: byName, noun: "storage"},
+	"ceph_fs":         {names: byName, noun: "storage"},
+	"local_disk":      {names: []string{"pool"}, noun: "storage", carries: []string{"zfs_dataset"}},
+	"zfs_dataset":     {names: byName, files: true},
+	"storage":         {names: byID, noun: "storage"},
+	"image":           {names: []string{"name", "url", "source", "template"}, files: true},
+
+	"mapping_pci": {names: byName, noun: "mapping"},
+	"mapping_usb": {names: byName, noun: "mapping"},
+	"mapping_dir": {names: byName, noun: "mapping"},
 
 	"vm":          {names: byID},
 	"container":   {names: byID},
@@ -52,7 +61,7 @@ var makers = map[string]maker{
 
 	"apt_repository": {carries: []string{"package"}},
 	"repository":     {carries: []string{"package"}},
-	"package":        {names: []string{"names"}, carries: []string{"service"}},
+	"package":        {names: []string{"names"}, carries: []string{"service", "ceph_mgr_module"}},
 	"account":        {names: byName},
 	"file":           {names: []string{"path"}, files: true},
 	"template":       {names: []string{"path"}, files: true},

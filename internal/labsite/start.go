@@ -147,6 +147,8 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring) {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
+	addDatasetPools(&spec, doc)
+	addMapped(&spec, doc)
 	addDisks(&spec, doc)
 	addWanted(&spec, doc)
 	wirings := addNICs(&spec, doc, fresh)

@@ -25,6 +25,11 @@ type objectTask struct {
 
 func makesGuests(module string) bool { return module == "vm" || module == "container" }
 
+// foundation reports whether storages or guests rest on the objects of a module, so that these come before them.
+func foundation(module string) bool {
+	return module == "zfs_dataset" || strings.HasPrefix(module, "mapping_")
+}
+
 // Modules are those whose objects an import writes. Guests are written on request.
 func Modules(all []module.Module, guests bool) []module.Module {
 	return slices.DeleteFunc(slices.Clone(all), func(m module.Module) bool { return !guests && makesGuests(m.Spec().Name) })
@@ -33,7 +38,11 @@ func Modules(all []module.Module, guests bool) []module.Module {
 // objects writes the guests that the modules have listed, or the other objects. Guests come first, since HA, jobs, pools
 // and ACLs refer to them. So a guest's task does not name its pool: the pool's task has its members.
 func (w *writer) objects(guests bool) {
-	for _, t := range w.objectTasks(guests) {
+	w.writeObjects(guests, func(module string) bool { return makesGuests(module) == guests && !foundation(module) })
+}
+
+func (w *writer) writeObjects(guests bool, chosen func(module string) bool) {
+	for _, t := range w.objectTasks(chosen) {
 		t.Args = slices.DeleteFunc(t.Args, func(arg object.Arg) bool { return guests && arg.Name == "pool" })
 		name := t.Name
 		if len(t.nodes) > 1 {
@@ -88,10 +97,10 @@ func writeOwn(b *hclwrite.Body, nodes []string, each [][]object.Arg) {
 }
 
 // objectTasks makes one task of those that are equal on several nodes, and notes what is left out.
-func (w *writer) objectTasks(guests bool) (tasks []*objectTask) {
+func (w *writer) objectTasks(chosen func(module string) bool) (tasks []*objectTask) {
 	byText := map[string]*objectTask{}
 	for _, l := range w.Objects {
-		if makesGuests(l.Module) != guests {
+		if !chosen(l.Module) {
 			continue
 		}
 		if l.Err != nil {

@@ -70,6 +70,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.forming()
 	w.datacenter()
 	w.ceph()
+	w.writeObjects(false, foundation)
 	w.storages()
 	w.objects(true)
 	w.highAvailability()

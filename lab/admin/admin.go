@@ -20,6 +20,7 @@ var (
 func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 	node.Machine().Register("/usr/sbin/pveum", node.API().Tool(addAccessPaths(node)))
 	node.AddCollection(metricServers(node))
+	addMappings(node)
 	addNodeOptionPaths(node, onNode)
 	node.AddCollection(realms(node))
 	node.Machine().Register("tar", runTar)

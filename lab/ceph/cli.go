@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -52,7 +53,7 @@ var errnoNames = map[syscall.Errno]string{
 type handler func(k *call) error
 
 // fromMgr are commands that the manager answers: without one they wait.
-var fromMgr = []string{"pg", "osd ok-to-stop", "osd safe-to-destroy", "osd df", "osd perf", "fs status", "crash", "osd pool stats", "osd pool autoscale-status", "device", "balancer", "mgr module", "osd status"}
+var fromMgr = []string{"pg", "osd ok-to-stop", "osd safe-to-destroy", "osd df", "osd perf", "fs status", "crash", "osd pool stats", "osd pool autoscale-status", "device", "balancer", "osd status"}
 
 // ceph is the program of that name.
 func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
@@ -67,6 +68,11 @@ func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 			fmt.Fprintf(p.Stderr, "Can't open input file %s: [Errno 2] No such file or directory: '%s'\n", name, name)
 			return 1
 		}
+	}
+	if len(k.args) == 0 { // of the interactive mode, only one command that ends in a quoted --value
+		line, _ := io.ReadAll(p.Stdin) // what could not be read is no valid command
+		command, last, _ := strings.Cut(strings.TrimSpace(string(line)), " '--value=")
+		k.args = append(strings.Fields(command), strings.ReplaceAll(strings.TrimSuffix(last, "'"), `'\''`, "'"))
 	}
 	handle, words := k.lookup()
 	c, err := n.connect(ctx, p.View(), limit)
@@ -174,6 +180,8 @@ func (k *call) parse() (limit time.Duration, code int, done bool) {
 				value = args[i]
 			}
 			k.flags[name] = value
+		case arg == "--":
+			k.args, i = append(k.args, args[i+1:]...), len(args)
 		case arg == "-s" || arg == "--status":
 			k.args = append(k.args, "status")
 		case arg == "-v" || arg == "--version":

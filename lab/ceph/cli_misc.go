@@ -85,6 +85,7 @@ func (k *call) pgMap() error {
 func miscCommands() map[string]handler {
 	return map[string]handler{
 		"config dump": (*call).configDump, "config set": (*call).configSet, "config get": (*call).configGet, "config rm": (*call).configRemove, "config assimilate-conf": func(*call) error { return nil },
+		"config help": (*call).configHelp, "config ls": (*call).configList,
 		"crash ls": func(k *call) error { return k.crashList(true) }, "crash ls-new": func(k *call) error { return k.crashList(false) }, "crash archive-all": (*call).crashArchive, "crash archive": (*call).crashArchive,
 		"auth ls": (*call).authList, "auth get-or-create": (*call).authGet, "auth get-key": (*call).authGet, "auth del": func(*call) error { return nil }, "auth rm": func(*call) error { return nil },
 		"balancer status": func(k *call) error {
@@ -97,7 +98,8 @@ func miscCommands() map[string]handler {
 func (k *call) configDump() error {
 	out := []object{}
 	for _, s := range k.c.config {
-		out = append(out, object{"section": s.section, "name": s.name, "value": s.value, "level": "advanced", "can_update_at_runtime": true, "mask": "", "location_type": "", "location_value": ""})
+		section, mask, _ := strings.Cut(s.section, "/")
+		out = append(out, object{"section": section, "name": s.name, "value": s.value, "level": "advanced", "can_update_at_runtime": true, "mask": mask})
 	}
 	return k.print(out, func() string {
 		var b strings.Builder
@@ -107,19 +109,6 @@ func (k *call) configDump() error {
 		}
 		return b.String()
 	})
-}
-
-func (k *call) configSet() error {
-	if err := k.need(3); err != nil {
-		return err
-	}
-	at := slices.IndexFunc(k.c.config, func(s setting) bool { return s.section == k.args[0] && s.name == k.args[1] })
-	if at < 0 {
-		k.c.config = append(k.c.config, setting{k.args[0], k.args[1], k.args[2]})
-		return nil
-	}
-	k.c.config[at].value = k.args[2]
-	return nil
 }
 
 func (k *call) configGet() error {

@@ -186,29 +186,7 @@ func (k *call) mgrFail() error {
 	return nil
 }
 
-func (c *Cluster) enabledModules() []string { return append([]string{"iostat", "nfs"}, c.modules...) }
-
-func (k *call) mgrEnable() error {
-	if !slices.Contains(k.c.enabledModules(), k.arg(0)) {
-		k.c.modules = append(k.c.modules, k.arg(0))
-	}
-	return k.need(1)
-}
-
-func (k *call) mgrDisable() error {
-	k.c.modules = slices.DeleteFunc(k.c.modules, func(name string) bool { return name == k.arg(0) })
-	return k.need(1)
-}
-
-func (k *call) mgrModules() error {
-	return k.print(object{
-		"always_on_modules": []string{
-			"balancer", "crash", "devicehealth", "orchestrator", "pg_autoscaler", "progress", "rbd_support", "status",
-			"telemetry", "volumes",
-		},
-		"enabled_modules": k.c.enabledModules(), "disabled_modules": []object{},
-	}, nil)
-}
+func (c *Cluster) enabledModules() []string { return append([]string{}, c.modules...) }
 
 func (k *call) mdsStat() error {
 	return k.print(object{"fsmap": k.fsDumpObject(), "mdsmap_first_committed": 1, "mdsmap_last_committed": k.c.fsEpoch}, func() string {

@@ -40,7 +40,7 @@ type Cluster struct {
 	fsEpoch int
 
 	config []setting
-	// modules are those of the manager that were enabled besides the defaults.
+	// modules are those of the manager that are enabled.
 	modules []string
 	crashes []crash
 	muted   map[string]bool
@@ -70,6 +70,7 @@ type daemon struct {
 	version   string // of the program that runs
 	broken    string // why it does not start
 	stoppedAt time.Duration
+	found     []string // the modules of further packages that a manager saw at its start
 }
 
 func (d *daemon) name() string { return d.kind + "." + d.id }
@@ -146,7 +147,8 @@ type crash struct {
 // newCluster makes the cluster of a fsid, without a daemon.
 func (m *Model) newCluster(fsid string, c conf) *Cluster {
 	k := &Cluster{
-		model: m, fsid: fsid, osds: map[int]*osd{}, flags: map[string]bool{"sortbitwise": true, "recovery_deletes": true, "purged_snapdirs": true, "pglog_hardlimit": true},
+		modules: []string{"iostat", "nfs"},
+		model:   m, fsid: fsid, osds: map[int]*osd{}, flags: map[string]bool{"sortbitwise": true, "recovery_deletes": true, "purged_snapdirs": true, "pglog_hardlimit": true},
 		nodeFlags: map[string]map[string]bool{}, crush: newCrushMap(), profiles: map[string]map[string]string{}, muted: map[string]bool{},
 		keys: map[string]string{}, store: map[string]string{}, defaultSize: 3, publicNet: c["global"]["public_network"],
 	}

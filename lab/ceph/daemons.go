@@ -67,6 +67,7 @@ func (n *Node) daemonStarts(c *Cluster, d *daemon, dir string) error {
 		return err
 	}
 	d.on, d.clean, d.version = true, false, version
+	d.found = slices.DeleteFunc(slices.Clone(packagedModules), func(name string) bool { return d.node.installed(modulePackage(name)) == "" })
 	c.observe(m.now())
 	return nil
 }

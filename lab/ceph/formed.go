@@ -89,7 +89,8 @@ func (m *Model) Form(ctx context.Context, f Formed) error {
 		if err != nil {
 			return err
 		}
-		for _, p := range n.packages(f.Packages[name]) {
+		n.m.Offer(n.modulePackages(f.Packages[name])...)
+		for _, p := range n.usualPackages(f.Packages[name]) {
 			if err := n.m.Install(ctx, p); err != nil {
 				return err
 			}

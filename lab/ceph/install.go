@@ -104,9 +104,32 @@ func (n *Node) packages(version string) []machine.Package {
 	if knowsAES256K(version) {
 		base.Programs[keyTool] = n.rotateKeys
 	}
-	return []machine.Package{
-		one("ceph", "ceph-mgr", "ceph-mon", "ceph-osd"), base, n.common(version), one("ceph-fuse"), mds, volume, mgr, one("ceph-mgr-modules-core"), mon, osd,
+	withModules := func(p machine.Package, names ...string) machine.Package {
+		p.Files = map[string]string{}
+		for _, name := range names {
+			p.Files["/usr/share/ceph/mgr/"+name+"/module.py"] = ""
+		}
+		return p
 	}
+	all := []machine.Package{
+		one("ceph", "ceph-mgr", "ceph-mon", "ceph-osd"), base, n.common(version), one("ceph-fuse"), mds, volume, mgr,
+		withModules(one("ceph-mgr-modules-core"), slices.Concat(alwaysOn, coreModules)...), mon, osd,
+	}
+	for _, name := range packagedModules {
+		all = append(all, withModules(one(modulePackage(name), "ceph-mgr"), name))
+	}
+	return all
+}
+
+// usualPackages are those that pveceph install brings.
+func (n *Node) usualPackages(version string) []machine.Package {
+	all := n.packages(version)
+	return all[:len(all)-len(packagedModules)]
+}
+
+// modulePackages are the others.
+func (n *Node) modulePackages(version string) []machine.Package {
+	return n.packages(version)[len(n.usualPackages(version)):]
 }
 
 // installed is the version of an installed package, or "".
@@ -270,6 +293,9 @@ func (n *Node) refresh() {
 		for i, one := range slices.DeleteFunc(n.sources(), func(s string) bool { return !strings.Contains(s, "debian/ceph-"+r.name) }) {
 			if i == 0 {
 				n.m.Withdraw("ceph", "ceph-base", "ceph-common", "ceph-fuse", "ceph-mds", "ceph-volume", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd")
+				for _, name := range packagedModules {
+					n.m.Withdraw(modulePackage(name))
+				}
 			}
 			if !slices.ContainsFunc(f.Unauthorized, func(u string) bool { return strings.Contains(one, strings.TrimRight(u, "/")) }) {
 				n.m.Offer(n.packages(r.version)...)

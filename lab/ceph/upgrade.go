@@ -143,7 +143,11 @@ func (m *Model) SetVersion(ctx context.Context, version string) error {
 var repositoryName = regexp.MustCompile(`/ceph-[a-z]+`)
 
 func (n *Node) setPackages(ctx context.Context, version string) error {
-	for _, p := range n.packages(version) {
+	for _, p := range n.modulePackages(version) {
+		n.m.Withdraw(p.Name)
+		n.m.Offer(p)
+	}
+	for _, p := range n.usualPackages(version) {
 		n.m.Withdraw(p.Name)
 		if err := n.m.Install(ctx, p); err != nil {
 			return err

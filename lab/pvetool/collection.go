@@ -22,6 +22,8 @@ type Collection struct {
 	// parameter type and the answers have it.
 	Types map[string]map[string]Option
 	Typed bool
+	// Bare says that a section's header is its ID alone. The file then has one type, and the list has the digest.
+	Bare bool
 	// Builtin are the objects that exist while the file has no section with their ID.
 	Builtin []Section
 	// Secrets keeps the options that are marked Secret.

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -30,11 +31,19 @@ func Digest(text string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(text)
 
 // ReadSections reads a section config with its arrays, and its digest. A missing file is empty.
 func ReadSections(v *vfs.View, file string) (sections []Section, digest string, err error) {
+	return readSections(v, file, "")
+}
+
+var unindented = regexp.MustCompile(`(?m)^[^\s#]`)
+
+// readSections puts a text before each header.
+func readSections(v *vfs.View, file, header string) (sections []Section, digest string, err error) {
 	data, err := v.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}
-	return parseSections(string(data), func(string) bool { return true }), Digest(string(data)), nil
+	text := unindented.ReplaceAllString(string(data), header+"$0")
+	return parseSections(text, func(string) bool { return true }), Digest(string(data)), nil
 }
 
 // store answers the requests of a collection.
@@ -44,7 +53,11 @@ type store struct {
 }
 
 func (s store) read(v *vfs.View) (sections []Section, digest string, err error) {
-	sections, digest, err = ReadSections(v, s.File)
+	header := ""
+	if s.Bare {
+		header = s.bareHeader()
+	}
+	sections, digest, err = readSections(v, s.File, header)
 	for _, builtin := range s.Builtin {
 		if !slices.ContainsFunc(sections, func(have Section) bool { return have.ID == builtin.ID }) {
 			values := map[string]string{}
@@ -55,12 +68,14 @@ func (s store) read(v *vfs.View) (sections []Section, digest string, err error) 
 	return sections, digest, err
 }
 
+func (s store) bareHeader() string { return slices.Collect(maps.Keys(s.Types))[0] + ": " }
+
 func (s store) index(sections []Section, id string) int {
 	return slices.IndexFunc(sections, func(have Section) bool { return have.ID == id && s.Types[have.Type] != nil })
 }
 
 func (s store) list(_ context.Context, r Request) (any, error) {
-	sections, _, err := s.read(r.Proc.View())
+	sections, digest, err := s.read(r.Proc.View())
 	slices.SortFunc(sections, func(a, b Section) int { return strings.Compare(a.ID, b.ID) })
 	out := []Object{}
 	for _, section := range sections {
@@ -68,6 +83,9 @@ func (s store) list(_ context.Context, r Request) (any, error) {
 			continue
 		}
 		o := s.object(section)
+		if s.Bare {
+			o["digest"] = digest
+		}
 		if s.Show != nil {
 			s.Show(r, o, true)
 		}
@@ -157,7 +175,11 @@ func (s store) edit(ctx context.Context, r Request, verb, id string) error {
 	if sections = e.Others; verb != "delete" {
 		sections = slices.Insert(sections, min(at, len(sections)), e.New)
 	}
-	return s.replace(v, s.File, FormatSections(sections, s.required()))
+	text := FormatSections(sections, s.required())
+	if s.Bare {
+		text = strings.ReplaceAll("\n"+text, "\n"+s.bareHeader(), "\n")[1:]
+	}
+	return s.replace(v, s.File, text)
 }
 
 func (s store) required() map[string][]string {

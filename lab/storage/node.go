@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -60,6 +61,10 @@ type Node struct {
 	seenTime time.Time
 	runs     map[string]run    // replication and backup jobs by id
 	ailing   map[string]string // what is wrong with which ZFS pool
+	zfsSets  zfsSets           // those that zfs has made or changed
+
+	zfsRuns  sync.Mutex
+	zfsFiles map[string]*vfs.Mem // of the data sets that zfs has mounted; guarded by zfsRuns
 
 	obstacles []*Obstacle // guarded by World.mu
 }
@@ -84,7 +89,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		onNode: o.OnNode, size: o.Size,
+		onNode: o.OnNode, size: o.Size, zfsFiles: map[string]*vfs.Mem{},
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n
@@ -239,7 +244,10 @@ func (n *Node) layouts() map[string][]string {
 
 // datasets are all ZFS pools and data sets.
 func (n *Node) datasets() []string {
-	return slices.Concat(n.pools, slices.Sorted(maps.Keys(n.layouts())))
+	onDisks := slices.Collect(maps.Keys(n.layouts()))
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Concat(n.pools, onDisks), maps.Keys(n.zfsSets)))))
 }
 
 // volumeGroups are all volume groups and thin pools.

@@ -25,14 +25,16 @@ var PoolTroubles = []string{"degraded", "resilvering", "errors", "damaged", "ful
 // (resilvering), a disk has had errors that were repaired (errors) or not (damaged), or there is hardly any room (full).
 func (w *World) PoolTrouble(node, pool, what string) (undo func(), err error) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	n := w.nodes[node]
+	w.mu.Unlock()
 	if n == nil || !slices.ContainsFunc(n.datasets(), func(dataset string) bool { return poolOf(dataset) == pool }) {
 		return nil, fmt.Errorf("%s has no ZFS pool %q", node, pool)
 	}
 	if !slices.Contains(PoolTroubles, what) {
 		return nil, fmt.Errorf("unknown problem %q: use one of %s", what, strings.Join(PoolTroubles, ", "))
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if n.ailing == nil {
 		n.ailing = map[string]string{}
 	}
@@ -220,35 +222,6 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 		}
 	}
 	p.Printf("\nerrors: %s\n", errors)
-}
-
-// zfs is the program of that name, as far as it lists.
-func (n *Node) zfs(_ context.Context, p *machine.Proc) int {
-	args := p.Args()
-	if len(args) == 0 || args[0] != "list" {
-		return p.Fail(2, "unrecognized command")
-	}
-	if slices.Contains(args, "snapshot") {
-		n.w.mu.Lock()
-		held := slices.Clone(n.held)
-		n.w.mu.Unlock()
-		for _, v := range slices.DeleteFunc(held, func(v *volume) bool { return v.snapshot == "" }) {
-			p.Println(v.snapshot)
-		}
-		return 0
-	}
-	wanted := ""
-	if last := args[len(args)-1]; len(args) > 1 && last[0] != '-' && slices.Contains(n.names(), last) {
-		wanted = last
-	} else if len(args) > 1 && last[0] != '-' && args[len(args)-2] != "-o" && args[len(args)-2] != "-t" {
-		return p.Fail(1, "cannot open '%s': dataset does not exist", last)
-	}
-	for _, name := range n.names() {
-		if wanted == "" || name == wanted {
-			p.Printf("%s\t955630223360\t10737418240\n", name)
-		}
-	}
-	return 0
 }
 
 // names are the pools and data sets with those above them.

@@ -18,6 +18,8 @@ func All() []module.Module {
 		cephPool(),
 		cephFS(),
 		cephFlag(),
+		cephMgrModule(),
+		cephConfig(),
 		cephKeys(),
 		cephNode(),
 		cephUpgradePackages(),

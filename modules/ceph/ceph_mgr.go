@@ -9,9 +9,12 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/claim"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed ceph_mgr.md
@@ -44,7 +47,7 @@ func (a mgrArgs) Validate() error {
 }
 
 func cephMgr() module.Module {
-	return module.Define(module.Spec{
+	m := module.Define(module.Spec{
 		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[mgrArgs, cephOut]{
@@ -54,6 +57,9 @@ func cephMgr() module.Module {
 			if err != nil {
 				return nil, err
 			}
+			for _, name := range args.Modules {
+				claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
+			}
 			hosts := inRun(t, args.Nodes)
 			if args.Ensure == "absent" {
 				return w.done(t, w.withoutManagers(args.Nodes, hosts))
@@ -62,6 +68,13 @@ func cephMgr() module.Module {
 		},
 		Read: func(ctx context.Context, t module.Target, _ mgrArgs) (cephOut, error) { return outputs(ctx, t) },
 	})
+	declares := func(a mgrArgs, _ string) (ids []string) {
+		for _, name := range a.Modules {
+			ids = append(ids, mgrModules.ID("", name))
+		}
+		return ids
+	}
+	return reconcile.Listed(m, declares, func(context.Context, string, transport.Conn) ([]string, error) { return nil, nil })
 }
 
 func (w *world) managers(hosts []string) []module.Change {
@@ -84,9 +97,7 @@ func (w *world) managerModules(names []string) (changes []module.Change) {
 		}
 		changes = append(changes, module.Change{
 			ID: actor + "/ceph-mgr-module/" + name, Host: actor, Action: module.Update, Summary: "enable the manager's module " + name,
-			Apply: func(ctx context.Context, t module.Target) error {
-				return tell(ctx, t, actor, "mgr", "module", "enable", name)
-			},
+			Apply: func(ctx context.Context, t module.Target) error { return w.enableModule(ctx, t, name) },
 		})
 	}
 	return changes

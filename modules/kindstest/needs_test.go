@@ -80,6 +80,10 @@ var needs = map[string]need{
 			addStorage(f, "zfspool: local-zfs\n\tpool tank\n\tcontent images,rootdir\n")
 		},
 	},
+	"ZFS pool": {
+		name: "tank", probe: "zpool list -H -o name",
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Pools = append(h.Pools, "tank") },
+	},
 	"spare NIC": {
 		name: "nic1",
 		probe: `for n in /sys/class/net/*; do
@@ -119,6 +123,21 @@ var needs = map[string]need{
 	"Proxmox VE 8": {
 		probe: `pveversion | grep ^pve-manager/8`,
 		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.4.1" },
+	},
+	"Proxmox VE before 8.4": {
+		probe: `pveversion | grep '^pve-manager/8.[0-3]'`,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.3.5" },
+	},
+	"directory mappings": {probe: `pvesh get /cluster/mapping/dir`},
+	"PCI": {
+		probe: `[ -e /sys/bus/pci/devices/0000:00:00.0/subsystem_vendor ]`,
+		start: func(s *site, hosts []lab.HostSpec) {
+			for _, h := range hosts {
+				s.shellOn(h.Name, `d=0000:00:00.0; mkdir -p /sys/bus/pci/devices/$d /sys/kernel/iommu_groups/3/devices/$d
+					cd /sys/bus/pci/devices/$d; echo 0x8086 >vendor; echo 0x29c0 >device
+					echo 0x1af4 >subsystem_vendor; echo 0x1100 >subsystem_device`)
+			}
+		},
 	},
 	"Proxmox VE 9":  {probe: `pveversion | grep ^pve-manager/9`},
 	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},

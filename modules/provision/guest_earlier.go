@@ -31,6 +31,7 @@ type foreseen struct {
 	guests   map[int]guest.Guest      // that are created
 	placed   map[string]int64         // their memory and that of those that are started, by node
 	storages map[string]forecast.Fields
+	mappings map[string][]string
 	joins    int
 }
 
@@ -41,7 +42,7 @@ type takesMemory struct {
 }
 
 // system are the effects that may provide a folder or a device.
-const system = forecast.Devices | forecast.Installs | forecast.Storages
+const system = forecast.Devices | forecast.Installs | forecast.Storages | forecast.Mounts
 
 // earlierOf returns the index for a task. It is locked until done is called.
 func earlierOf(t module.Target) (e *earlier, done func()) {
@@ -60,7 +61,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 	if last, _ := all.From(max(e.seen-1, 0)).First(); e.seen == 0 || last.ID != e.last {
 		e.foreseen = foreseen{
 			actions: map[string]module.Action{}, guests: map[int]guest.Guest{}, placed: map[string]int64{},
-			storages: map[string]forecast.Fields{},
+			storages: map[string]forecast.Fields{}, mappings: map[string][]string{},
 		}
 	}
 	for c := range all.From(e.seen).All() {
@@ -74,6 +75,9 @@ func (f *foreseen) add(c forecast.Change) {
 	f.last, f.actions[c.ID] = c.ID, c.Action
 	if m, starts := forecast.Value[takesMemory](c); starts {
 		f.placed[m.node] += m.bytes
+	}
+	if m, ok := forecast.Value[forecast.Mapping](c); ok {
+		f.mappings[m.Name] = m.Nodes
 	}
 	s, isStorage := forecast.Value[forecast.Storage](c)
 	switch g, isGuest := forecast.Value[guest.Guest](c); {

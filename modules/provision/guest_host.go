@@ -146,7 +146,7 @@ func (h *nodeHost) Running() map[int]guestconf.Config {
 }
 
 func (h *nodeHost) Mapped(name string) int {
-	return len(slices.DeleteFunc(slices.Clone(h.Mappings["pci/"+name]), func(node string) bool { return node != h.node.Name }))
+	return len(slices.DeleteFunc(slices.Clone(h.mapped("pci/"+name)), func(node string) bool { return node != h.node.Name }))
 }
 
 // free is the space that a storage has left.

@@ -109,7 +109,7 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 // mayProvide is the reason for a forecast if earlier tasks may provide what the guest lacks; "" if they cannot.
 func (p *planning) mayProvide(effects forecast.Effect) string {
 	earlier := forecast.Of(p.t)
-	if earlier.Awaits(forecast.Storages|forecast.Guests|forecast.Ceph) || earlier.AwaitsKind("image") || earlier.AwaitsKind("pool") {
+	if earlier.Awaits(forecast.Storages|forecast.Guests|forecast.Ceph|forecast.Maps) || earlier.AwaitsKind("image") || earlier.AwaitsKind("pool") {
 		return "an earlier task is planned later, and may provide what it needs"
 	}
 	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs")
@@ -162,11 +162,22 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 	return l
 }
 
+// mapped lists the node of each entry that a mapping has after the earlier tasks.
+func (p *planning) mapped(name string) []string {
+	if nodes, planned := p.earlier.mappings[name]; planned {
+		return nodes
+	}
+	return p.Mappings[name]
+}
+
 func (p *planning) lacksMapping(node, name string) lack {
-	if slices.Contains(p.Mappings[name], node) {
+	if slices.Contains(p.mapped(name), node) {
 		return lack{}
 	}
-	return lack{saw: "there is no device for the mapping " + name, look: "cat /etc/pve/mapping/*.cfg", fix: "correct the name, or map a device"}
+	return lack{
+		saw: "there is no device for the mapping " + name, look: "cat /etc/pve/mapping/*.cfg",
+		fix: "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
+	}
 }
 
 func (p *planning) lacksFile(node, volume string) lack {

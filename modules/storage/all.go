@@ -9,6 +9,7 @@ func All() []module.Module {
 	return []module.Module{
 		localDisk(),
 		multipath(),
+		zfsDataset(),
 		storageModule(),
 		replication(),
 		backupJob(),

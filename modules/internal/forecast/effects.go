@@ -23,6 +23,7 @@ const (
 	Filters                        // declares firewall rules
 	CallsAPI                       // changes any object of the API
 	Storages                       // adds, changes or removes a storage
+	Maps                           // adds, changes or removes a resource mapping
 	Guests                         // creates, changes or destroys a guest
 	Moves                          // moves a guest or a disk
 	Ceph                           // changes Ceph
@@ -59,12 +60,14 @@ var declared = []struct {
 	{Filters, "firewall"},
 	{CallsAPI, "api_object"},
 	{Storages, "storage"},
+	{Maps, "mapping_dir mapping_pci mapping_usb"},
 	{Guests, "vm container"},
 	{Moves, "migrate move_disk"},
 	{Ceph, "ceph_crush ceph_flag ceph_fs ceph_keys ceph_mds ceph_mgr ceph_mon ceph_node ceph_osd ceph_pool"},
-	{Ceph, "ceph_upgrade_daemons ceph_upgrade_finish"},
+	{Ceph, "ceph_config ceph_mgr_module ceph_upgrade_daemons ceph_upgrade_finish"},
 	{Ceph | Installs, "ceph_init ceph_install ceph_upgrade_packages"},
 	{Files, "file template"},
+	{Mounts, "zfs_dataset"},
 	{Mounts | Devices, "mount local_disk"},
 	{Devices, "kernel line multipath"},
 	{Services | Mounts | Devices, "service"},
@@ -122,6 +125,12 @@ func (f Fields) Over(have map[string]string) map[string]string {
 type Storage struct {
 	ID      string
 	Options Fields
+}
+
+// Mapping is a resource mapping, such as "pci/gpu", with the node of each entry that it has after a change.
+type Mapping struct {
+	Name  string
+	Nodes []string
 }
 
 // Packages are the packages that a change installs or removes, with their versions where those are known.

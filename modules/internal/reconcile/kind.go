@@ -32,6 +32,8 @@ type Collection struct {
 	List func(ctx context.Context, s *Session) (object.Objects, error)
 	// One, if set, reads one object as the list has it; nil if it does not exist. See Session.Find.
 	One func(ctx context.Context, s *Session, key string) (object.Values, error)
+	// Item, if set, replaces reading Path/KEY.
+	Item func(ctx context.Context, s *Session, key string) (object.Values, error)
 }
 
 func (c *Collection) perNode() bool { return strings.Contains(c.Path, "{node}") }
@@ -68,6 +70,10 @@ type Kind[A any] struct {
 	// Wants corrects the object that the tags make of the arguments, or makes several of it. Without a key argument, the
 	// key is the name of the task.
 	Wants func(a A, o object.Object) []object.Object
+	// Resolve completes a wanted object with what only the cluster can tell. It may refuse.
+	Resolve func(ctx context.Context, s *Session, a A, have object.Values, want *object.Object) error
+	// Foresee returns an existing object as it is once earlier tasks have changed other objects.
+	Foresee func(s *Session, key string, have object.Values) object.Values
 	// Claim corrects the identity under which a task claims an object's fields. It may claim more.
 	Claim func(t module.Target, usual claim.Object, want object.Object) claim.Object
 	// Natural gives the natural keys of an object: see KeyOf.
@@ -84,6 +90,8 @@ type Kind[A any] struct {
 	Describe func(a A, step Step, c *module.Change)
 	// Calls replaces the usual call of a step. It may modify and return it.
 	Calls func(step Step, usual api.Call) []api.Call
+	// Write carries a step out in place of any call, for objects that the API does not have.
+	Write func(ctx context.Context, s *Session, step Step) error
 	// After runs when the calls have succeeded, with the answer to the last.
 	After func(ctx context.Context, s *Session, a A, step Step, answer json.RawMessage) error
 	// Omit deletes from a copy of an object's values what a task cannot declare, and says why.

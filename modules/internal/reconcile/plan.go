@@ -51,6 +51,15 @@ func (p *Planner[A]) Plan(ctx context.Context, s *Session, a A) (changes []modul
 	}
 	for _, want := range wanted {
 		s.gate = p.Noun + " " + want.Key
+		if p.Resolve != nil && !want.Absent {
+			have, err := s.Find(ctx, p.Collection, want.Key)
+			if err == nil {
+				err = p.Resolve(ctx, s, a, have, &want)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
 		p.claim(s, want)
 		step, err := p.step(ctx, s, want)
 		if err != nil {
@@ -114,6 +123,9 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 	case want.Absent:
 		step.Action = module.Delete
 		return step, nil
+	}
+	if p.Foresee != nil {
+		have = p.Foresee(s, want.Key, have)
 	}
 	step.Diffs = p.diff(have, want.Values)
 	for _, name := range slices.Sorted(maps.Keys(want.Secrets)) {

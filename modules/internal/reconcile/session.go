@@ -78,6 +78,15 @@ func (s *Session) Do(ctx context.Context, call api.Call, answer any) error {
 	return members.Call(ctx, s.Target, s.Node, call, answer)
 }
 
+// Run returns the output of a command. Any status but 0 is an error.
+func (s *Session) Run(ctx context.Context, c transport.Command) (string, error) {
+	r, err := s.Conn.Run(ctx, c)
+	if err = cmp.Or(err, r.Err(c)); err != nil {
+		return "", fmt.Errorf("%s: %w", s.Node, err)
+	}
+	return string(r.Stdout), nil
+}
+
 // List reads a collection once for all tasks. The result must not be modified.
 func (s *Session) List(ctx context.Context, c *Collection) (object.Objects, error) {
 	return module.Remember(s.Target, s.Node+" "+c.Name+" "+c.Path, module.UntilWrite, func() (object.Objects, error) {
@@ -127,7 +136,13 @@ func (s *Session) complete(ctx context.Context, c *Collection, key string, liste
 		return listed, nil
 	}
 	var item object.Values
-	if err := s.Get(ctx, api.Join(c.path(s.Node), key), nil, &item); err != nil {
+	var err error
+	if c.Item != nil {
+		item, err = c.Item(ctx, s, key)
+	} else {
+		err = s.Get(ctx, api.Join(c.path(s.Node), key), nil, &item)
+	}
+	if err != nil {
 		return nil, err
 	}
 	whole := maps.Clone(listed)

@@ -38,6 +38,9 @@ func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a 
 		if saw := changedSince(planned, step); saw != "" {
 			return s.Refuse(saw+": it was changed outside this run", "what the plan was made for", "plan and apply again")
 		}
+		if p.Write != nil {
+			return p.Write(ctx, s, step)
+		}
 		calls := p.calls(node, step)
 		var answer json.RawMessage
 		for i := 0; i < len(calls) && err == nil; i++ {
@@ -85,7 +88,7 @@ func (p *Planner[A]) calls(node string, step Step) []api.Call {
 
 // precheck has the node judge the calls of a step.
 func (p *Planner[A]) precheck(s *Session, step Step) {
-	if module.Performing(s.Target) {
+	if module.Performing(s.Target) || p.Write != nil {
 		return
 	}
 	earlier := s.Planned(p.Collection, step.Want.Key)

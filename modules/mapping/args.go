@@ -1,0 +1,166 @@
+package mapping
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// Args are what all three kinds take. E is an entry of the kind.
+type Args[E block] struct {
+	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name that guests use (default: the task's)."`
+	Comment    *string  `hcl:"comment,optional" pve:"description" doc:"A description."`
+	Map        []E      `hcl:"map,block" doc:"What the name stands for on a node. The blocks are all entries; without any, they stay as they are."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests that may lose the mapping, as the refusal names them." example:"[\"guest 100\"]"`
+	object.Common
+}
+
+type pciArgs struct {
+	Args[pciBlock]
+	Mdev *bool `hcl:"mdev,optional" pve:"mdev,unset=0" doc:"Whether the devices provide mediated devices (default: what the first says)."`
+	Live *bool `hcl:"live_migration_capable,optional" pve:"live-migration-capable,unset=0" doc:"Whether a VM can migrate while it runs. Device and driver must support that."`
+}
+
+type pciBlock struct {
+	Node        inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.pve1"`
+	Path        string         `hcl:"path" doc:"The address, as lspci shows it. Without the function, all functions are passed. Several are separated by semicolons." example:"\"0000:01:00.0\""`
+	ID          string         `hcl:"id,optional" doc:"VENDOR:DEVICE, as lspci -n shows it (default: read from the node)."`
+	SubsystemID string         `hcl:"subsystem_id,optional" doc:"VENDOR:DEVICE of the subsystem (default: read from the node)."`
+	IOMMUGroup  *int           `hcl:"iommu_group,optional" min:"0" doc:"The IOMMU group (default: read from the node)."`
+	Comment     string         `hcl:"comment,optional" doc:"A description, without commas."`
+}
+
+type usbBlock struct {
+	Node    inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.pve1"`
+	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: that of the device at path)."`
+	Path    string         `hcl:"path,optional" doc:"The port, as BUS-PORT. Without it, the device is taken wherever it is plugged in." example:"\"1-2.4\""`
+	Comment string         `hcl:"comment,optional" doc:"A description, without commas."`
+}
+
+type dirBlock struct {
+	Node inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.nodes"`
+	Path string         `hcl:"path" doc:"The directory. It must exist." example:"\"/tank/media\""`
+}
+
+// entry is one line of a mapping, by the names of Proxmox VE.
+type entry map[string]string
+
+type block interface {
+	entry() (inventory.Refs, entry)
+}
+
+var withoutDomain = lazy.Compile(`(^|;)([a-f0-9]{2}:)`)
+
+func (b pciBlock) entry() (inventory.Refs, entry) {
+	e := entry{
+		"path": withoutDomain.ReplaceAllString(strings.ToLower(b.Path), "${1}0000:$2"),
+		"id":   strings.ToLower(b.ID), "subsystem-id": strings.ToLower(b.SubsystemID), "description": b.Comment,
+	}
+	if b.IOMMUGroup != nil {
+		e["iommugroup"] = strconv.Itoa(*b.IOMMUGroup)
+	}
+	return b.Node, e
+}
+
+func (b usbBlock) entry() (inventory.Refs, entry) {
+	return b.Node, entry{"path": b.Path, "id": strings.ToLower(b.ID), "description": b.Comment}
+}
+
+func (b dirBlock) entry() (inventory.Refs, entry) { return b.Node, entry{"path": b.Path} }
+
+// entries has one entry for each node of each block.
+func (a Args[E]) entries() (all []entry) {
+	for _, b := range a.Map {
+		nodes, e := b.entry()
+		maps.DeleteFunc(e, func(_, value string) bool { return value == "" })
+		for _, node := range nodes {
+			e["node"] = node
+			all = append(all, maps.Clone(e))
+		}
+	}
+	return all
+}
+
+func (a Args[E]) allowed() []string { return a.AllowInUse }
+
+func (e entry) String() string { return config.FormatProperties(e) }
+
+func parseEntries(text string) (all []entry) {
+	for line := range strings.Lines(text) {
+		all = append(all, config.ParseProperties(strings.TrimSpace(line), ""))
+	}
+	return all
+}
+
+var (
+	configID = lazy.Compile(`^[A-Za-z][\w-]+$`)
+	deviceID = lazy.Compile(`^([a-f0-9]{4}:[a-f0-9]{4})?$`)
+	pciPath  = lazy.Compile(`^([a-f0-9]{4,}:[a-f0-9]{2}:[a-f0-9]{2}(\.[a-f0-9])?(;|$))+$`)
+	usbPath  = lazy.Compile(`^(\d+-\d+(\.\d+)*)?$`)
+	dirPath  = lazy.Compile(`^/[^;,=()\n]+$`)
+)
+
+func checkIDs(e entry) error {
+	if !deviceID.MatchString(e["id"]) || !deviceID.MatchString(e["subsystem-id"]) {
+		return errors.New("an ID is two numbers of four hexadecimal digits, such as 10de:2231")
+	}
+	if strings.ContainsAny(e["description"], ",\n") {
+		return schema.At("comment", errors.New("it cannot have a comma or a second line"))
+	}
+	return nil
+}
+
+// Validate checks the forms.
+func (b pciBlock) Validate() error {
+	_, e := b.entry()
+	if !pciPath.MatchString(e["path"]) {
+		return schema.At("path", fmt.Errorf("%q is not a PCI address such as 0000:01:00.0", b.Path))
+	}
+	return checkIDs(e)
+}
+
+// Validate checks the forms.
+func (b usbBlock) Validate() error {
+	if !usbPath.MatchString(b.Path) || b.Path+b.ID == "" {
+		return errors.New(`it needs an id such as "1a86:7523", or a path such as "1-2.4"`)
+	}
+	_, e := b.entry()
+	return checkIDs(e)
+}
+
+// Validate checks the path.
+func (b dirBlock) Validate() error {
+	if !dirPath.MatchString(b.Path) {
+		return schema.At("path", errors.New("it must be an absolute path without any of ; , = ( )"))
+	}
+	return nil
+}
+
+// ValidateTask checks the name, and that no guest finds two entries where it needs one.
+func (a Args[E]) ValidateTask(task string) error {
+	if name := cmp.Or(a.Name, task); !configID.MatchString(name) {
+		return fmt.Errorf("%q is not a valid name of a mapping: use a letter, then letters, digits, - and _", name)
+	}
+	var seen []string
+	for _, e := range a.entries() {
+		place := e["node"]
+		if _, several := any(a.Map).([]pciBlock); several {
+			place = e["path"] + " on " + place
+		}
+		if slices.Contains(seen, place) {
+			return fmt.Errorf("%s is mapped twice", place)
+		}
+		seen = append(seen, place)
+	}
+	return nil
+}

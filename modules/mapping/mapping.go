@@ -1,0 +1,258 @@
+// Package mapping declares resource mappings: names under which guests get a device or a directory of their node.
+package mapping
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
+)
+
+var (
+	//go:embed mapping_pci.md
+	pciDoc string
+	//go:embed mapping_usb.md
+	usbDoc string
+	//go:embed mapping_dir.md
+	dirDoc string
+)
+
+// kind has its name in the API, and the name of its file in /etc/pve/mapping.
+type kind struct{ name, file, noun, lister string }
+
+// All returns the modules of this family.
+func All() []module.Module {
+	return []module.Module{
+		define[pciArgs](kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "a PCI device", pciDoc),
+		define[Args[usbBlock]](kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
+		define[Args[dirBlock]](kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
+	}
+}
+
+type declaration interface {
+	entries() []entry
+	allowed() []string
+}
+
+func define[A declaration](k kind, what, doc string) module.Module {
+	spec := module.Spec{Summary: "Give guests " + what + " of their node, under one name", Doc: doc}
+	return reconcile.Define(spec, reconcile.Kind[A]{
+		Collection: &reconcile.Collection{
+			Name: "mapping_" + k.name, Noun: k.noun, Path: "/cluster/mapping/" + k.name, Key: "id", List: k.list,
+		},
+		Known: []string{"map,array,always"}, ReadOnly: []string{"type"}, Diff: diff,
+		Resolve: func(ctx context.Context, s *reconcile.Session, a A, have object.Values, want *object.Object) error {
+			return k.resolve(ctx, s, a.entries(), have, want)
+		},
+		Check: func(ctx context.Context, s *reconcile.Session, a A, step reconcile.Step) error {
+			return k.check(ctx, s, a.allowed(), step)
+		},
+		Describe: func(_ A, step reconcile.Step, c *module.Change) {
+			forecast.Add(c, forecast.Mapping{Name: k.file + "/" + step.Want.Key, Nodes: nodesAfter(step)})
+		},
+		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
+			if k.name != "dir" && slices.ContainsFunc(parseEntries(step.Want.Values["map"]), func(e entry) bool { return e["id"] == "" }) {
+				usual.Path = "" // a forecast: the device is yet to come
+			}
+			return []api.Call{usual}
+		},
+		Omit: func(_ string, have object.Values) []string { delete(have, "map"); return nil }, Import: withBlocks,
+	})
+}
+
+// offered reports whether Proxmox VE has the kind. Directory mappings came with 8.4.
+func (k kind) offered(ctx context.Context, s *reconcile.Session) (bool, error) {
+	if k.name != "dir" {
+		return true, nil
+	}
+	var kinds []struct{ Name string }
+	err := s.Get(ctx, "/cluster/mapping", nil, &kinds)
+	return slices.Contains(kinds, struct{ Name string }{k.name}), err
+}
+
+func (k kind) list(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	if offered, err := k.offered(ctx, s); !offered {
+		return nil, err
+	}
+	return s.List(ctx, &reconcile.Collection{Path: "/cluster/mapping/" + k.name, Key: "id"})
+}
+
+// resolve completes the entries from the nodes. What would keep a guest from starting is refused, or is a finding if the
+// entry is stored like that.
+func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry, have object.Values, want *object.Object) error {
+	t, subject, stored := s.Target, k.noun+" "+want.Key, parseEntries(have["map"])
+	var lines []string
+	for _, e := range entries {
+		node, was := e["node"], storedAt(stored, e)
+		if !slices.Contains(t.Cluster().Nodes, node) {
+			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct node")
+		}
+		found, err := k.look(ctx, t, e)
+		whole, saw, fix := complete(e, was, found)
+		state, earlier := finding.Failing, forecast.Of(t).On(node)
+		coming := earlier.MayBring(k.bringers(), cmp.Or(e["path"], e["id"]))
+		switch {
+		case err != nil:
+			state, saw, fix, coming = finding.Unreachable, "it cannot be checked: "+err.Error(), "make the node answer", ""
+		case found == nil && k.name == "dir":
+			saw, fix = "there is no directory "+e["path"], "correct path, or create it with an earlier file or zfs_dataset task"
+		case found == nil:
+			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct it, or write its id to map it all the same"
+		case k.name == "pci" && saw == "":
+			saw, fix = judgePCI(t, subject, e, found[0], want.Values)
+		}
+		lines = append(lines, whole.String())
+		switch {
+		case coming != "" && (saw != "" || k.name == "pci"): // a reboot may renumber the IOMMU groups
+			s.Forecast = cmp.Or(s.Forecast, coming)
+		case saw == "":
+		case was.String() == whole.String() && (fix != fixMdev || cmp.Or(have["mdev"], "0") == want.Values["mdev"]),
+			found == nil && e["id"] != "":
+			finding.Report(t, finding.Finding{Subject: subject, Host: node, State: state, Text: subject + ": " + saw, Fix: fix})
+		default:
+			r := s.Refuse(saw, "an entry with which a guest can start", fix)
+			r.Host, r.Look = node, k.lister
+			return r
+		}
+	}
+	if lines != nil {
+		want.Values["map"] = strings.Join(lines, "\n")
+	}
+	return nil
+}
+
+// bringers are the effects that may bring what an entry names.
+func (k kind) bringers() forecast.Effect {
+	if k.name == "dir" {
+		return forecast.Files | forecast.Mounts | forecast.Storages | forecast.Installs | forecast.Ceph
+	}
+	return forecast.Devices
+}
+
+const fixMdev = "leave mdev out, and load the same driver on all nodes"
+
+// judgePCI takes mdev from the first device unless it is declared.
+func judgePCI(t module.Target, subject string, e, device entry, want object.Values) (saw, fix string) {
+	if want["mdev"] = cmp.Or(want["mdev"], device["mdev"]); want["mdev"] != device["mdev"] {
+		return fmt.Sprintf("mdev of %s is %s, and that of the mapping %s", e["path"], device["mdev"], want["mdev"]), fixMdev
+	}
+	if device["iommugroup"] == "" {
+		finding.Report(t, finding.Finding{
+			Subject: subject, Host: e["node"], State: finding.Disabled, Text: subject + ": " + e["path"] + " is in no IOMMU group",
+			Fix: "enable the IOMMU in the firmware and the kernel, reboot, and apply again",
+		})
+	}
+	return "", ""
+}
+
+// diff compares the entries node by node. On one node their order counts: a guest gets the first device that is free.
+func diff(have, want object.Values) []object.Difference {
+	byNode := func(values object.Values) object.Values {
+		values, entries := maps.Clone(values), parseEntries(values["map"])
+		slices.SortStableFunc(entries, func(a, b entry) int { return strings.Compare(a["node"], b["node"]) })
+		if entries != nil {
+			values["map"] = fmt.Sprint(entries)
+		}
+		return values
+	}
+	diffs := object.FieldsOf[pciArgs]().Diff(byNode(have), byNode(want))
+	for i, d := range diffs {
+		diffs[i].Have, diffs[i].Want = have[d.Name], want[d.Name]
+	}
+	return diffs
+}
+
+func nodesAfter(step reconcile.Step) (nodes []string) {
+	if step.Want.Absent {
+		return nil
+	}
+	for _, e := range parseEntries(cmp.Or(step.Want.Values["map"], step.Have["map"])) {
+		nodes = append(nodes, e["node"])
+	}
+	return nodes
+}
+
+func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string, step reconcile.Step) error {
+	if step.Action != module.Create {
+		return k.checkUsers(ctx, s, allowed, step)
+	}
+	switch offered, err := k.offered(ctx, s); {
+	case err != nil:
+		return err
+	case !offered:
+		return s.Refuse(s.Node+" has no directory mappings", "Proxmox VE 8.4 or later", "upgrade the nodes first")
+	case step.Want.Values["map"] == "" && s.Forecast == "":
+		return s.Refuse("it does not exist, and the task has no map block", "at least one entry", "add a map block")
+	}
+	return nil
+}
+
+// checkUsers refuses to take the entry of its node from a guest.
+func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []string, step reconcile.Step) error {
+	before, after := nodesAfter(reconcile.Step{Have: step.Have}), nodesAfter(step)
+	lost := slices.DeleteFunc(before, func(node string) bool { return slices.Contains(after, node) })
+	if step.Action == "" || len(lost) == 0 {
+		return nil
+	}
+	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn)
+	if err != nil {
+		return err
+	}
+	if why := site.Missing("configs"); why != "" {
+		return s.Refuse(why, "the configurations of all guests", "make /etc/pve answer")
+	}
+	var users []string
+	for _, g := range site.Guests {
+		name, earlier := fmt.Sprint("guest ", g.ID), forecast.Of(s.Target)
+		uses := slices.ContainsFunc(g.Mapped, func(d guest.Device) bool { return d.Mapping == k.file+"/"+step.Want.Key })
+		switch {
+		case !uses || slices.Contains(allowed, name) || !step.Want.Absent && !slices.Contains(lost, g.Node):
+		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
+			s.Forecast = cmp.Or(s.Forecast, "an earlier task may take the mapping from "+name)
+		default:
+			users = append(users, strconv.Quote(name))
+		}
+	}
+	if users == nil {
+		return nil
+	}
+	list := strings.Join(users, ", ")
+	r := s.Refuse(strings.ReplaceAll(list, `"`, "")+" would not start without it", "no guest that uses what is removed",
+		"take the device from the guest first, with an earlier task")
+	r.Override = "allow_in_use = [" + list + "]"
+	return r
+}
+
+// withBlocks adds the entries to imported tasks.
+func withBlocks(_ *reconcile.Session, all object.Objects, tasks []object.Declared) []object.Declared {
+	for i, task := range tasks {
+		for _, e := range parseEntries(all[task.Name]["map"]) {
+			b := &object.Block{}
+			for _, name := range []string{"node", "path", "id", "subsystem-id", "iommugroup", "description"} {
+				value := cty.StringVal(e[name])
+				if n, err := strconv.ParseInt(e[name], 10, 64); err == nil && name == "iommugroup" {
+					value = cty.NumberIntVal(n)
+				}
+				if e[name] != "" {
+					b.Args = append(b.Args, object.Arg{Name: arguments[name], Value: value})
+				}
+			}
+			tasks[i].Args = append(tasks[i].Args, object.Arg{Name: "map", Block: b})
+		}
+	}
+	return tasks
+}

@@ -1,0 +1,200 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
+)
+
+//go:embed zfs_dataset.md
+var datasetDoc string
+
+type datasetArgs struct {
+	Name         string              `hcl:"name" pve:"name,key" doc:"The data set, with its pool." example:"\"tank/media\""`
+	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"Properties as for zfs set. Others stay as they are. With volsize it is a volume." example:"{ quota = \"1T\" }"`
+	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that must not be set on the data set itself."`
+	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy: this one, and each below it."`
+	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Users that do not keep it from being destroyed or moved, as the refusal names them." example:"[\"guest 100\"]"`
+	object.Presence
+}
+
+var (
+	datasetName  = lazy.Compile(`^[A-Za-z][\w.:-]*(/[\w.: -]*[\w: -][\w.: -]*)*$`)
+	propertyName = lazy.Compile(`^([a-z][a-z0-9_]*|[a-z0-9_][a-z0-9_.-]*:[a-z0-9_.:-]*)$`)
+	// notOurs are the data sets of the installer and of guests.
+	notOurs = lazy.Compile(`^rpool/(ROOT(/|$)|data$|var-lib-vz$)|/(vm|base|subvol|basevol)-\d+-`)
+)
+
+// Validate checks what needs no node.
+func (a *datasetArgs) Validate() error {
+	if !datasetName.MatchString(a.Name) {
+		return schema.At("name", fmt.Errorf("%q is not a name such as tank/media", a.Name))
+	}
+	for name, value := range a.Properties {
+		if !propertyName.MatchString(name) || value.Scalar == "" || strings.ContainsAny(string(value.Scalar), "\t\n") {
+			return schema.At("properties", fmt.Errorf("%q needs a name such as quota or com.example:note, and a value of one line", name))
+		}
+	}
+	for _, name := range a.Inherit {
+		_, fixed := zfsFixed[name]
+		if _, set := a.Properties[name]; set || fixed || zfsNoHeir.MatchString(name) || !propertyName.MatchString(name) {
+			return schema.At("inherit", fmt.Errorf("%s cannot be inherited: give it a value in properties alone, such as \"none\"", name))
+		}
+	}
+	if p := a.Properties; p["keyformat"].Scalar != "" && !strings.Contains(string(p["keylocation"].Scalar), "://") {
+		return schema.At("properties", errors.New(`nobody can type a key: write keylocation = "file:///PATH"`))
+	}
+	return nil
+}
+
+// datasets has no path in the API. Its Path identifies the objects in claims.
+var datasets = &reconcile.Collection{
+	Name: "zfs_dataset", Noun: "data set", Path: "/nodes/{node}/zfs", Key: "name", Items: true, List: listDatasets, Item: readDataset,
+}
+
+func zfsDataset() module.Module {
+	spec := module.Spec{Summary: "Declare a ZFS data set or volume, with its properties", Doc: datasetDoc}
+	return reconcile.Define(spec, reconcile.Kind[datasetArgs]{
+		Collection: datasets, Lost: "its data", Foresee: afterParents, Check: checkDataset, Write: writeDataset, Import: importDatasets,
+		Wants: func(a datasetArgs, o object.Object) []object.Object {
+			for name, value := range a.Properties {
+				o.Values[cmp.Or(zfsNames[name], name)] = string(value.Scalar)
+			}
+			for _, name := range a.Inherit {
+				o.Values[cmp.Or(zfsNames[name], name)] = ""
+			}
+			return []object.Object{o}
+		},
+		Diff: func(have, want object.Values) (diffs []object.Difference) {
+			for _, name := range slices.Sorted(maps.Keys(want)) {
+				if !zfsSame(have, name, want[name]) {
+					diffs = append(diffs, object.Difference{Name: name, Have: have[name], Want: want[name]})
+				}
+			}
+			return diffs
+		},
+		Describe: func(a datasetArgs, step reconcile.Step, c *module.Change) {
+			if step.Action == module.Delete {
+				c.Before, c.Facts = map[string]any{"type": step.Have["type"]}, []any{a.AllowDestroy}
+			} else if step.Want.Values["volsize"] != "" {
+				forecast.Add(c, forecast.Devices)
+			}
+		},
+	})
+}
+
+func zfs(ctx context.Context, s *reconcile.Session, args ...string) ([][]string, error) {
+	out, err := s.Run(ctx, transport.Command{Script: `command -v zfs >/dev/null && [ -e /sys/module/zfs ] || exit 0; exec zfs "$@"`, Argv: args})
+	var rows [][]string
+	for line := range strings.Lines(out) {
+		rows = append(rows, strings.Split(strings.TrimSuffix(line, "\n"), "\t"))
+	}
+	return rows, err
+}
+
+func listDatasets(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
+	rows, err := zfs(ctx, s, "list", "-H", "-t", "filesystem,volume", "-o", "name,mountpoint")
+	all := object.Objects{}
+	for _, row := range rows {
+		all[row[0]] = object.Values{"mountpoint": row[len(row)-1]}
+	}
+	return all, err
+}
+
+var xattrInDirectories = lazy.Compile(`^zfs-(0|2\.[0-2])\.`)
+
+func readDataset(ctx context.Context, s *reconcile.Session, name string) (object.Values, error) {
+	if s.Target == nil && notOurs.MatchString(name) { // an import leaves them out
+		return nil, nil
+	}
+	rows, err := zfs(ctx, s, "get", "-Hp", "-o", "property,value,source", "all", name)
+	have := object.Values{xattrOn: "sa"}
+	for _, row := range rows {
+		if len(row) == 3 {
+			have[row[0]], have[sourceOf(row[0])] = row[1], row[2]
+		}
+	}
+	if err == nil && have["xattr"] != "off" {
+		if rows, err = zfs(ctx, s, "version"); len(rows) > 0 && xattrInDirectories.MatchString(rows[0][0]) {
+			have[xattrOn] = "dir"
+		}
+	}
+	return have, err
+}
+
+func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
+	name := step.Want.Key
+	var commands [][]string
+	switch step.Action {
+	case module.Create:
+		commands = append(commands, append(createArgs(step.Want.Values), "-p", name))
+	case module.Delete:
+		commands = append(commands, []string{"destroy", "-r", name})
+	default:
+		for _, d := range step.Diffs {
+			if d.Want == "" {
+				commands = append(commands, []string{"inherit", d.Name, name})
+			} else {
+				commands = append(commands, []string{"set", d.Name + "=" + d.Want, name})
+			}
+		}
+	}
+	for _, args := range commands {
+		if _, err := s.Run(ctx, transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: 10 * time.Minute}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func createArgs(values object.Values) []string {
+	args := []string{"create"}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if name == "volsize" {
+			args = append(args, "-V", values[name])
+		} else if values[name] != "" {
+			args = append(args, "-o", name+"="+values[name])
+		}
+	}
+	return args
+}
+
+// importDatasets declares what is set on each data set itself. It leaves out pools, and encrypted data sets.
+func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Declared) (tasks []object.Declared) {
+	for _, task := range usual {
+		have, properties := all[task.Name], map[string]cty.Value{}
+		if !strings.Contains(task.Name, "/") || notOurs.MatchString(task.Name) {
+			continue
+		}
+		for name, value := range have {
+			normal, fixed := zfsFixed[name]
+			if have[sourceOf(name)] == "local" && value != "" || fixed && value != normal {
+				properties[name] = cty.StringVal(value)
+			}
+		}
+		task.Args, task.Notes = []object.Arg{{Name: "name", Value: cty.StringVal(task.Name)}}, nil
+		if len(properties) > 0 {
+			task.Args = append(task.Args, object.Arg{Name: "properties", Value: cty.ObjectVal(properties)})
+		}
+		if cmp.Or(have["encryption"], "off") != "off" {
+			task.Args, task.Notes = nil, []string{"not imported: the encrypted data set " + task.Name}
+		}
+		tasks = append(tasks, task)
+	}
+	return tasks
+}
