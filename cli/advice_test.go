@@ -72,8 +72,8 @@ var neverShown = map[string]string{
 	"power_off": "allow",
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
-	// Its objects are never removed, and have no fixed field.
-	"node_options": "ensure",
+	// Their objects are never removed, and have no fixed field.
+	"node_options": "ensure", "ceph_config": "ensure",
 	// Not in a rolling block, not in this mode, not without a window.
 	"handover":               "guests allow_quorum_loss",
 	"maintenance/handover":   "guests=[%q]",
@@ -190,7 +190,8 @@ func (c adviceCheck) lacks(who, attribute string, a adviceText) {
 func (c adviceCheck) attributes(m module.Module, a adviceText) {
 	own := slices.Clip(c.fields[m.Spec().Name])
 	for name, fields := range c.fields {
-		if strings.Contains(a.text, name+" task") || strings.Contains(a.text, name+" with ") || strings.Contains(a.text, "module "+name) {
+		forms := []string{name + " task", name + " with ", "module " + name, `task "` + name + `"`}
+		if slices.ContainsFunc(forms, func(form string) bool { return strings.Contains(a.text, form) }) {
 			own = append(own, fields...)
 		}
 	}

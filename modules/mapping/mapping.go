@@ -37,9 +37,9 @@ type kind struct{ name, file, noun, lister string }
 // All returns the modules of this family.
 func All() []module.Module {
 	return []module.Module{
-		define[pciArgs](kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "a PCI device", pciDoc),
-		define[Args[usbBlock]](kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
-		define[Args[dirBlock]](kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
+		define[pciArgs]("mapping_pci", kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "a PCI device", pciDoc),
+		define[Args[usbBlock]]("mapping_usb", kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
+		define[Args[dirBlock]]("mapping_dir", kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
 	}
 }
 
@@ -48,11 +48,11 @@ type declaration interface {
 	allowed() []string
 }
 
-func define[A declaration](k kind, what, doc string) module.Module {
-	spec := module.Spec{Summary: "Give guests " + what + " of their node, under one name", Doc: doc}
+func define[A declaration](name string, k kind, what, doc string) module.Module {
+	spec := module.Spec{Name: name, Summary: "Give guests " + what + " of their node, under one name", Doc: doc}
 	return reconcile.Define(spec, reconcile.Kind[A]{
 		Collection: &reconcile.Collection{
-			Name: "mapping_" + k.name, Noun: k.noun, Path: "/cluster/mapping/" + k.name, Key: "id", List: k.list,
+			Name: name, Noun: k.noun, Path: "/cluster/mapping/" + k.name, Key: "id", List: k.list,
 		},
 		Known: []string{"map,array,always"}, ReadOnly: []string{"type"}, Diff: diff,
 		Resolve: func(ctx context.Context, s *reconcile.Session, a A, have object.Values, want *object.Object) error {

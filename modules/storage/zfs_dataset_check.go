@@ -159,7 +159,7 @@ func checkMountPoint(ctx context.Context, s *reconcile.Session, a datasetArgs, a
 		return err
 	}
 	r := s.Refuse(point+" has files, which the data set would hide", "an empty mount point", "move them away, or choose another mountpoint")
-	r.Override = `overlay = "on" in properties`
+	r.Override = `properties = { "overlay" = "on" }`
 	return r
 }
 

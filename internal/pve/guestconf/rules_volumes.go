@@ -90,7 +90,7 @@ var diskRules = []rule{
 }
 
 var containerRules = []rule{
-	{atStart, "", `leave ID 0 where it is; or set state = "stopped", and change the owners of its files after pct mount`,
+	{atStart, "", `leave ID 0 where it is; or give the container task state = "stopped", and change the owners of its files after pct mount`,
 		func(s *subject) string { return s.Edit.rootMoves }},
 	{atWrite, ctDisks, "write the path without them", func(s *subject) string {
 		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s has . or .. in it", s.key)
