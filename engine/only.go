@@ -205,9 +205,15 @@ func among(given string, names []string) string {
 // items are those of a task as far as they are known before a run.
 func (s *selection) items(n *node) (items []Item, known bool) {
 	if n.task.ItemsOf != "" {
-		items, known = s.items(s.b.byPath(n.task.ItemsOf))
-		for i := range items {
-			items[i].Value = cty.DynamicVal
+		for _, o := range s.b.nodes {
+			if o.task.Path != n.task.ItemsOf && !strings.HasPrefix(o.task.Path, n.task.ItemsOf+"[") {
+				continue
+			}
+			some, ok := s.items(o) // one, if each item is a step of its own
+			for _, item := range some {
+				items = append(items, Item{Key: item.Key, Value: cty.DynamicVal})
+			}
+			known = ok
 		}
 		return items, known
 	}

@@ -37,8 +37,9 @@ type taskShape struct {
 	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
 	once, items bool
 	task        *engine.Task
-	// parts are set, and nothing else, if the task was built for each item.
+	// parts are set, and nothing else but their path without the key, if the task was built for each item.
 	parts []*taskShape
+	path  string
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {

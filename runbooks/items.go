@@ -65,12 +65,13 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 		}
 		return all
 	}
-	var parts []*taskShape
+	whole := &taskShape{}
 	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one := *b
 		one.Body = withSettings(body, commonSchema(m), bindEach(each))
 		t := bu.task(&one, p, each)
 		shape := bu.env.tasks[b.Labels[1]]
+		whole.path = t.Path
 		if item == nil {
 			t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
 		} else {
@@ -81,9 +82,9 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 			gate.Path = t.Path
 		}
 		shape.name = t.Name
-		all, parts = append(all, t), append(parts, shape)
+		all, whole.parts = append(all, t), append(whole.parts, shape)
 	})
-	bu.env.tasks[b.Labels[1]] = &taskShape{parts: parts}
+	bu.env.tasks[b.Labels[1]] = whole
 	return all
 }
 

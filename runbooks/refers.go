@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -104,8 +105,10 @@ func (bu *builder) itemsSource(forEach hcl.Expression) string {
 		return ""
 	}
 	name, _ := step(t, 1)
-	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil && bu.env.tasks[name].items {
-		return bu.env.tasks[name].task.Path
+	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil {
+		if shape := bu.env.tasks[name]; shape.all()[0].items {
+			return cmp.Or(shape.path, shape.all()[0].task.Path)
+		}
 	}
 	return ""
 }
