@@ -141,7 +141,11 @@ func (d *decoder) scalar(f *Field, k kind, v cty.Value, into reflect.Value, path
 		wantType = cty.Number
 	}
 	if v.Type() != wantType {
-		d.report(path, "Wrong type", "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), typeHint(k, v))
+		hint := typeHint(k, v)
+		if len(f.OneOf) > 0 && v.Type().IsPrimitiveType() {
+			hint = " Did you mean one of " + strings.Join(f.OneOf, ", ") + "?"
+		}
+		d.report(path, "Wrong type", "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), hint)
 		return
 	}
 	wrong := ""

@@ -186,6 +186,7 @@ func TestDecodeReportsEveryProblemWithItsPlace(t *testing.T) {
 		{"in a block", "pool \"vm\" {\n size = true\n}", "pool[0].size", `true`, "Wrong type", `size must be a whole number, not a bool.`},
 		{"validate", "pool \"a\" {}\npool \"vm\" {\n min_size = 4\n}", "pool[1].min_size", `4`, "Invalid value", `it is more than size.`},
 		{"list for one", `state = ["present"]`, "state", `["present"]`, "Wrong type", `state must be a string, not a list. It takes one value.`},
+		{"bool for a choice", `state = true`, "state", "true", "Wrong type", `state must be a string, not a bool. Did you mean one of present, absent?`},
 		{"null in a list", `links = [null]`, "links[0]", `null`, "Wrong type", `links[0] must be an IP address, not null.`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -162,6 +162,9 @@ func (b *builder) checkVolume(path string, w wish) {
 	switch {
 	case w.Storage != "" && !storageForm.MatchString(w.Storage):
 		b.fail(path+".storage", "%q is not the name of a storage", w.Storage)
+	case newVolume.MatchString(w.volume):
+		storage, size, _ := strings.Cut(w.volume, ":")
+		b.fail(path, "%q is not the ID of an existing volume. For a new one write storage = %q and size = %q", w.volume, storage, size+"G")
 	case strings.ContainsAny(w.volume+w.image, ",\n"), newVolume.MatchString(existing), isCloudInit(existing),
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
