@@ -29,6 +29,7 @@ type assumer struct {
 	storages string
 	places   map[string]string
 	pools    string
+	mappings map[string]string // the files by their names
 	reloads  []wiring
 }
 
@@ -38,10 +39,7 @@ func assume(spec *lab.Spec, doc *runbooks.Document, release string, formed ...la
 	all := needsOf(doc)
 	for _, c := range doc.Site.Clusters {
 		a := &assumer{needs: all[c.Name], spec: spec, storages: installedStorages(release), places: map[string]string{"local": "/var/lib/vz"}}
-		for _, name := range c.Nodes {
-			h, _ := doc.Site.Host(name)
-			a.nodes = append(a.nodes, h)
-		}
+		a.nodes, a.mappings = nodesOf(doc.Site, c), map[string]string{}
 		if i := slices.IndexFunc(formed, func(f lab.Formed) bool { return slices.Contains(c.Nodes, f.Node) }); i >= 0 {
 			a.formed, a.storages, a.places["shared"] = &formed[i], formed[i].Files["storage.cfg"], sharedAddress+":"+sharedExport
 		}
@@ -55,6 +53,32 @@ func assume(spec *lab.Spec, doc *runbooks.Document, release string, formed ...la
 	return reloads
 }
 
+func nodesOf(site *inventory.Site, c *inventory.Cluster) (nodes []inventory.Host) {
+	for _, name := range c.Nodes {
+		h, _ := site.Host(name)
+		nodes = append(nodes, h)
+	}
+	return nodes
+}
+
+// assumeUnseen gives a copy the devices, folders and ZFS pools that mappings and data sets need. No snapshot has them.
+func (c *copied) assumeUnseen(doc *runbooks.Document) {
+	all := needsOf(doc)
+	for _, cluster := range doc.Site.Clusters {
+		a := &assumer{needs: all[cluster.Name], spec: &c.spec, nodes: nodesOf(doc.Site, cluster)}
+		give := map[string]func(need){aPath: a.path, aPCI: a.pci, aUSB: a.usb, aDataset: a.zpool}
+		for _, one := range a.given() {
+			if one.kind == aDataset || strings.HasPrefix(one.by.module, "mapping_") {
+				give[one.kind](one)
+			}
+		}
+	}
+	if added := slices.Compact(slices.Sorted(slices.Values(c.spec.Assumed))); len(added) > 0 {
+		c.note("the real devices and data sets, so their tasks show changes. It has stand-ins for: %s", byKind(added))
+	}
+	c.spec.Assumed = nil
+}
+
 func (a *assumer) all() {
 	for _, d := range a.tasks {
 		if id := cmp.Or(d.get("id"), d.label); d.module == "storage" && d.get("server") != "" {
@@ -66,10 +90,14 @@ func (a *assumer) all() {
 	installed := a.storages
 	give := map[string]func(need){
 		aStorage: a.storage, aVolume: a.volume, aBridge: a.bridge, aPath: a.path, aDevice: a.path, aPCI: a.pci, aUSB: a.usb,
-		aTemplate: a.template, aPool: a.pool,
+		aTemplate: a.template, aPool: a.pool, aDataset: a.dataset,
+		aPCIMapping: a.mapping, aUSBMapping: a.mapping, aDirMapping: a.mapping,
 	}
 	for _, one := range a.given() {
 		give[one.kind](one)
+	}
+	for name, text := range a.mappings {
+		a.clusterFile(name, text)
 	}
 	if a.storages != installed {
 		a.clusterFile("storage.cfg", a.storages)
@@ -173,8 +201,49 @@ func (a *assumer) storage(one need) {
 
 // storageVariant reports whether two similar names are those of two storages, as local-zfs and local-lvm, or nas1 and nas2.
 func storageVariant(a, b string) bool {
-	const digits = "0123456789"
-	return zfsName.MatchString(a) != zfsName.MatchString(b) || strings.TrimRight(a, digits) == strings.TrimRight(b, digits)
+	return zfsName.MatchString(a) != zfsName.MatchString(b) || unnumbered(a) == unnumbered(b)
+}
+
+func unnumbered(name string) string { return strings.TrimRight(name, "0123456789") }
+
+// misspelt reports whether a name is nearly one of those that tasks make, and differs by more than a number.
+func misspelt(name string, made []string) bool {
+	near := diag.Suggest(name, made)
+	return near != "" && unnumbered(near) != unnumbered(name)
+}
+
+// dataset leaves a data set to its task, although addBackends has made it for a storage.
+func (a *assumer) dataset(one need) {
+	h := machineOf(a.spec, one.by.host)
+	h.Pools = slices.DeleteFunc(h.Pools, func(name string) bool { return name == one.name })
+	a.spec.Assumed = slices.DeleteFunc(a.spec.Assumed, func(what string) bool { return what == aDiskPool+" "+one.name })
+	a.zpool(one)
+}
+
+// zpool adds the pool of a data set to the task's node.
+func (a *assumer) zpool(one need) {
+	pool, _, _ := strings.Cut(one.name, "/")
+	if made := a.zpools[one.by.host]; slices.Contains(made, pool) || pool != "rpool" && misspelt(pool, made) {
+		return
+	}
+	node := slices.DeleteFunc(slices.Clone(a.nodes), func(h inventory.Host) bool { return h.Name != one.by.host })
+	for _, h := range a.on(node, aDiskPool, pool) {
+		h.Pools = added(h.Pools, pool)
+	}
+}
+
+// mapping adds a resource mapping that a VM uses.
+func (a *assumer) mapping(one need) {
+	file, entries := "mapping/"+strings.TrimSuffix(one.kind, "-mapping")+".cfg", ""
+	if misspelt(one.name, a.made[one.kind]) || strings.Contains("\n"+a.mappings[file], "\n"+one.name+"\n") {
+		return
+	}
+	for _, h := range a.on(a.nodes, one.kind, one.name) {
+		entries += "\tmap node=" + h.Name + "\n"
+	}
+	if entries != "" {
+		a.mappings[file] += one.name + "\n" + entries + "\n"
+	}
 }
 
 // content lets the storage local take a type of content, the first that is named, unless a task declares that storage.

@@ -86,7 +86,7 @@ func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 	h := lab.HostSpec{
 		Name: n.Name, Address: n.Address, PVE: release(n.Version), MemoryMiB: int(n.Memory >> 20), CPUs: n.CPUs, CPUModel: n.CPUModel, CPULevel: level(n.CPUFlags),
 		Kernel: n.Kernel, Kernels: slices.DeleteFunc(slices.Clone(n.Kernels), func(k string) bool { return k == n.Kernel }), Pin: n.Pin, NextPin: n.NextPin, ESP: n.EFI,
-		Files: n.Files, Sources: n.Sources, Versions: map[string]string{},
+		Files: maps.Clone(n.Files), Sources: n.Sources, Versions: map[string]string{},
 	}
 	if n.Subscribed {
 		h.Subscription = "pve1c-0123456789"

@@ -50,8 +50,14 @@ func declarations(doc *runbooks.Document, modules ...string) (all []declared) {
 }
 
 // with gives a task its arguments. A mapping counts as a task for each node of each of its map blocks.
+// A device block counts as the option that it stands for.
 func (d declared) with(args cty.Value) (all []declared) {
 	d.values = flatten(args)
+	if slots, names := d.values["device.slot"], d.values["device.mapping"]; len(slots) == len(names) {
+		for i, slot := range slots {
+			d.values["options."+slot] = []string{"mapping=" + names[i]}
+		}
+	}
 	if len(d.values["map.node"]) == 0 {
 		return []declared{d}
 	}
@@ -59,7 +65,10 @@ func (d declared) with(args cty.Value) (all []declared) {
 		for _, node := range flatten(block)["node"] {
 			one := d
 			one.values = flatten(block)
-			one.values["node"], one.values["ensure"], one.values["mdev"] = []string{node}, d.values["ensure"], d.values["mdev"]
+			one.values["node"] = []string{node}
+			for _, key := range []string{"name", "ensure", "mdev"} {
+				one.values[key] = d.values[key]
+			}
 			all = append(all, one)
 		}
 	}

@@ -23,6 +23,12 @@ const (
 	aTemplate = "template"
 	aPool     = "pool"
 	aTree     = "tree" // a path with all below it
+	aDataset  = "data set"
+	aDiskPool = "storage-pool"
+	// The kinds of mappings start with the name of their file.
+	aPCIMapping = "pci-mapping"
+	aUSBMapping = "usb-mapping"
+	aDirMapping = "directory-mapping"
 )
 
 // reference says that the arguments of some modules name a kind of thing. The name is the last group of form, or the whole value.
@@ -39,6 +45,7 @@ var (
 	re       = lazy.Compile
 	anything = re(`.+`)
 	absolute = re(`^(?:path=)?(/[^, ]+)`)
+	mapped   = re(`(?:mapping|dirid)=([\w-]+)`)
 )
 
 // uses are the arguments whose thing a node needs.
@@ -51,11 +58,17 @@ var uses = []reference{
 	{"mapping_dir", re(`^path$`), aPath, absolute},
 	{"mapping_usb", re(`^(id|path)$`), aUSB, anything},
 	{"vm mapping_pci", re(`^options\.hostpci\d+$|^path$`), aPCI, re(`(?i)(?:^|[=;])((?:[0-9a-f]{4}:)?[0-9a-f]{2}:[0-9a-f]{2}(?:\.\d)?)`)},
+	{"vm", re(`^options\.hostpci\d+$`), aPCIMapping, mapped},
+	{"vm", re(`^options\.usb\d+$`), aUSBMapping, mapped},
+	{"vm", re(`^options\.virtiofs\d+$`), aDirMapping, mapped},
+	{"zfs_dataset", re(`^name$`), aDataset, anything},
+	{"command script", re(`^script$`), aDataset, re(`(?m)\bzfs create [^;&|\n]*?\s?([A-Za-z][\w.:-]*/[\w./:-]+) *(?:$|[;&|])`)},
 	{guests, re(`^clone$`), aTemplate, re(`^[1-9]\d+$`)},
 	{guests, re(`^pool$`), aPool, anything},
 }
 
-// makes are the arguments whose thing a task makes. A task's label counts as its argument "label".
+// makes are the arguments whose thing a task makes. A task's label counts as its argument "label", and the text
+// of a command as "script".
 var makes = []reference{
 	{"storage local_disk ceph_pool ceph_fs ceph_init", re(`^(label|id)$|(^|\.)name$|^storage$`), aStorage, anything},
 	{"local_disk", re(`^pool$`), aStorage, anything},
@@ -69,6 +82,14 @@ var makes = []reference{
 	{"file template mount", re(`^path$`), aPath, anything},
 	{"zfs_dataset", re(`^(name|properties\.mountpoint)$`), aPath, re(`^/?(.+)`)},
 	{"local_disk", re(`^(label|pool)$`), aTree, anything},
+	{"mapping_pci", re(`^(label|name)$`), aPCIMapping, anything},
+	{"mapping_usb", re(`^(label|name)$`), aUSBMapping, anything},
+	{"mapping_dir", re(`^(label|name)$`), aDirMapping, anything},
+	{"api_object", re(`^path$`), aPCIMapping, re(`^/cluster/mapping/pci/(.+)`)},
+	{"api_object", re(`^path$`), aUSBMapping, re(`^/cluster/mapping/usb/(.+)`)},
+	{"api_object", re(`^path$`), aDirMapping, re(`^/cluster/mapping/dir/(.+)`)},
+	{"local_disk", re(`^(label|pool)$`), aDiskPool, anything},
+	{"command script", re(`^script$`), aDiskPool, re(`\bzpool create +(?:-[oOmR] +\S+ +|-\w+ +)*([\w.-]+)`)},
 }
 
 // making matches a line of a script that may make what it names.
@@ -109,6 +130,7 @@ func named(table []reference, tasks []declared) (all []need) {
 type needs struct {
 	tasks   []declared
 	made    map[string][]string // by kind
+	zpools  map[string][]string // the ZFS pools that tasks make, by node
 	scripts string              // the lines that may make something
 }
 
@@ -122,19 +144,22 @@ func needsOf(doc *runbooks.Document) map[string]*needs {
 	}
 	all := map[string]*needs{}
 	for _, c := range doc.Site.Clusters {
-		all[c.Name] = &needs{made: map[string][]string{}}
+		all[c.Name] = &needs{made: map[string][]string{}, zpools: map[string][]string{}}
 	}
 	for _, d := range declarations(doc, slices.Sorted(maps.Keys(modules))...) {
 		if n := all[d.cluster]; n != nil && d.get("ensure") != "absent" && d.get("state") != "absent" {
-			d.values["label"] = []string{d.label}
+			script := strings.ReplaceAll(cmp.Or(d.get("run"), d.get("content"), strings.Join(d.values["argv"], " ")), "\\\n", " ")
+			d.values["label"], d.values["script"] = []string{d.label}, []string{script}
 			n.tasks = append(n.tasks, d)
-			script := cmp.Or(d.get("run"), d.get("content"), strings.Join(d.values["argv"], " "))
-			n.scripts += strings.Join(making.FindAllString(strings.ReplaceAll(script, "\\\n", " "), -1), "\n") + "\n"
+			n.scripts += strings.Join(making.FindAllString(script, -1), "\n") + "\n"
 		}
 	}
 	for _, n := range all {
 		for _, one := range named(makes, n.tasks) {
 			n.made[one.kind] = append(n.made[one.kind], one.name)
+			if one.kind == aDiskPool {
+				n.zpools[one.by.host] = append(n.zpools[one.by.host], one.name)
+			}
 		}
 	}
 	return all
@@ -142,9 +167,9 @@ func needsOf(doc *runbooks.Document) map[string]*needs {
 
 // given lists what the tasks use and none of them makes.
 func (n *needs) given() []need {
-	judged := map[[3]string]bool{}
+	judged := map[[5]string]bool{}
 	return slices.DeleteFunc(named(uses, n.tasks), func(one need) bool {
-		key := [3]string{one.kind, one.name, one.by.get("node")}
+		key := [5]string{one.kind, one.name, one.by.module, one.by.host, one.by.get("node")}
 		if judged[key] {
 			return true
 		}
@@ -156,6 +181,8 @@ func (n *needs) given() []need {
 func (n *needs) makes(kind, name string) bool {
 	word := name
 	switch kind {
+	case aDataset: // it needs its pool
+		return false
 	case aVolume:
 		word = path.Base(name)
 		if slices.ContainsFunc(n.made[kind], func(start string) bool { return strings.HasPrefix(word, start) }) {

@@ -42,7 +42,7 @@ func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
 // uncopied are the modules that compare with what a snapshot does not have.
 var uncopied = []string{
 	"network", "firewall", "sdn_apply", "api_object", "realm", "user", "user_group", "role", "acl", "api_token", "acme",
-	"certificate", "notification_target", "notification_matcher",
+	"certificate", "notification_target", "notification_matcher", "mapping_pci", "mapping_usb", "mapping_dir", "zfs_dataset",
 }
 
 // Uncopied lists the modules of a runbook whose tasks find a copy as it was installed.

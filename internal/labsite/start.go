@@ -31,7 +31,7 @@ type Options struct {
 	SkipFindings bool
 	// Cabling, if set, gives the nodes of a copy the bonds and VLANs that this site declares: a snapshot has only addresses.
 	Cabling *runbooks.Document
-	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect of Debian.
+	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect and no snapshot has.
 	Tasks *runbooks.Document
 }
 
@@ -108,6 +108,7 @@ func Copy(
 	c.update(o.Updates)
 	if o.Tasks != nil {
 		addWanted(&c.spec, o.Tasks)
+		c.assumeUnseen(o.Tasks)
 	}
 	if o.SkipFindings {
 		c.surveyed = nil
@@ -147,8 +148,6 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring) {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
 	addBackends(&spec, doc)
-	addDatasetPools(&spec, doc)
-	addMapped(&spec, doc)
 	addDisks(&spec, doc)
 	addWanted(&spec, doc)
 	wirings := addNICs(&spec, doc, fresh)
@@ -160,7 +159,7 @@ func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring
 			}
 		}
 		for _, pool := range slices.Concat(h.Pools, h.Groups) {
-			spec.Assumed = append(spec.Assumed, "storage-pool "+pool)
+			spec.Assumed = append(spec.Assumed, aDiskPool+" "+pool)
 		}
 	}
 	return spec, wirings

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -66,6 +67,8 @@ func (m *Machine) SetForeign() { m.foreign.Store(true) }
 type attempt struct {
 	incomplete atomic.Bool // a part was not tried
 	missed     atomic.Bool // a program has not found a file, a unit or an account
+	misused    atomic.Bool // a program was given a subcommand that it has nowhere
+	unknown    atomic.Bool // the shell has not found a program in the PATH
 }
 
 type attemptKey struct{}
@@ -91,10 +94,13 @@ func (m *Machine) lenient(ctx context.Context) bool {
 
 // hear reads a complaint, and reports whether it is about a gap of the lab.
 func hear(ctx context.Context, text []byte) (isGap bool) {
-	if a := attemptOf(ctx); a != nil && absence.Match(text) {
-		a.missed.Store(true)
+	isGap = gap.Match(text) && !knownPackage.Match(text)
+	if a := attemptOf(ctx); a != nil {
+		a.missed.CompareAndSwap(false, absence.Match(text))
+		a.misused.CompareAndSwap(false, !isGap && misuse.Match(text))
+		a.unknown.CompareAndSwap(false, noProgram.Match(text))
 	}
-	return gap.Match(text) && !knownPackage.Match(text)
+	return isGap
 }
 
 // passesOver reports whether a program that was not found may be on the real host.
@@ -187,8 +193,10 @@ func (s *shell) endCommand(a *attempt, x *expected, commands []Command) {
 	name := shipped.FindString(text)
 	switch first := describeCall(append(strings.Fields(text), "")); {
 	case s.status == 0:
+	case a.misused.Load(), a.unknown.Load() && s.status == 127 && !m.foreign.Load():
+		return
 	case a.incomplete.Load():
-		m.NotTried("the rest of a command that depends on these")
+		m.NotTried(fmt.Sprintf("the rest of a command (%s …), which failed without these, with exit %d", first, s.status))
 	case a.missed.Load() && (name != "" || m.foreign.Load()):
 		m.NotTried("the use of " + cmp.Or(name, "what other software brings ("+first+" …)"))
 		a.incomplete.Store(true)

@@ -50,10 +50,15 @@ var (
 	// installer matches the calls after which a real host may have anything.
 	installer = regexp.MustCompile(`^(curl|wget|apt|apt-get|dpkg|tar|unzip|python3|perl|pip3?|git)( |$)`)
 	// gap matches what a program says when the lab lacks a part of it. Of Proxmox's tools all subcommands are known.
-	gap = regexp.MustCompile(`not simulated|invalid option|unrecognized option|Unknown command verb|Invalid operation|` +
+	gap = regexp.MustCompile(`not simulated|invalid option|unrecognized option|Invalid operation|` +
+		`Unknown command verb '(list-\w+|isolate|clean|freeze|thaw|bind|mount-image|help|preset-all|link|revert|add-\w+|edit|cancel|` +
+		`(set|show|unset)-\w+|(service-)?log-\w+|whoami|default|rescue|emergency|kexec|soft-reboot|suspend|hibernate|force-reload)|` +
 		`Unable to locate package|unknown command '(qm|pct|pvesm|pvesh|pvecm|pvesr|pveceph|ha-manager) (importdisk|importovf|` +
 		`import|disk|rescan|cloudinit|guest|monitor|sendkey|terminal|showcmd|suspend|resume|reset|wait|cleanup|enroll-efi-keys|` +
 		`push|pull|mount|unmount|df|fsck|fstrim|cpusets|scan|path|export|extractconfig|prune-backups|apiinfo|ls|usage|pool|fs)\b`)
+	// misuse and noProgram match mistakes that no untried part of a command can have caused.
+	misuse    = regexp.MustCompile(`(?i)unknown command`)
+	noProgram = regexp.MustCompile(`^[\w.-]+: not found$`)
 	// knownPackage matches the failure for a package whose repositories the lab has.
 	knownPackage = regexp.MustCompile(`locate package (ceph|corosync|pve-(ha|cluster))`)
 	absence      = regexp.MustCompile(`(?i)no such file|nonexistent|not found|not be found|not exist|not loaded|invalid (user|group)`)
