@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,8 @@ type Option struct {
 
 var (
 	amount   = lazy.Compile(`^([+-]?\d+) ?(?:B|([KMGTPE])i?B?)?$`)
+	padding  = lazy.Compile(`^(?:\+|(-))?0*(\d)`)
+	endpoint = lazy.Compile(`(?s)^(v[12]:)?(.*?)(?:/0)?$`)
 	span     = lazy.Compile(`(\d+) *([a-z]*) *`)
 	level    = lazy.Compile(`^\d+$`)
 	switches = map[string]string{"true": "true", "yes": "true", "on": "true", "1": "true", "false": "false", "no": "false", "off": "false", "0": "false"}
@@ -73,7 +76,7 @@ func (o Option) normal(value string) (string, bool) {
 		}
 		base := map[bool]int64{true: 1024, false: 1000}[o.Type == "size" || strings.Contains(value, "i")]
 		if m[2] == "" {
-			return strings.TrimPrefix(m[1], "+"), true
+			return padding.ReplaceAllString(m[1], "$1$2"), true
 		}
 		sum, _ = strconv.ParseInt(m[1], 10, 64) // the pattern admits only numbers
 		for range strings.Index(" KMGTPE", m[2]) {
@@ -88,6 +91,13 @@ func (o Option) normal(value string) (string, bool) {
 			}
 		}
 		return strconv.FormatInt(sum, 10), value != "" && span.ReplaceAllString(value, "") == ""
+	case o.Type == "addr":
+		m := endpoint.FindStringSubmatch(value)
+		at, err := netip.ParseAddrPort(m[2])
+		if ip, bad := netip.ParseAddr(strings.Trim(m[2], "[]")); bad == nil {
+			at, err = netip.AddrPortFrom(ip, 0), nil
+		}
+		return cmp.Or(m[1], "v2:") + at.String() + "/0", err == nil
 	case o.Name == "rbd_default_features" && !level.MatchString(value):
 		for name := range strings.SplitSeq(value, ",") {
 			bit := slices.Index(rbdFeatures, strings.TrimSpace(name))
