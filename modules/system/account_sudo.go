@@ -29,6 +29,7 @@ const (
 
 var (
 	sudoCommand = lazy.Compile(`^!?(ALL|(sudoedit |/[^\s\\]*[^\s\\]( |$))(\\?[^\\\pC]|\\\\)*)$`)
+	sudoList    = lazy.Compile(`^\S*,( |$)|[^\\], +!?/`)
 	sudoRunAs   = lazy.Compile(`^(ALL|[a-z_][\w.-]*)(:(ALL|[a-z_][\w.-]*))?$`)
 	sudoLine    = lazy.Compile(`ALL=\((\S+)\) (NO)?PASSWD: (.*)`)
 	// sudoPattern matches a command whose arguments are a regular expression, in which sudoers wants only # quoted.
@@ -44,6 +45,8 @@ func (r sudoRule) Validate() error {
 	for i, command := range r.Commands {
 		errs.add(!sudoCommand.MatchString(command), fmt.Sprintf("commands[%d]", i),
 			`write ALL, or one line that begins with an absolute path, such as "/usr/sbin/qm list"`)
+		errs.add(sudoList.MatchString(command), fmt.Sprintf("commands[%d]", i),
+			`sudo would take this as one command: give each its own element, or write "\\," for a comma in an argument`)
 	}
 	return errors.Join(errs...)
 }
