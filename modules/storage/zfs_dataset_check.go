@@ -196,7 +196,8 @@ func checkDestroy(ctx context.Context, s *reconcile.Session, a datasetArgs, all 
 	if !slices.ContainsFunc(lost, func(name string) bool { return !slices.Contains(a.AllowDestroy, name) }) {
 		return nil
 	}
-	r := s.Refuse("that would destroy what is in "+strings.Join(lost, ", "), "no files, snapshots or children", "move the data away first")
+	r := s.Refuse("that would destroy what is in "+strings.Join(lost, ", "), "no files, snapshots or children",
+		"move the data away first, and remove children in an earlier task")
 	r.Look, r.Override = "zfs list -r -t all "+a.Name, "allow_destroy = "+quotedList(lost)
 	return r
 }
