@@ -55,7 +55,8 @@ func (a *imageArgs) resolve(ctx context.Context, t module.Target) (f imageFile, 
 	if a.Template != "" {
 		view, err := members.Recent(ctx, t, "template "+a.Template)
 		if err == nil {
-			o, err = a.lookUp(ctx, t, view.Actors[max(slices.IndexFunc(view.Actors, t.Selected), 0)])
+			own := func(node string) bool { return t.Selected(node) && slices.Contains(module.TaskHosts(t), node) }
+			o, err = a.lookUp(ctx, t, view.Actors[max(slices.IndexFunc(view.Actors, own), 0)])
 		}
 		if err != nil {
 			return f, o, err

@@ -46,3 +46,8 @@ func TestTemplateNameThatFitsTwo(t *testing.T) {
 	_, err := index.find("a")
 	require.ErrorContains(t, err, "fits a_1_amd64.tar.xz, a_2_amd64.tar.xz")
 }
+
+func TestTemplateWithoutAnIndex(t *testing.T) {
+	_, err := applianceIndex{}.find("a")
+	require.ErrorContains(t, err, "no templates at all")
+}

@@ -65,6 +65,8 @@ func (x applianceIndex) find(name string) (appliance, error) {
 		return entry, nil
 	} else if slices.Sort(found); len(found) > 1 {
 		r.Saw, r.Fix = "the name fits "+strings.Join(found, ", "), "write the whole name"
+	} else if len(names) == 0 {
+		r.Saw, r.Fix = "pveam lists no templates at all", "run pveam update, and see /var/log/pveam.log"
 	}
 	return appliance{}, r
 }
