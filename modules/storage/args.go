@@ -18,7 +18,7 @@ import (
 
 type storageArgs struct {
 	ID            string                   `hcl:"id,optional" doc:"The name of the storage (default: the task's)." example:"\"nas\""`
-	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"What kind of storage it is. It cannot be changed later."`
+	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"What kind of storage it is. A new one needs it, and it cannot be changed later."`
 	Path          string                   `hcl:"path,optional" doc:"The folder of a dir storage; where nfs, cifs and cephfs are mounted (default: /mnt/pve/ and the name). Fixed." example:"\"/srv/images\""`
 	Server        string                   `hcl:"server,optional" doc:"The server of nfs, cifs and pbs: a name or an address. Fixed." example:"\"192.0.2.9\""`
 	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Fixed." example:"\"/export/pve\""`
@@ -64,9 +64,22 @@ func (a *storageArgs) Validate() error {
 	if a.Ensure == "absent" {
 		return nil
 	}
-	if a.Type == "" {
-		return schema.At("type", errors.New(`a storage needs a type, even if it exists. For local, write type = "dir" and path = "/var/lib/vz"`))
+	if a.Type == "" && len(a.given())+len(a.Options)+len(a.Remove) == 0 {
+		return schema.At("type", errors.New("a storage needs a type, or an option to change if it exists"))
 	}
+	k, typed := storage.KindOf(a.Type)
+	if !typed { // the plan checks the rest against the storage that is there
+		return nil
+	}
+	for _, option := range k.Required {
+		if _, there := a.given()[option]; !there && a.Options[option] == "" {
+			return schema.At(attributeOf(option), fmt.Errorf("a storage of type %s needs %s", a.Type, attributeOf(option)))
+		}
+	}
+	return a.check()
+}
+
+func (a *storageArgs) check() error {
 	return errors.Join(a.checkOptions(), a.checkContent(), a.checkRemove())
 }
 
@@ -76,11 +89,6 @@ func (a *storageArgs) checkOptions() error {
 	for _, option := range slices.Sorted(maps.Keys(given)) {
 		if !k.Takes(option) {
 			return schema.At(attributeOf(option), fmt.Errorf("a storage of type %s has no %s", a.Type, attributeOf(option)))
-		}
-	}
-	for _, option := range k.Required {
-		if _, there := given[option]; !there && a.Options[option] == "" {
-			return schema.At(attributeOf(option), fmt.Errorf("a storage of type %s needs %s", a.Type, attributeOf(option)))
 		}
 	}
 	for option := range a.Options {

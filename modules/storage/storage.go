@@ -70,8 +70,13 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	w.claim(t, a)
 	have, there := w.Storage(a.ID)
+	if a.Type == "" && a.Ensure != "absent" {
+		if err := a.adopt(have, forecast.Of(t)); err != nil {
+			return nil, err
+		}
+	}
+	w.claim(t, a)
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)
 	}
@@ -109,6 +114,20 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		w.warnSilent(ctx, t, a, have, w.Nodes, len(changes) > 0)
 	}
 	return changes, err
+}
+
+// adopt gives a task without a type that of the storage which it changes.
+func (a *storageArgs) adopt(have config.Section, earlier forecast.Earlier) error {
+	r := &module.Refusal{Gate: gateOf(a.ID), Look: "cat /etc/pve/storage.cfg"}
+	if a.Type = have.Type; a.Type == "" || earlier.Storage(a.ID) == module.Delete {
+		r.Saw, r.Fix = "there is no storage "+a.ID+", and the task has no type", "set type, or correct the name"
+		return r
+	}
+	if err := a.check(); err != nil {
+		r.Saw, r.Fix = err.Error(), "correct the task"
+		return r
+	}
+	return nil
 }
 
 // awaited says which earlier task makes what a storage lies on; "" if none does.
