@@ -29,7 +29,7 @@ type origin struct {
 	edit  guestconf.Edit
 	after guestconf.Config
 	needs needs
-	// only is the one node that can get it; "" if any can. holds are slots beside those of its storages.
+	// only is the one node that can make it; "" if any can. holds are slots beside those of its storages.
 	only  string
 	holds []string
 	// call makes it on a node, and is sent to the node via.
@@ -81,7 +81,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
 	}
 	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
-	c.Slots = p.storageSlots(c.Host, storagesOf(g))
+	c.Slots = p.storageSlots(cmp.Or(o.only, c.Host), storagesOf(g))
 	for _, slot := range o.holds {
 		c.Slots[slot] = 1
 	}
@@ -222,6 +222,9 @@ func (p *planning) fromClone() (origin, error) {
 	if o.only, err = p.judgeClone(src, full); err != nil {
 		return o, err
 	}
+	if o.only != "" && p.astray(o.only) {
+		o.how += ", which is made on " + o.only + " and migrated"
+	}
 	clone := src.config.Clone(p.ID, p.name, p.Storage)
 	var refusals module.Refusals
 	if o.edit, refusals = guestconf.Compare(clone, p.want, p.freshEnv()); len(refusals) > 0 {
@@ -245,7 +248,7 @@ func (p *planning) fromClone() (origin, error) {
 		params.Set("storage", p.Storage)
 	}
 	o.call = func(node string) (string, api.Call) {
-		if node != src.Node {
+		if node != src.Node && o.only == "" {
 			params.Set("target", node)
 		}
 		return src.Node, guestCall(http.MethodPost, src.Guest, params, "clone")
@@ -296,9 +299,32 @@ func (p *planning) judgeClone(src blueprint, full bool) (only string, err error)
 	switch {
 	case local == "":
 		return "", nil
-	case p.Node != "" && string(p.Node) != src.Node:
-		return "", p.refuse(fmt.Sprintf("%s is on %s, and %s is not shared", src, src.Node, local), "shared storage, for a clone on another node",
-			fmt.Sprintf("set node = %q, and move the clone with a migrate task", src.Node))
+	case !p.astray(src.Node):
+		return src.Node, nil
 	}
-	return src.Node, nil
+	return src.Node, p.judgeDetour(src, full, local)
+}
+
+// astray reports whether a clone that is made on a node has to migrate to the declared one.
+func (l *lifecycle) astray(node string) bool {
+	return l.Clone != 0 && l.Node != "" && string(l.Node) != node
+}
+
+// judgeDetour refuses a clone that cannot be made on its source's node and then migrate. local is what is not shared.
+func (p *planning) judgeDetour(src blueprint, full bool, local string) error {
+	saw, stay := fmt.Sprintf("%s is on %s, and %s is not shared", src, src.Node, local), fmt.Sprintf("set node = %q", src.Node)
+	if !full {
+		return p.refuse(saw, "a full clone, for another node", "set full = true, or "+stay)
+	}
+	tied := slices.ContainsFunc(src.Volumes, func(v guest.Volume) bool {
+		s, _, _ := p.storage(v.Storage)
+		return v.CDROM && !v.CloudInit && !storage.Shared(s)
+	})
+	if tied || len(src.Own()) > 0 {
+		return p.refuse(saw, "a source without a CD or a device of its node, for another node", "remove that from the source, or "+stay)
+	}
+	if p.Storage == "" {
+		return nil
+	}
+	return p.require(src.Node, p.lacksStorage(src.Node, p.Storage, map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[p.kind]))
 }

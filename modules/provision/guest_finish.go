@@ -233,7 +233,7 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 			return err
 		}
 	}
-	now, err := observe(ctx, t, l.ID)
+	now, err := l.arrive(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -257,6 +257,27 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 		}
 	}
 	return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, last, "config"), nil)
+}
+
+// arrive observes a new guest on its declared node. A clone that had to be made on another one migrates first.
+func (l *lifecycle) arrive(ctx context.Context, t module.Target) (observed, error) {
+	now, err := observe(ctx, t, l.ID)
+	if err != nil || !now.Unfinished || !l.astray(now.Node) || now.Running() || now.ByHA() {
+		return now, err
+	}
+	id := strconv.Itoa(l.ID)
+	c := transport.Command{Argv: []string{l.kind.Tool(), "migrate", id, string(l.Node)}, Mutates: true}
+	r, err := t.Detach(ctx, now.Node, module.Job{Name: "arrive-" + id, Command: c, Timeout: copyWait})
+	if err == nil {
+		err = r.Err(c)
+	}
+	if err != nil {
+		return now, fmt.Errorf("migrate the new %s to %s: %w", now, l.Node, err)
+	}
+	if now, err = observe(ctx, t, l.ID); err == nil && l.astray(now.Node) {
+		err = fmt.Errorf("%s is on %s after its migration to %s", now, now.Node, l.Node)
+	}
+	return now, err
 }
 
 // configure makes a marked guest as declared, except for what it returns: the description without the mark, and onboot,

@@ -24,6 +24,11 @@ import (
 // planUpdate plans what makes an existing guest as declared. marked says that its creation is not finished.
 func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool) ([]module.Change, error) {
 	node, d := p.nodeOf(g)
+	var move string
+	if marked && p.astray(g.Node) && !d.Running() && !d.ByHA() && p.busy(node, d) == nil { // see arrive
+		g.Node, move = string(p.Node), fmt.Sprintf("migrate it from %s, then ", g.Node)
+		node, d = p.nodeOf(g)
+	}
 	env := p.env(node)
 	env.Running, env.Fresh = d.Running(), marked && !d.Running()
 	var err error
@@ -78,6 +83,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	if marked {
 		more = append(more, p.finishing(g, env, edit, true))
+		more[0].Summary = move + more[0].Summary
 	} else if more, err = p.planEdit(d, env, edit, busy == nil); err != nil {
 		return nil, err
 	}
