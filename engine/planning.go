@@ -373,6 +373,10 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		return hp, n.forecast(t, c.args)
 	}
 	outputs, err := n.read(ctx, t, c.args)
+	if depends.IsLater(err) {
+		hp.Deferred = "an earlier task may bring what it lacks: " + transport.Explain(err)
+		return hp, nil
+	}
 	if err != nil {
 		setFailure(&hp, cause(ctx, err))
 		return hp, nil

@@ -127,3 +127,13 @@ func IsOnAll(err error) bool { return errors.As(err, new(onAllError)) }
 type onAllError struct{ error }
 
 func (e onAllError) Unwrap() error { return e.error }
+
+// Later marks the error of a read that an earlier task of the plan may mend. The plan leaves the read to the run.
+func Later(err error) error { return laterError{err} }
+
+// IsLater reports whether an error has that mark.
+func IsLater(err error) bool { return errors.As(err, new(laterError)) }
+
+type laterError struct{ error }
+
+func (e laterError) Unwrap() error { return e.error }

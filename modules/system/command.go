@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed command.md
@@ -114,11 +116,18 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		}
 		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	}
-	if !slices.Contains(a.OKExit, r.Exit) {
-		return commandResult{}, failed(r, a.name())
+	if slices.Contains(a.OKExit, r.Exit) {
+		return commandResult{Stdout: r.Out(), Exit: r.Exit}, nil
 	}
-	return commandResult{Stdout: r.Out(), Exit: r.Exit}, nil
+	if err = failed(r, a.name()); (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
+		forecast.Of(t).On(t.Host().Name).May(forecast.Opaque|forecast.Installs|forecast.Files) {
+		err = depends.Later(err)
+	}
+	return commandResult{}, err
 }
+
+// lacksSomething matches the complaint about a missing program, file or folder.
+var lacksSomething = lazy.Compile(`: not found|No such file|can't cd to`)
 
 func (a commandArgs) name() string {
 	if a.Run != "" {
