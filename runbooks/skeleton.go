@@ -144,7 +144,8 @@ func (s *skeleton) addHost(b *hcl.Block, c *clusterDecl) diag.List {
 		return append(diags, diag.Error("Duplicate "+h.kind(), fmt.Sprintf("The name %q is already used by the %s at %s. Names of nodes and hosts are unique over all files.",
 			h.name, first.kind(), place(first.block.DefRange)), b.LabelRanges[0])...)
 	}
-	if other, taken := s.clusterBy[h.name]; taken {
+	// The name of a cluster's only node selects the same machine as that of the cluster.
+	if other, taken := s.clusterBy[h.name]; taken && (other != c || len(c.content.Blocks.OfType("node")) > 1) {
 		diags = append(diags, diag.Error("Duplicate name", fmt.Sprintf("The %s %q has the name of the cluster at %s. --limit %s could mean either.",
 			h.kind(), h.name, place(other.block.DefRange), h.name), b.LabelRanges[0])...)
 	}
