@@ -19,7 +19,8 @@ type Wanted struct {
 	Packages []string `json:"packages,omitempty"`
 	// Units that are named like no package come with any unknown one, as smbd does with samba.
 	Units []string `json:"units,omitempty"`
-	// Paths are empty files, or folders if they end in a slash.
+	// Paths are empty files, or folders if they end in a slash. A file in /etc that is named like no package comes with
+	// any unknown one, as exports does with nfs-kernel-server.
 	Paths []string `json:"paths,omitempty"`
 	// Programs are not tried. Accounts are users, each with its group.
 	Programs []string `json:"programs,omitempty"`
@@ -38,6 +39,7 @@ var (
 	// modelled names what comes and goes with the lab's own repositories and packages.
 	modelled     = regexp.MustCompile(`^(ceph|corosync|proxmox-kernel-[0-9]|pve-?(ha|cluster)|multipathd|rsyslog)`)
 	commonFolder = regexp.MustCompile(`^/(etc/default|etc|opt|var/lib|var/log|usr/share|(usr/)?(local/)?s?bin)/`)
+	conffile     = regexp.MustCompile(`^/etc/(.*[^/]|[^/]+\.d/)$`)
 	nameWord     = regexp.MustCompile(`[a-z0-9]{3,}`)
 )
 
@@ -156,6 +158,13 @@ func (h *host) fill(p machine.Package, units []string) machine.Package {
 			h.standIns = append(h.standIns, kind+" "+name)
 		}
 	}
+	var orphans []string
+	for _, name := range w.Paths {
+		named := slices.ContainsFunc(w.Packages, func(pkg string) bool { return len(namedAfter(pkg, []string{name})) > 0 })
+		if _, missing := h.machine.FS.Lstat(name); missing != nil && !named && p.Version == standInVersion && conffile.MatchString(name) {
+			orphans, h.standIns = append(orphans, name), append(h.standIns, "path "+name)
+		}
+	}
 	if p.Programs == nil {
 		p.Programs = map[string]machine.Program{}
 		for _, name := range namedAfter(p.Name, w.Programs) {
@@ -167,7 +176,7 @@ func (h *host) fill(p machine.Package, units []string) machine.Package {
 			m.NotTried("the package " + p.Name)
 			m.SetForeign()
 		}
-		return addThings(m, p.Name, w)
+		return errors.Join(addThings(m, p.Name, w), addPaths(m, orphans))
 	}
 	return p
 }

@@ -88,6 +88,7 @@ func (a *assumer) all() {
 		}
 	}
 	installed := a.storages
+	a.installer()
 	give := map[string]func(need){
 		aStorage: a.storage, aVolume: a.volume, aBridge: a.bridge, aPath: a.path, aDevice: a.path, aPCI: a.pci, aUSB: a.usb,
 		aTemplate: a.template, aPool: a.pool, aDataset: a.dataset,
@@ -107,6 +108,21 @@ func (a *assumer) all() {
 	}
 	for _, h := range a.nodes {
 		a.size(h)
+	}
+}
+
+// installer gives the storage local-lvm the thin pool that the site declares for it, as on a node that began as Debian.
+func (a *assumer) installer() {
+	const usual = "lvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n"
+	for _, d := range a.tasks {
+		if d.module != "storage" || cmp.Or(d.get("id"), d.label) != "local-lvm" {
+			continue
+		}
+		group, pool := cmp.Or(d.get("vgname"), "pve"), cmp.Or(d.get("thinpool"), "data")
+		entry := fmt.Sprintf("lvmthin: local-lvm\n\tthinpool %s\n\tvgname %s\n", pool, group)
+		if entry != usual && d.get("type") == "lvmthin" && len(a.on(a.nodes, aStorage, "local-lvm")) > 0 {
+			a.storages = strings.Replace(a.storages, usual, entry, 1)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package labsite
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/lab"
@@ -33,8 +34,11 @@ func addBackend(h *lab.HostSpec, b storage.Backend) {
 	case b.Server != "" || h.PVE == "" || !used:
 	case b.Pool != "" && !slices.Contains(h.Pools, b.Pool):
 		h.Pools = append(h.Pools, b.Pool)
-	case b.Group != "" && !slices.Contains(h.Groups, b.Group):
-		h.Groups = append(h.Groups, b.Group)
+	case b.Group != "":
+		if group, _, _ := strings.Cut(b.Group, "/"); group != "pve" { // a thin pool lies in its group
+			h.Groups = added(h.Groups, group)
+		}
+		h.Groups = added(h.Groups, b.Group)
 	}
 }
 

@@ -50,7 +50,7 @@ var (
 
 // uses are the arguments whose thing a node needs.
 var uses = []reference{
-	{guests + " image backup_job move_disk restore_drill", re(`(^|\.)storage$`), aStorage, anything},
+	{guests + " image backup_job move_disk restore_drill storage", re(`(^|\.)storage$`), aStorage, anything},
 	{guests, re(`^nic\.bridge$`), aBridge, anything},
 	{guests, re(`(^|\.)image$|^cloud_init\.snippets\.|^options\.(hookscript|cicustom)$`), aVolume, re(`[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,]+`)},
 	{"container", re(`^mount\.volume$|^lxc\.(lxc\.)?mount\.entry$`), aPath, absolute},
@@ -150,6 +150,9 @@ func needsOf(doc *runbooks.Document) map[string]*needs {
 		if n := all[d.cluster]; n != nil && d.get("ensure") != "absent" && d.get("state") != "absent" {
 			script := strings.ReplaceAll(cmp.Or(d.get("run"), d.get("content"), strings.Join(d.values["argv"], " ")), "\\\n", " ")
 			d.values["label"], d.values["script"] = []string{d.label}, []string{script}
+			if id := cmp.Or(d.get("id"), d.label); d.module == "storage" && d.get("type") == "" && id != "local" {
+				d.values = map[string][]string{"changed.storage": {id}} // it makes none
+			}
 			n.tasks = append(n.tasks, d)
 			n.scripts += strings.Join(making.FindAllString(script, -1), "\n") + "\n"
 		}

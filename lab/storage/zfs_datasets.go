@@ -139,15 +139,14 @@ type zfsCall struct {
 }
 
 // zfs is the program of that name. Encryption and shares are only properties.
-func (n *Node) zfs(_ context.Context, p *machine.Proc) int {
+func (n *Node) zfs(ctx context.Context, p *machine.Proc) int {
 	c, verb := zfsCall{Proc: p, all: zfsSets{}, options: map[rune][]string{}}, cmp.Or(p.Args()...)
 	do := map[string]func() error{
 		"list": func() error { return c.list(n) }, "get": c.getProperties, "create": c.create, "set": c.set, "inherit": c.set,
 		"destroy": c.destroy, "version": func() error { p.Println("zfs-2.3.4-pve1"); return nil },
 	}[verb]
 	if do == nil {
-		p.Machine.NotTried("zfs " + verb)
-		return 0
+		return machine.Omitted(ctx, p)
 	}
 	n.zfsRuns.Lock()
 	defer n.zfsRuns.Unlock()
