@@ -23,7 +23,7 @@ func (g Guard) allowed() []string { return g.AllowLast }
 func keepAdministrators[A interface{ allowed() []string }](
 	ctx context.Context, s *reconcile.Session, a A, changes []module.Change,
 ) ([]module.Change, error) {
-	if !slices.ContainsFunc(changes, mayTakeRights) {
+	if !slices.ContainsFunc(changes, mayTakeRights) || len(changes) == 1 && removesBystander(ctx, s, changes[0]) {
 		return changes, nil
 	}
 	before, err := foresee(ctx, s, realms, users, roles, acls)
@@ -66,6 +66,37 @@ func mayTakeRights(c module.Change) bool {
 		return slices.ContainsFunc([]string{"enable", "expire", "groups"}, func(name string) bool { _, set := fields[name]; return set })
 	}
 	return c.Action != module.Create
+}
+
+// removesBystander reports whether a change removes a user whom no entry on / names or will name, nor any of its groups.
+// That spares it the comparison of all users, which also reports a read that fails here.
+func removesBystander(ctx context.Context, s *reconcile.Session, c module.Change) bool {
+	kind, id, _ := strings.Cut(c.ID, "/")
+	if kind != users.Name || c.Action != module.Delete || id == root || s.Planned(users, id) != nil {
+		return false
+	}
+	user, err := s.Find(ctx, users, id)
+	entries, listErr := s.List(ctx, acls)
+	if err != nil || listErr != nil {
+		return false
+	}
+	names := append(elements(user["groups"]), id)
+	concerns := func(key string) bool {
+		return strings.HasPrefix(key, "/:") && slices.Contains(names, parseGrant(key).subject)
+	}
+	for key := range entries {
+		if concerns(key) {
+			return false
+		}
+	}
+	for _, others := range []forecast.Earlier{forecast.Of(s.Target), forecast.Beside(s.Target)} {
+		for other := range others.All() {
+			if key, ok := strings.CutPrefix(other.ID, acls.Name+"/"); ok && concerns(key) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // lockout returns the administrators whom a change takes away, if they are the last ones: of all (then none is true),

@@ -35,24 +35,35 @@ var growing = map[string]string{
 		}`,
 }
 
-var phases = []string{"apply", "again", "import"}
+var phases = []string{"apply", "again", "import", "remove"}
 
 // costs are what a meter counts in each of the phases for n objects, in one task or in one each. The lab is included.
+// Only users are removed.
 func costs(s *site, kind string, n int, oneTask bool, meter func() float64) (all []float64) {
 	s.shell("mkdir -p /var/lib/vz/template/cache; echo x >/var/lib/vz/template/cache/debian.tar.zst")
-	var tasks, items strings.Builder
-	for i := range n {
-		fmt.Fprintf(&tasks, "task %q \"t%d\" {\n%s\n}\n", kind, i, strings.ReplaceAll(growing[kind], "N", fmt.Sprint(i)))
-		fmt.Fprintf(&items, "k%d = %[1]d, ", i)
+	declare := func(args string) {
+		var tasks, items strings.Builder
+		for i := range n {
+			fmt.Fprintf(&tasks, "task %q \"t%d\" {\n%s\n}\n", kind, i, strings.ReplaceAll(args, "N", fmt.Sprint(i)))
+			fmt.Fprintf(&items, "k%d = %[1]d, ", i)
+		}
+		if s.declare(tasks.String()); oneTask {
+			s.declare(fmt.Sprintf("task %q \"t\" {\nfor_each = { %s }\n%s\n}", kind, &items, strings.ReplaceAll(args, "N", "each.value")))
+		}
 	}
-	if s.declare(tasks.String()); oneTask {
-		s.declare(fmt.Sprintf("task %q \"t\" {\nfor_each = { %s }\n%s\n}", kind, &items, strings.ReplaceAll(growing[kind], "N", "each.value")))
-	}
-	apply := []string{"apply", "site", "--auto-approve", "-i", s.dir}
-	for _, args := range [][]string{apply, apply, {"import", "root@192.0.2.11", "--guests", "--identity", s.key(), "-o", s.t.TempDir()}} {
+	measure := func(args ...string) {
 		before := meter()
 		s.expect(0, args...)
 		all = append(all, meter()-before)
+	}
+	apply := []string{"apply", "site", "--auto-approve", "-i", s.dir}
+	declare(growing[kind])
+	measure(apply...)
+	measure(apply...)
+	measure("import", "root@192.0.2.11", "--guests", "--identity", s.key(), "-o", s.t.TempDir())
+	if kind == "user" {
+		declare(growing[kind] + "\nensure = \"absent\"")
+		measure(apply...)
 	}
 	return all
 }
@@ -100,7 +111,8 @@ func BenchmarkGrowth(b *testing.B) {
 				}
 				for b.Loop() {
 					few, many := measure(n), measure(10*n)
-					for i, phase := range phases {
+					b.Logf("seconds of CPU in %s: %.2f, then %.2f", phases[:len(few)], few, many)
+					for i, phase := range phases[:len(few)] {
 						b.ReportMetric(many[i]/few[i], "×-"+phase)
 					}
 				}
