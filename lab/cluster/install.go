@@ -42,6 +42,7 @@ func (w *World) Install(ctx context.Context, o NodeOptions) (*Node, error) {
 	n.register()
 	n.addPaths()
 	n.addUnits()
+	n.m.AddPatience(n.readingTime)
 	n.m.OnPower(func(up bool) {
 		if !up {
 			n.powerLost()

@@ -39,6 +39,17 @@ func (n *Node) writable() bool {
 	return !n.pmx.clusteredSince || n.pmx.attached && n.coro.running && n.tally().quorate
 }
 
+// readingTime is the real time that a busy computer may need to read the config of each guest.
+func (n *Node) readingTime() time.Duration {
+	const perGuest = 10 * time.Millisecond
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	if !n.pmx.running {
+		return 0
+	}
+	return time.Duration(len(n.pmx.db.guests())) * perGuest
+}
+
 // startPmxcfs mounts /etc/pve. A missing config.db means an empty one, into which a local corosync.conf is imported:
 // that is how a joining node gets into the cluster.
 func (n *Node) startPmxcfs(_ context.Context, local bool) error {

@@ -23,6 +23,7 @@ type row struct {
 	k       *kind
 	version uint64 // of the config file that conf was read from
 	conf    *Config
+	disk    int64 // the size of its boot disk: finding it for each line would hold the cluster's lock for too long
 	// Of a guest that runs:
 	started *Config
 	state   string
@@ -59,6 +60,7 @@ func (h *Host) post() {
 	for id, r := range changed {
 		if text, err := h.m.FS.ReadFile(configPath(r.k, h.name, id)); err == nil {
 			r.conf = ParseConfig(string(text))
+			r.disk = r.k.bootDisk(r.conf)
 			h.tell(id, r)
 		}
 	}
@@ -69,7 +71,7 @@ func (h *Host) tell(id int, r row) bool {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	if last := h.w.rows[id]; r.conf == nil && last.writer == h.name && last.version == r.version {
-		r.conf = last.conf
+		r.conf, r.disk = last.conf, last.disk
 	}
 	if r.conf == nil {
 		return false
@@ -96,7 +98,7 @@ func (r row) line(id int) string {
 		key, tail = "pve-vm-9.0", fmt.Sprintf(":%d:0:0:0:0:0:0", memory)
 	}
 	return fmt.Sprintf("%s/%d:%d:%s:%s:%d:%d:%d:%s:%d:%d:%d:0:0:0:0:0%s\n", key, id, int(r.uptime.Seconds()), k.nameOf(conf, id), state,
-		template, r.date, k.cpusOf(conf), cpu, k.memoryOf(conf), memory, k.bootDisk(conf), tail)
+		template, r.date, k.cpusOf(conf), cpu, k.memoryOf(conf), memory, r.disk, tail)
 }
 
 // rrdLines are the rows that this node told last. The cluster's lock is held: nothing is asked here.

@@ -38,6 +38,8 @@ type Machine struct {
 	forks    atomic.Int64
 	wg       sync.WaitGroup
 
+	patience atomic.Pointer[func() time.Duration] // see AddPatience
+
 	expected atomic.Pointer[expected]
 	outcomes sync.Map    // by the text of a guard whose command has run: whether a part of that was not tried
 	foreign  atomic.Bool // see SetForeign

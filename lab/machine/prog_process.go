@@ -157,6 +157,9 @@ func (l *timeLimit) end() bool {
 // pass while a busy computer has not yet run the program at all.
 const realPatience = 2 * time.Second
 
+// AddPatience grants programs more real time than realPatience, since what they have to read may grow.
+func (m *Machine) AddPatience(more func() time.Duration) { m.patience.Store(&more) }
+
 // deadline calls f when a limit has passed, in model time and, on a fast clock, a little real time too. After stop it begins no call.
 func (m *Machine) deadline(limit time.Duration, f func()) (stop func()) {
 	fast, ok := m.clock.(interface{ Speed() float64 })
@@ -171,7 +174,11 @@ func (m *Machine) deadline(limit time.Duration, f func()) (stop func()) {
 			f()
 		}
 	}
-	inReal, inModel := time.AfterFunc(min(limit, realPatience), passed), m.clock.AfterFunc(limit, passed)
+	patience := realPatience
+	if more := m.patience.Load(); more != nil {
+		patience += (*more)()
+	}
+	inReal, inModel := time.AfterFunc(min(limit, patience), passed), m.clock.AfterFunc(limit, passed)
 	return func() {
 		inReal.Stop()
 		inModel()
