@@ -199,11 +199,15 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 		main, result.File = main+"/"+scaffold.SiteFile, filepath.Join(place, scaffold.SiteFile)
 	}
 	files, err := o.files(result, main, inFolder)
-	switch {
-	case err != nil:
-	case len(files) > 1 && filepath.Ext(result.File) != ".hcl":
+	if err == nil && len(files) > 1 && filepath.Ext(result.File) != ".hcl" {
 		err = errors.New("the site is too large for one file, so nothing was written; give it a folder: -o FOLDER/")
-	case o.out == "":
+	}
+	if err == nil {
+		const folderMode = 0o755
+		err = os.MkdirAll(dir, folderMode)
+	}
+	switch {
+	case err != nil, o.out == "":
 	case !o.force:
 		err = scaffold.Create(dir, files)
 	case len(files) > 1 || inFolder:

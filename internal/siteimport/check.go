@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/secret"
 )
 
@@ -52,6 +53,8 @@ func (w *writer) check(ctx context.Context, text []byte, try Planner) ([]byte, e
 		case w.Members != nil && w.Members.Cluster != nil && !bool(w.Members.Cluster.Quorate):
 			w.note("the cluster has no quorum, so the site is not checked by a plan; run pxrun plan once it has")
 			return text, nil
+		case unreadIn(plan) != "":
+			return nil, guestsUnread(unreadIn(plan))
 		default:
 			var away []string
 			if out, away = unsettledIn(partsOf(text), plan); len(out) == 0 {
@@ -146,6 +149,20 @@ func invalidIn(parts []part, problems diag.List) (out []omission) {
 		}
 	}
 	return out
+}
+
+// unreadIn says why a plan could not read the guests. That is no fault of their tasks, so these must not be left out.
+func unreadIn(plan *engine.Plan) string {
+	for _, t := range plan.Tasks {
+		for _, h := range t.Hosts {
+			for _, r := range h.Refused {
+				if makesGuests(t.Module) && r.Want == guest.WantReadable {
+					return r.Saw
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // unsettledIn finds the tasks that would fail or change something, and those that could not reach their hosts. The plans

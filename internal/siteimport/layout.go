@@ -24,7 +24,8 @@ const (
 // topics name the runbooks for the tasks of modules. Those of "" stay in the runbook site, and all others are "settings".
 var topics = map[string]string{
 	"":              "preflight cluster_create node_join qdevice datacenter ceph_init",
-	"storages":      "storage",
+	"storages":      "zfs_dataset storage",
+	"mappings":      "mapping_dir mapping_pci mapping_usb",
 	"guests":        "vm container",
 	"availability":  "ha_resource ha_group ha_rule replication",
 	"access":        "realm user_group role user api_token pool acl",

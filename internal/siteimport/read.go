@@ -81,7 +81,18 @@ func Read(
 		notes = append(notes, more...)
 	}
 	f.Objects = existing.List(ctx, modules, f.reached)
+	for _, l := range f.Objects {
+		if l.Err != nil && makesGuests(l.Module) && ctx.Err() == nil {
+			return nil, nil, guestsUnread(l.Err.Error())
+		}
+	}
 	return f, notes, ctx.Err()
+}
+
+// guestsUnread fails an import: guests are read only on request, so a site without them is not what was asked for.
+func guestsUnread(why string) error {
+	return fmt.Errorf("the guests could not be read, so nothing was written: %s (look: ls /etc/pve/nodes/*/*); "+
+		"try again, or leave out --guests", why)
 }
 
 // shared reads what every node has alike.

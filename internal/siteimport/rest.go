@@ -95,11 +95,12 @@ const fileList = "files"
 // readRest reads what is needed to name the configuration that an import leaves out.
 func readRest(ctx context.Context, conn transport.Conn) (frame.Answers, error) {
 	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
-	reads := []frame.Read{{Name: fileList, Seconds: 10, Command: list, Pmxcfs: true}}
+	reads := []frame.Read{{Name: fileList, Seconds: frame.GuestSeconds, Command: list, Pmxcfs: true}}
 	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron") {
 		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
 	}
-	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	const limit = (30 + frame.GuestSeconds) * time.Second
+	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: limit})
 }
 
 // rest notes the configuration that no task stands for.
@@ -130,7 +131,7 @@ func (w *writer) rest() {
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's CRUSH rules, users and further options")
 	}
-	w.note("not imported: the nodes' own settings, such as repositories and packages, and tuning in corosync.conf")
+	w.note("not imported: further settings of the nodes, such as packages and files, and tuning in corosync.conf")
 }
 
 func (w *writer) restOfSections(file string, text []byte) {

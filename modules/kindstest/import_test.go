@@ -35,7 +35,7 @@ func TestALargeImportIsSplitByTopic(t *testing.T) {
 		imported := func(want int, more ...string) string {
 			return s.expect(want, append([]string{"import", "root@192.0.2.11", "--identity", s.key()}, more...)...)
 		}
-		folder, beside := filepath.Join(s.dir, "folder"), t.TempDir()
+		folder, beside := filepath.Join(s.dir, "new", "folder"), t.TempDir()
 		imported(0, "-o", folder+"/")
 		require.Subset(t, namesIn(t, folder), []string{"site.hcl", "access.hcl", "storages.hcl", "networks.hcl", "import-notes.txt"})
 		s.expect(0, "fmt", "--check", folder)
@@ -53,4 +53,30 @@ func TestALargeImportIsSplitByTopic(t *testing.T) {
 		s.expect(0, "plan", "site", "--detailed-exitcode", "-i", beside)
 		require.NotContains(t, s.expect(0, "drift", "--undeclared", "-i", beside), "twin", "every guest is declared")
 	})
+}
+
+func TestAnImportFailsIfItCannotReadTheGuests(t *testing.T) {
+	for name, reads := range map[string]int{"while it lists them": 0, "while it checks their tasks": 2} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSiteWith(t, 0, 1, func(_ *lab.Spec, f *lab.Formed) {
+					f.Files = map[string]string{"nodes/pve1/qemu-server/1000.conf": "memory: 64\nname: web\n"}
+				})
+				defer s.close()
+				s.shell(fmt.Sprintf(`cat >/usr/local/bin/head <<'END'
+#!/bin/sh
+case "$*" in *1000.conf*) echo >>/run/reads; [ "$(wc -l </run/reads)" -le %d ] || sleep 1000 ;; esac
+exec /usr/bin/head "$@"
+END
+chmod +x /usr/local/bin/head`, reads))
+				dir := t.TempDir()
+				args := []string{"import", "root@192.0.2.11", "--identity", s.key(), "-o", dir}
+				out := s.expect(engine.ExitFailed, append(args, "--guests")...)
+				require.Contains(t, out, "the guests could not be read")
+				require.Contains(t, out, "time limit")
+				require.Empty(t, namesIn(t, dir))
+				s.expect(0, args...)
+			})
+		})
+	}
 }

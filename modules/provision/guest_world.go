@@ -100,7 +100,7 @@ func lookAtGuests(ctx context.Context, t module.Target, gate string, joins int, 
 		})
 		if err != nil {
 			return nil, &module.Refusal{
-				Gate: gate, Saw: err.Error(), Want: "a quorate member whose /etc/pve answers",
+				Gate: gate, Saw: err.Error(), Want: guest.WantReadable,
 				Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back, or run it again",
 			}
 		}

@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +11,9 @@ import (
 	"github.com/pxrun/pxrun/internal/transport"
 )
 
+// WantReadable is what a task wants that is refused because ReadWhole failed on every node.
+const WantReadable = "a quorate member whose /etc/pve answers"
+
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
@@ -20,9 +22,13 @@ func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int
 		return nil, nil, fmt.Errorf("read guests from %s: %w", node, err)
 	}
 	s, texts := siteOf(node, answers), splitConfigs(answers.Get("configs").Text)
+	if _, unread := s.Unread["configs"]; unread { // the reason is known, and no guest has moved
+		return s, texts, nil
+	}
 	listed := answers.Get("listed")
 	if listed.RC > 1 { // 1 is grep without a match
-		s.Unread["configs"] = "the list of guests cannot be read: " + string(bytes.TrimSpace(listed.Text))
+		s.Unread["configs"] = "the list of guests cannot be read: " + answers.Unread("listed")["listed"]
+		return s, texts, nil
 	}
 	for word := range strings.FieldsSeq(string(listed.Text)) {
 		if id, err := strconv.Atoi(strings.Trim(word, `":`)); err == nil && texts[id] == "" {
