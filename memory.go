@@ -23,10 +23,17 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
+// importPercent keeps the collector's share of an import the same at each size. An import holds a whole site, and ends soon.
+const importPercent = 200
+
 // tuneCollector suits the collector to the command.
 func tuneCollector(args []string) {
 	if slices.Contains(args, "schedule") && slices.Contains(args, "tick") {
 		debug.SetGCPercent(tickPercent)
+		return
+	}
+	if len(args) > 0 && (args[0] == "import" || args[0] == "init") {
+		debug.SetGCPercent(importPercent)
 		return
 	}
 	keepSmall()
