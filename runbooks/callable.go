@@ -163,7 +163,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster, hosts: bu.hosts,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
-		own: bu.own, procedure: bu.procedure,
+		own: bu.own, procedure: bu.procedure, namesakes: namesakes{},
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
 		inner.procedure = inner.name

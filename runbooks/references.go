@@ -233,7 +233,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 		}
 		return diag.Error("Unknown task", fmt.Sprintf("The runbook has no task %q.%s", name, suggestion(name, sc.tasks.names())), at)
 	}
-	return nil
+	return sc.tasks.namesakes.ambiguous(name, sc.tasks.visible, at)
 }
 
 // suggestion is a did-you-mean, or the list of what there is when it is short.
@@ -285,9 +285,10 @@ type taskNames struct {
 	// visible are those that have ended by the time that the expression is evaluated.
 	visible visibleTasks
 	// beside are those that run at the same time.
-	beside  *otherBranches
-	current string
-	built   map[string]*taskShape
+	beside    *otherBranches
+	current   string
+	built     map[string]*taskShape
+	namesakes namesakes
 }
 
 // taskInfo is what is known of a task before it runs.

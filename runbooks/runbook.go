@@ -44,8 +44,9 @@ type builder struct {
 	// defaultHosts evaluates it, once for all tasks.
 	defaultHosts func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 	// all are the tasks of the whole runbook in the files' order, defined where their blocks stand.
-	all     []string
-	defined map[string]hcl.Range
+	all       []string
+	defined   map[string]hcl.Range
+	namesakes namesakes
 	// blocks are the rolling blocks so far.
 	blocks map[string]hcl.Range
 	// blockNames are the names of rolling blocks so far, with those of the runbooks that are used as tasks.
@@ -140,7 +141,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 		constants.flag("drift", info.Drift)
 	}
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
-	bu.blockNames, bu.plainNames = map[string]bool{}, l.plainNames(b, content)
+	bu.blockNames, bu.plainNames, bu.namesakes = map[string]bool{}, l.plainNames(b, content), namesakes{}
 	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
 		l.report(bu.own.allow(chosen.name, "this run", b.DefRange))
@@ -245,14 +246,10 @@ func (bu *builder) collectTasks(blocks hcl.Blocks) {
 	for _, b := range blocks {
 		switch b.Type {
 		case "task":
-			name := b.Labels[1]
-			if first, twice := bu.defined[name]; twice {
-				bu.l.report(diag.Error("Duplicate task", fmt.Sprintf("The task %q is already defined at %s. Names of tasks are unique in a runbook.", name, place(first)), b.LabelRanges[1]))
-				continue
+			if _, called := bu.calledBy(b); !called && !bu.applies(b) { // the name of those precedes that of objects
+				bu.namesakes.add(b)
 			}
-			bu.l.report(identifier("task", name, b.LabelRanges[1]))
-			bu.defined[name] = b.DefRange
-			bu.all = append(bu.all, name)
+			bu.define(bu.namesakes.rename(b))
 		case "parallel":
 			inner, _, _ := b.Body.PartialContent(parallelSchema)
 			bu.collectTasks(inner.Blocks)
@@ -260,12 +257,23 @@ func (bu *builder) collectTasks(blocks hcl.Blocks) {
 			inner, _, _ := b.Body.PartialContent(rollingSchema)
 			bu.collectTasks(inner.Blocks)
 		case "check":
-			bu.collectTasks(hcl.Blocks{inPlaceOf(b, gateModule, b.Labels[0])})
+			bu.define(inPlaceOf(b, gateModule, b.Labels[0]))
 		case "between":
 			inner, _, _ := b.Body.PartialContent(parallelSchema)
 			bu.collectTasks(inner.Blocks)
 		}
 	}
+}
+
+func (bu *builder) define(b *hcl.Block) {
+	name := b.Labels[1]
+	if first, twice := bu.defined[name]; twice {
+		bu.l.report(diag.Error("Duplicate task", fmt.Sprintf("The task %q is already defined at %s. Names of tasks are unique in a runbook.", name, place(first)), b.LabelRanges[1]))
+		return
+	}
+	bu.l.report(identifier("task", name, b.LabelRanges[1]))
+	bu.defined[name] = b.DefRange
+	bu.all = append(bu.all, name)
 }
 
 // position is where a step stands: what it can see, and what it is inside of.
@@ -298,6 +306,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 		if b.Type == "argument" {
 			continue
 		}
+		b = bu.namesakes.rename(b)
 		if bu.applies(b) {
 			add(bu.applied(b, p))
 			continue
@@ -357,7 +366,7 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 	// A branch sees what ran before the block, and what stands earlier in the branch itself.
 	branchOf := map[string]int{}
 	for i, inner := range content.Blocks {
-		for _, name := range tasksIn(inner) {
+		for _, name := range bu.tasksIn(inner) {
 			branchOf[name] = i
 		}
 	}
@@ -369,7 +378,7 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 			_, _ = bu.expand(called, inner, branch) // which says that it cannot stand here
 			continue
 		}
-		steps, done := bu.step(inner, branch)
+		steps, done := bu.step(bu.namesakes.rename(inner), branch)
 		par.Steps = append(par.Steps, steps...)
 		for name, info := range done {
 			made[name] = info
@@ -379,14 +388,14 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 }
 
 // tasksIn are the names of the tasks in a step.
-func tasksIn(b *hcl.Block) []string {
+func (bu *builder) tasksIn(b *hcl.Block) []string {
 	if b.Type == "task" {
-		return []string{b.Labels[1]}
+		return []string{bu.namesakes.rename(b).Labels[1]}
 	}
 	content, _, _ := b.Body.PartialContent(parallelSchema)
 	var names []string
 	for _, inner := range content.Blocks {
-		names = append(names, tasksIn(inner)...)
+		names = append(names, bu.tasksIn(inner)...)
 	}
 	return names
 }

@@ -55,7 +55,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	content, rest, diags := body.PartialContent(common)
 	bu.l.report(bodyPlace{what: "The task block", body: body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
-		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + b.Labels[1], Module: m,
+		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.written(b), Module: m,
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Procedure: bu.procedure,
 	}
 	bu.constants(t, content)
@@ -110,7 +110,7 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 }
 
 func (bu *builder) scope(p position, current string) scope {
-	tasks := &taskNames{all: bu.all, visible: p.visible, beside: p.beside, current: current, built: bu.env.tasks}
+	tasks := &taskNames{all: bu.all, visible: p.visible, beside: p.beside, current: current, built: bu.env.tasks, namesakes: bu.namesakes}
 	return scope{cluster: bu.cluster, args: bu.args, tasks: tasks}
 }
 

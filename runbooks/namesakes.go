@@ -1,0 +1,54 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/diag"
+)
+
+// namesakes are the task blocks of a runbook by their written names. As in Terraform, tasks of different modules may
+// share one. The first keeps it in the run, and each other is NAME-MODULE.
+type namesakes map[string][]*hcl.Block
+
+// rename returns a block under the name that it has in the run.
+func (n namesakes) rename(b *hcl.Block) *hcl.Block {
+	if b.Type != "task" || !n.isLater(b, b.Labels[1]) {
+		return b
+	}
+	renamed := *b
+	renamed.Labels = []string{b.Labels[0], b.Labels[1] + "-" + b.Labels[0]}
+	return &renamed
+}
+
+// written undoes rename.
+func (n namesakes) written(b *hcl.Block) string {
+	if name := strings.TrimSuffix(b.Labels[1], "-"+b.Labels[0]); n.isLater(b, name) {
+		return name
+	}
+	return b.Labels[1]
+}
+
+func (n namesakes) isLater(b *hcl.Block, name string) bool {
+	return slices.IndexFunc(n[name], func(other *hcl.Block) bool { return other.DefRange == b.DefRange }) > 0
+}
+
+// add notes a task, unless one of its module has the name already.
+func (n namesakes) add(b *hcl.Block) {
+	if name := b.Labels[1]; !slices.ContainsFunc(n[name], func(other *hcl.Block) bool { return other.Labels[0] == b.Labels[0] }) {
+		n[name] = append(n[name], b)
+	}
+}
+
+// ambiguous refuses a reference that comes after several tasks of its name.
+func (n namesakes) ambiguous(name string, visible visibleTasks, at hcl.Range) diag.List {
+	for i, b := range n[name] {
+		if _, ended := visible.get(n.rename(b).Labels[1]); ended && i > 0 {
+			return diag.Error("Ambiguous task", fmt.Sprintf("The tasks at %s and %s are both named %q. Rename one of them.",
+				place(n[name][0].DefRange), place(b.DefRange), name), at)
+		}
+	}
+	return nil
+}
