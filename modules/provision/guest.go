@@ -49,6 +49,7 @@ type lifecycle struct {
 	want  guestconf.Want
 	// downloads are the images that the task fetches, by slot.
 	downloads map[string]*download
+	kept      []keptImage
 }
 
 func (l Life) template() bool { return l.Template != nil && *l.Template }

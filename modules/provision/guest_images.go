@@ -34,6 +34,12 @@ type download struct {
 // diskEnding matches the disk images that Proxmox VE can tell apart by their content.
 var diskEnding = lazy.Compile(`\.(qcow2?|raw|vmdk|img)$`)
 
+// amongISOs matches a disk image that is kept as an ISO image, as was the custom before the content type import.
+var amongISOs = lazy.Compile(`^[\w.-]+:iso/[^/,\n]+\.img$`)
+
+// keptImage is such an image of a disk. The plan finds its path.
+type keptImage struct{ slot, volume, path string }
+
 // addDownload declares the image of a slot, if it must be fetched. It returns a volume ID that stands for it until the plan
 // has chosen the storage. at is the path of its block in the arguments.
 func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.Download) (string, error) {
@@ -51,6 +57,10 @@ func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.
 	case !strings.Contains(image, "://") && (slot != ostemplate || a.reference() == ""):
 		if from != (guestconf.Download{}) {
 			return image, schema.At(at+"image", errors.New("it is not downloaded. Remove checksum and image_storage"))
+		}
+		if content == "import" && amongISOs.MatchString(image) {
+			l.kept = append(l.kept, keptImage{slot: slot, volume: image})
+			return standIn + path.Base(image), nil
 		}
 		return image, nil
 	case content == "iso":
@@ -102,6 +112,16 @@ func (p *planning) storeFor(given, content string) (store imageStore, fits bool)
 
 // locateDownloads gives each download its place, and puts that into the declared config.
 func (p *planning) locateDownloads() error {
+	for i, k := range p.kept {
+		id, name, _ := strings.Cut(k.volume, ":iso/")
+		store, _ := p.storeFor(id, "iso") // lacksFile refuses one that does not fit
+		f, err := imageArgs{Storage: id, Name: name, Type: "iso"}.file()
+		if err != nil {
+			return err
+		}
+		p.kept[i].path = path.Join("/", store.place(f, "").path())
+		p.want = p.want.WithImage(k.slot, p.kept[i].path)
+	}
 	g, there := p.Guest(p.ID)
 	for slot, d := range p.downloads {
 		given := d.Storage
@@ -144,9 +164,18 @@ func (p *planning) locateDownloads() error {
 	return nil
 }
 
-// Fetches reports whether the task itself provides a file.
+// keptAt is the volume of the kept image at a path; "" if there is none.
+func (p *planning) keptAt(file string) string {
+	if i := slices.IndexFunc(p.kept, func(k keptImage) bool { return k.path == file }); i >= 0 {
+		return p.kept[i].volume
+	}
+	return ""
+}
+
+// Fetches reports whether the task itself provides a file, or asks a storage for it.
 func (p *planning) Fetches(ref string) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(p.downloads)), func(d *download) bool { return d.ref == ref })
+	return p.keptAt(ref) != "" ||
+		slices.ContainsFunc(slices.Collect(maps.Values(p.downloads)), func(d *download) bool { return d.ref == ref })
 }
 
 // planDownloads fetches what an edit needs on a node, and what a start needs. A digest from a publisher's list becomes

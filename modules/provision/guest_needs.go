@@ -58,10 +58,10 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 			n.files = append(n.files, image)
 		}
 	}
-	n.files = slices.DeleteFunc(n.files, func(file string) bool { // a path, or another guest's disk, is not listed
+	n.files = slices.DeleteFunc(n.files, func(file string) bool { // another guest's disk is not listed
 		_, name, _ := strings.Cut(file, ":")
 		content, _, _ := strings.Cut(name, "/")
-		return !slices.Contains([]string{"iso", "import", "vztmpl", "snippets"}, content)
+		return !strings.HasPrefix(file, "/") && !slices.Contains([]string{"iso", "import", "vztmpl", "snippets"}, content)
 	})
 	return n
 }
@@ -181,6 +181,11 @@ func (p *planning) lacksMapping(node, name string) lack {
 }
 
 func (p *planning) lacksFile(node, volume string) lack {
+	if strings.HasPrefix(volume, "/") {
+		if volume = p.keptAt(volume); volume == "" { // the rules look for other paths
+			return lack{}
+		}
+	}
 	store, name, _ := strings.Cut(volume, ":")
 	content, _, _ := strings.Cut(name, "/")
 	l := p.lacksStorage(node, store, content)

@@ -173,8 +173,8 @@ func (b *builder) checkVolume(path string, w wish) {
 	case slices.ContainsFunc([]string{w.image, w.props["file"]}, bareName.MatchString) && !oneOf(w.props["file"], "none cdrom"):
 		b.fail(path+".image", "%q has no storage. Write it as local:iso/NAME or local:import/NAME", w.image+existing)
 	case notAnImage.MatchString(w.image):
-		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, or from another disk. "+
-			"Fetch a cloud image with an image task, under a name that ends in .qcow2; put an ISO in a cdrom block")
+		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, from a .img among the ISO images, "+
+			"or from another disk. Fetch a cloud image with an image task, under a name that ends in .qcow2; put an ISO in a cdrom block")
 	case w.volume != "" && (w.Storage != "" || w.image != ""):
 		b.fail(path+".volume", "volume names an existing volume. Remove storage and image, which are for a new one")
 	case strings.HasPrefix(w.volume, "/") && w.Size != "":
