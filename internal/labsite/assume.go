@@ -36,7 +36,7 @@ type assumer struct {
 // assume makes the nodes as large as the site needs, and adds what it uses and does not make. It returns the nodes
 // whose network must be reloaded.
 func assume(spec *lab.Spec, doc *runbooks.Document, release string, formed ...lab.Formed) (reloads []wiring) {
-	all := needsOf(doc)
+	all, reloads := needsOf(doc), assumeNoBridge(spec, doc)
 	for _, c := range doc.Site.Clusters {
 		a := &assumer{needs: all[c.Name], spec: spec, storages: installedStorages(release), places: map[string]string{"local": "/var/lib/vz"}}
 		a.nodes, a.mappings = nodesOf(doc.Site, c), map[string]string{}

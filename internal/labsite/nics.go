@@ -48,6 +48,47 @@ func addNICs(spec *lab.Spec, doc *runbooks.Document, fresh bool) (wirings []wiri
 	return wirings
 }
 
+// assumeNoBridge rewires the nodes that were not made by the installer, going by their first network task.
+func assumeNoBridge(spec *lab.Spec, doc *runbooks.Document) (wirings []wiring) {
+	seen := map[int]bool{}
+	for _, task := range onNodes[struct{}](doc, "network") {
+		declarer, ok := task.all.(interface{ Declared() []interfaces.Declared })
+		node := doc.Site.Hosts[task.host]
+		if ok && !seen[task.host] && node.PreviousAddress == "" && node.Node.Lab.Has == nil {
+			if start := withoutBridge(machineOf(spec, node.Name).Address, declarer.Declared()); start != nil {
+				wirings = append(wirings, wiring{node.Name, start})
+				spec.Assumed = append(spec.Assumed, "address on "+start[0].Name)
+			}
+		}
+		seen[task.host] = true
+	}
+	return wirings
+}
+
+// withoutBridge is how a node starts if its first network task takes for granted that the login address is on a NIC, as
+// on a hoster's Debian. It is nil if the task fits the installer's vmbr0.
+func withoutBridge(login string, declared []interfaces.Declared) []interfaces.Declared {
+	var bridge interfaces.Declared
+	if i := slices.IndexFunc(declared, func(d interfaces.Declared) bool { return d.Name == "vmbr0" }); i >= 0 {
+		bridge = declared[i]
+	}
+	own, err := netip.ParsePrefix(login + "/24")
+	if a := bridge.V4.Address; err != nil || bridge.Absent || bridge.V4.Gateway != nil || a != nil && !a.IsValid() {
+		return nil
+	}
+	holders := slices.DeleteFunc(slices.Clone(declared), func(d interfaces.Declared) bool {
+		return d.V4.Address == nil || d.V4.Address.Addr() != own.Addr()
+	})
+	nic := interfaces.Declared{Name: "nic0", Kind: interfaces.NIC, V4: interfaces.Family{Address: &own}}
+	if i := slices.IndexFunc(holders, func(d interfaces.Declared) bool { return d.Kind == interfaces.NIC }); i >= 0 {
+		nic.Name, nic.V4 = holders[i].Name, holders[i].V4
+	} else if len(holders) > 0 || bridge.V4.Address == nil || bridge.Ports == nil || len(*bridge.Ports) > 0 {
+		return nil
+	}
+	none := interfaces.Family{Address: &netip.Prefix{}, Gateway: &netip.Addr{}}
+	return []interfaces.Declared{nic, {Name: "vmbr0", Kind: interfaces.Bridge, V4: none, Ports: &[]string{}}}
+}
+
 // ownsLinks reports whether a task has a further address of a host elsewhere than on the lab's own bridge for it. A task
 // that names that bridge moves the address, and needs it there.
 func ownsLinks(h lab.HostSpec, devices []device) bool {

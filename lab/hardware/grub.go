@@ -144,8 +144,11 @@ func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {
 	return s.loader.updateGrub(p)
 }
 
-func (s *Startup) debconfShow(_ context.Context, p *machine.Proc) int {
+func (s *Startup) debconfShow(ctx context.Context, p *machine.Proc) int {
 	for _, name := range p.Args() {
+		if name != efiGrub && name != biosGrub {
+			machine.Omitted(ctx, p)
+		}
 		for _, question := range map[string][]string{efiGrub: {askRemovable}, biosGrub: {askRemovable, askDevices}}[name] {
 			if s.has(name) {
 				p.Printf("* %s: %s\n", question, s.read(debconfDir+question))
@@ -155,11 +158,13 @@ func (s *Startup) debconfShow(_ context.Context, p *machine.Proc) int {
 	return 0
 }
 
-func (s *Startup) debconfSet(_ context.Context, p *machine.Proc) int {
+func (s *Startup) debconfSet(ctx context.Context, p *machine.Proc) int {
 	text, err := p.ReadInput("-")
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) >= 3 && (f[1] == askRemovable || f[1] == askDevices) {
 			err = errors.Join(err, p.View().WriteFile(debconfDir+f[1], []byte(strings.Join(f[3:], " ")), 0o644))
+		} else if len(f) >= 3 {
+			machine.Omitted(ctx, p)
 		}
 	}
 	return exit(p, err)

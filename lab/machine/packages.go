@@ -285,7 +285,7 @@ func versionProgram(name, version string) Program {
 			p.Println(name + " " + version)
 			return 0
 		}
-		return p.Fail(2, "only --version is simulated")
+		return p.Fail(2, "all but --version is not simulated")
 	}
 }
 

@@ -48,7 +48,7 @@ func describeCall(argv []string) string {
 var (
 	plainWord = regexp.MustCompile(`^(-[a-zA-Z]{1,5}|(--)?[a-z][a-z-]{0,20})$`)
 	// installer matches the calls after which a real host may have anything.
-	installer = regexp.MustCompile(`^(curl|wget|apt|apt-get|dpkg|tar|unzip|python3|perl|pip3?|git)( |$)`)
+	installer = regexp.MustCompile(`^(curl|wget|apt|apt-get|dpkg|tar|unzip|python3|perl|pip3?|git|tasksel)( |$)`)
 	// gap matches what a program says when the lab lacks a part of it. Of Proxmox's tools all subcommands are known.
 	gap = regexp.MustCompile(`not simulated|invalid option|unrecognized option|Invalid operation|` +
 		`Unknown command verb '(list-\w+|isolate|clean|freeze|thaw|bind|mount-image|help|preset-all|link|revert|add-\w+|edit|cancel|` +
@@ -91,4 +91,7 @@ var shippedPrograms = strings.Fields(`addgroup adduser apparmor_parser arc_summa
 	postqueue proxmox-backup-client pvdisplay pve-efiboot-tool pve-network-interface-pinning pveam pvedaemon pveperf pveproxy
 	pvereport pvestatd pveupdate pveupgrade pvresize pvscan qmrestore resize2fs rmmod sendmail setfacl setterm sfdisk sgdisk shred
 	shuf socat split swapoff swapon tar taskset tc top tput tune2fs unshare unxz unzstd update-alternatives update-ca-certificates
-	update-locale update-pciids update-rc.d vgdisplay vgextend vgscan wall wget xfs_growfs xz zcat zdb zgrep zstd`)
+	update-locale update-pciids update-rc.d vgdisplay vgextend vgscan wall wget xfs_growfs xz zcat zdb zgrep zstd
+	apt-listchanges chfn debconf debconf-communicate dpkg-statoverride dpkg-trigger dumpe2fs faillock file findfs grpck invoke-rc.d
+	ldconfig ldd localedef lsinitramfs lsmem lsns mandb newusers pam-auth-update pwck run-parts setcap setupcon ssh-copy-id
+	systemd-escape systemd-machine-id-setup systemd-sysusers systemd-tmpfiles tasksel ucf update-grub2 zramctl`)
