@@ -52,7 +52,7 @@ var (
 var uses = []reference{
 	{guests + " image backup_job move_disk restore_drill storage", re(`(^|\.)storage$`), aStorage, anything},
 	{guests, re(`^nic\.bridge$`), aBridge, anything},
-	{guests, re(`(^|\.)image$|^cloud_init\.snippets\.|^options\.(hookscript|cicustom)$`), aVolume, re(`[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,]+`)},
+	{guests, re(`(^|\.)image$|^cloud_init\.snippets\.|^options\.(hookscript|cicustom)$`), aVolume, re(`[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,/]+`)},
 	{"container", re(`^mount\.volume$|^lxc\.(lxc\.)?mount\.entry$`), aPath, absolute},
 	{guests, re(`^disk\.volume$|^options\.(dev|serial|parallel)\d+$|^device\.path$`), aDevice, absolute},
 	{"mapping_dir", re(`^path$`), aPath, absolute},
