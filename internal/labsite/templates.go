@@ -16,7 +16,12 @@ func addTemplates(spec *lab.Spec, doc *runbooks.Document) {
 		names = append(names, task.args.Template)
 	}
 	for _, task := range onHosts[struct{ Image string }](doc, "container") {
-		names = append(names, task.args.Image)
+		name := task.args.Image
+		_, file, _ := strings.Cut(name, ":vztmpl/")
+		if short, _, _ := strings.Cut(file, "_"); file != "" && slices.Contains(names, short) {
+			name = file // the site counts on this version of a template that it fetches
+		}
+		names = append(names, name)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.ContainsAny(name, ":/") })
 	slices.Sort(names)

@@ -212,7 +212,19 @@ func (s *shell) endCommand(a *attempt, x *expected, commands []Command) {
 		m.outcomes.Store(c.Unless, partly)
 		m.outcomes.Store(c.OnlyIf, partly)
 		if partly {
+			m.passOverSharers(x, c)
 			m.keepPromise(c)
+		}
+	}
+}
+
+// passOverSharers lists the other commands that stay out because an untried one has closed their guard.
+func (m *Machine) passOverSharers(x *expected, c Command) {
+	for _, other := range x.Commands {
+		shares := c.Unless != "" && other.Unless == c.Unless || c.OnlyIf != "" && other.OnlyIf == c.OnlyIf
+		if shares && (other.Script != c.Script || !slices.Equal(other.Argv, c.Argv)) {
+			words := append(strings.Fields(other.Script), other.Argv...)
+			m.NotTried("a command (" + describeCall(append(words, "")) + " …) that has the guard of an untried one")
 		}
 	}
 }
