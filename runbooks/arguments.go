@@ -248,7 +248,14 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 		_, _, diags := when.evaluate(s)
 		return diags
 	}))
-	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, a.uses, a.preview))
+	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, a.uses, func(s engine.Scope) diag.List {
+		if when.evaluate != nil && (when.self || when.each) {
+			if yes, unknown, diags := when.evaluate(s); !yes && unknown == nil && !diags.HasErrors() {
+				s = engine.Scope{} // the task is skipped here, so the values of this host or item need not fit
+			}
+		}
+		return a.preview(s)
+	}))
 }
 
 // firstWrong evaluates without a host, then for the hosts and items that can make a difference, up to the first for

@@ -190,7 +190,7 @@ func (a *assumer) storage(one need) {
 	} else if id == "local" && one.by.get("content") != "" {
 		a.content("snippets")
 	}
-	if typo := diag.Suggest(id, known); slices.Contains(known, id) || len(typo) == len(id) && typo != "" && !storageVariant(id, typo) {
+	if typo := diag.Slip(id, known); slices.Contains(known, id) || typo != "" && !storageVariant(id, typo) {
 		return
 	}
 	machines := a.on(a.nodes, aStorage, id)
@@ -224,7 +224,7 @@ func unnumbered(name string) string { return strings.TrimRight(name, "0123456789
 
 // misspelt reports whether a name is nearly one of those that tasks make, and differs by more than a number.
 func misspelt(name string, made []string) bool {
-	near := diag.Suggest(name, made)
+	near := diag.Slip(name, made)
 	return near != "" && unnumbered(near) != unnumbered(name)
 }
 

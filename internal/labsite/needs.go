@@ -50,7 +50,7 @@ var (
 
 // uses are the arguments whose thing a node needs.
 var uses = []reference{
-	{guests + " image backup_job move_disk restore_drill storage", re(`(^|\.)storage$`), aStorage, anything},
+	{guests + " image backup_job move_disk restore_drill storage", re(`(^|\.|image_)storage$`), aStorage, anything},
 	{guests, re(`^nic\.bridge$`), aBridge, anything},
 	{guests, re(`(^|\.)image$|^cloud_init\.snippets\.|^options\.(hookscript|cicustom)$`), aVolume, re(`[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,/]+`)},
 	{"container", re(`^mount\.volume$|^lxc\.(lxc\.)?mount\.entry$`), aPath, absolute},

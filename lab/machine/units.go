@@ -47,8 +47,14 @@ type unit struct {
 	fromFile bool
 }
 
-// canonicalUnit adds .service where a name has no type.
+// unitAliases are the second names that Debian gives units.
+var unitAliases = map[string]string{"sshd": "ssh.service", "chronyd": "chrony.service"}
+
+// canonicalUnit resolves an alias, and adds .service where a name has no type.
 func canonicalUnit(name string) string {
+	if own, alias := unitAliases[strings.TrimSuffix(name, ".service")]; alias {
+		return own
+	}
 	for _, suffix := range []string{".service", ".timer", ".target", ".socket", ".mount", ".slice", ".path", ".scope"} {
 		if strings.HasSuffix(name, suffix) {
 			return name

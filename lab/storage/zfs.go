@@ -68,6 +68,11 @@ func (n *Node) poolNames() []string {
 // zpool is the program of that name, as far as it lists and tells how pools are.
 func (n *Node) zpool(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
+	const others = "add attach checkpoint clear create destroy detach events export get history import initialize iostat " +
+		"labelclear offline online reguid remove reopen replace resilver scrub set split sync trim upgrade version wait"
+	if len(args) > 0 && slices.Contains(strings.Fields(others), args[0]) {
+		return p.Fail(2, "%s is not simulated", args[0])
+	}
 	if len(args) == 0 || args[0] != "list" && args[0] != "status" {
 		return p.Fail(2, "unrecognized command")
 	}
