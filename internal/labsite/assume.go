@@ -184,7 +184,9 @@ func (a *assumer) storage(one need) {
 	for _, m := range storageID.FindAllStringSubmatch(a.storages, -1) {
 		known = append(known, m[1])
 	}
-	id, disks := one.name, one.by.module != "image" && one.by.module != "backup_job" && one.kind == aStorage
+	id := one.name
+	keepsImage := slices.Contains(slices.Concat(one.by.values["image_storage"], one.by.values["disk.image_storage"]), id)
+	disks := one.by.module != "image" && one.by.module != "backup_job" && one.kind == aStorage && (!keepsImage || id == "local")
 	if id == "local" && disks {
 		a.content(map[string]string{"container": "rootdir"}[one.by.module], "images")
 	} else if id == "local" && one.by.get("content") != "" {

@@ -122,6 +122,9 @@ func makeBridges(ctx context.Context, from *cluster.Node) error {
 				continue
 			}
 			text += fmt.Sprintf("auto %s\niface %[1]s\n\tbridge_ports none\n", id)
+			if mtu := ran["zones"].IDs[vnet["zone"]]["mtu"]; mtu != "" {
+				text += "\tmtu " + mtu + "\n"
+			}
 			if vnet["vlanaware"] == "1" {
 				text += "\tbridge-vlan-aware yes\n\tbridge-vids 2-4094\n"
 			}
