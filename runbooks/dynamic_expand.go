@@ -162,8 +162,9 @@ func (x *expansion) expand(
 			add(b, ctx, element)
 			continue
 		}
-		all, complete, wrong := []generated(nil), false, diag.List(nil)
+		all, complete := []generated(nil), false
 		if d != nil {
+			var wrong diag.List
 			all, complete, wrong = x.generate(d, ctx)
 			diags = append(diags, appliesTo(wrong, element)...)
 		}
