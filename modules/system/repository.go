@@ -240,10 +240,7 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 // the task's own refresh would fail, and otherwise warns.
 func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh bool) (out module.Refusals) {
 	host := t.Host().Name
-	earlier := forecast.Of(t).On(host)
-	mayBeFixed := earlier.May(forecast.Opaque|forecast.Sources) || earlier.Awaits(forecast.Files) ||
-		earlier.Some(func(c forecast.Change) bool { return strings.Contains(c.ID, "/etc/apt/") })
-	fails := refresh && !mayBeFixed && !module.SituationOf(t).Comparing
+	fails := refresh && !apt.MayBeMended(t, host) && !module.SituationOf(t).Comparing
 	for _, e := range s.sources {
 		if !e.NeedsSubscription() || s.subscription == "active" || a.settles(e) {
 			continue

@@ -55,6 +55,11 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 			Look: "dpkg --audit", Fix: "dpkg --configure -a, once you know what was interrupted",
 		}
 	}
+	if todo.refresh {
+		if err := refuseUnpaid(ctx, t, host, todo.summary(r)); err != nil {
+			return nil, err
+		}
+	}
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
 		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
