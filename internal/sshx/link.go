@@ -209,8 +209,9 @@ func (l *link) openChannel() (ssh.Channel, <-chan *ssh.Request, error) {
 	return nil, nil, &lostShellError{cause: l.whyDead(err.Error())}
 }
 
-// requestChannel asks for a channel until the connection ends. The SSH library never returns from a request that it takes in the moment
-// the connection ends, and nothing can wake it: that goroutine is abandoned, so that close does not wait for it.
+// requestChannel asks for a channel until the connection ends. The SSH library never returns from a request that it takes
+// just after the server has said goodbye or broken the protocol, and nothing can wake it: that goroutine is abandoned,
+// so that close does not wait for it.
 func (l *link) requestChannel(kind string, data []byte) (ssh.Channel, <-chan *ssh.Request, error) {
 	type answer struct {
 		channel  ssh.Channel

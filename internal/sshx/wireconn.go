@@ -2,6 +2,7 @@ package sshx
 
 import (
 	"bufio"
+	"io"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +17,7 @@ type wireConn struct {
 	raw   syscall.RawConn // nil for a connection through a jump host
 	eager atomic.Bool
 	heard atomic.Int64 // how many reads brought something
+	ended atomic.Bool  // a read has failed
 }
 
 // versionBuffer is enough for a version line. What comes after it goes into x/crypto's own buffer.
@@ -39,10 +41,22 @@ func (w *wireConn) Read(p []byte) (int, error) {
 	if n > 0 {
 		w.heard.Add(1)
 	}
+	if err != nil {
+		w.ended.Store(true)
+	}
 	if fromSocket && w.eager.Load() {
 		quickACK(w.raw)
 	}
 	return n, err
+}
+
+// Write fails once a read has failed. The SSH library would send a request for a moment longer, and wait for its answer
+// for ever.
+func (w *wireConn) Write(p []byte) (int, error) {
+	if w.ended.Load() {
+		return 0, io.EOF
+	}
+	return w.Conn.Write(p)
 }
 
 // relax ends the eagerness: the first command has run, and sshd has switched Nagle's algorithm off.
