@@ -240,13 +240,13 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 // the task's own refresh would fail, and otherwise warns.
 func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh bool) (out module.Refusals) {
 	host := t.Host().Name
-	fails := refresh && !apt.MayBeMended(t, host) && !module.SituationOf(t).Comparing
+	fails := refresh && !module.SituationOf(t).Comparing
 	for _, e := range s.sources {
 		if !e.NeedsSubscription() || s.subscription == "active" || a.settles(e) {
 			continue
 		}
 		saw := fmt.Sprintf("%s has an enterprise repository enabled and the subscription is %s", e.File, s.subscription)
-		if !fails || slices.ContainsFunc(a.Repos, e.At) {
+		if !fails || apt.MayBeMended(t, host, e.File) || slices.ContainsFunc(a.Repos, e.At) {
 			t.Warn(host, saw+": apt-get update will fail")
 			continue
 		}

@@ -1,6 +1,7 @@
 package apt
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -55,15 +56,16 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 			Look: "dpkg --audit", Fix: "dpkg --configure -a, once you know what was interrupted",
 		}
 	}
-	if todo.refresh {
-		if err := refuseUnpaid(ctx, t, host, todo.summary(r)); err != nil {
+	coming := ""
+	if r.UpdateCache && r.State != Absent {
+		if coming, err = judgeUnpaid(ctx, t, host, todo.summary(r), todo.refresh); err != nil {
 			return nil, err
 		}
 	}
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
 		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
-		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true,
+		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true, Predicted: coming,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}
 	if r.State != Absent {
@@ -84,7 +86,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		c.After, c.Risk = effects.Shown(todo.wanted), effects.Risk()
 	case todo.refresh || earlier.On(host).Any() || earlier.Awaits(forecast.Sources|forecast.Files|forecast.Opaque):
 		// The lists may know more once they are fresh, or an earlier task has added to them.
-		c.Predicted = "the package lists do not know all of it yet"
+		c.Predicted = cmp.Or(coming, "the package lists do not know all of it yet")
 	default:
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package apt
 import (
 	"context"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -20,30 +21,61 @@ done
 true
 `
 
-// MayBeMended reports whether an earlier task may change a host's sources or its subscription.
-func MayBeMended(t module.Target, host string) bool {
+// MayBeMended reports whether an earlier task may change a file of a host's sources, or its login for them.
+func MayBeMended(t module.Target, host, file string) bool {
 	earlier := forecast.Of(t).On(host)
-	return earlier.May(forecast.Opaque|forecast.Sources) || earlier.Awaits(forecast.Files) ||
-		earlier.Some(func(c forecast.Change) bool { return strings.Contains(c.ID, "/etc/apt/") })
+	return changesAccess(earlier, file) || hope(earlier) != ""
 }
 
-// refuseUnpaid refuses a refresh of the lists to which an enterprise repository is sure to answer 401.
-func refuseUnpaid(ctx context.Context, t module.Target, host, gate string) error {
-	if MayBeMended(t, host) || module.SituationOf(t).Comparing {
-		return nil
+func changesAccess(earlier forecast.Earlier, file string) bool {
+	return earlier.Some(func(c forecast.Change) bool {
+		return strings.HasSuffix(c.ID, file) || strings.HasSuffix(c.ID, path.Dir(file)) ||
+			strings.Contains(c.ID, "/etc/apt/auth.conf") || strings.HasSuffix(c.ID, "/etc/subscription")
+	})
+}
+
+// hope is the reason for a forecast if a task whose changes are unknown comes first.
+func hope(earlier forecast.Earlier) string {
+	const what = "a subscription or other repositories"
+	if earlier.Awaits(forecast.Files | forecast.Sources) {
+		return earlier.MayAdd(forecast.Files|forecast.Sources, what)
+	}
+	return earlier.MayBring(0, what)
+}
+
+// staleAfter reports whether the lists may be old after the earlier tasks. A change of the sources makes them so.
+func staleAfter(earlier forecast.Earlier, stale bool) bool {
+	for c := range earlier.All() {
+		if c.Does(forecast.Sources) || strings.Contains(c.ID, aptDir+"/sources.list") {
+			stale = !c.CacheOnly
+		}
+	}
+	return stale
+}
+
+// judgeUnpaid refuses a refresh of the lists to which an enterprise repository is sure to answer 401. coming says that an
+// earlier task may prevent that.
+func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale bool) (coming string, err error) {
+	earlier := forecast.Of(t).On(host)
+	if !staleAfter(earlier, stale) || module.SituationOf(t).Comparing {
+		return "", nil
 	}
 	r, err := run(ctx, t, host, transport.Command{Script: readUnpaid, Argv: []string{aptDir}})
 	if err != nil {
-		return fmt.Errorf("inspect the repositories: %w", err)
+		return "", fmt.Errorf("inspect the repositories: %w", err)
 	}
 	for _, e := range pve.ParseSourceFiles(r.Stdout).Sources() {
-		if e.Enabled && e.NeedsSubscription() {
-			return &module.Refusal{
-				Host: host, Gate: gate, Saw: e.File + " has an enterprise repository enabled, and there is no subscription",
-				Want: "no repository that answers 401 to apt-get update", Look: "pvesubscription get",
-				Fix: "put a repository task before this one, or run pvesubscription set KEY",
-			}
+		if !e.Enabled || !e.NeedsSubscription() || changesAccess(earlier, e.File) {
+			continue
+		}
+		if coming = hope(earlier); coming != "" {
+			return coming, nil
+		}
+		return "", &module.Refusal{
+			Host: host, Gate: gate, Saw: e.File + " has an enterprise repository enabled, and there is no subscription",
+			Want: "no repository that answers 401 to apt-get update", Look: "pvesubscription get",
+			Fix: "put a repository task before this one, or run pvesubscription set KEY",
 		}
 	}
-	return nil
+	return "", nil
 }
