@@ -50,7 +50,12 @@ func sumOf(data []byte, checksum string) bool {
 
 // wget looks for a file with --spider, or prints a list of checksums. A made-up list has the files that were looked for.
 func (n *Node) wget(_ context.Context, p *machine.Proc) int {
-	from, err := url.Parse(p.Argv[len(p.Argv)-1])
+	address := p.Argv[len(p.Argv)-1]
+	if address == "-" { // after -i
+		input, _ := p.ReadInput("-") // without a URL, it finds nothing
+		address = strings.TrimSpace(string(input))
+	}
+	from, err := url.Parse(address)
 	spider := slices.Contains(p.Args(), "--spider")
 	if err != nil || !spider && !slices.Contains(p.Args(), "-O-") || !slices.Contains(p.Args(), "--no-hsts") {
 		return p.Fail(2, "this call is not simulated")

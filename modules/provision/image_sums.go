@@ -92,13 +92,15 @@ func nearest(given string, names []string) string {
 	return strings.Join(names[:min(len(names), 4)], ", ")
 }
 
-// listScript prints the list $2, unless the server lacks the file $1. Other answers to HEAD say nothing: a signed URL may
-// refuse it. A URL that is no list is not read to its end.
-const listScript = `proxy=$(sed -n 's/^http_proxy: *//p' /etc/pve/datacenter.cfg 2>/dev/null)
+// listScript reads the URLs of a file and of its list from standard input, since they may hold a login. It prints the
+// list, unless the server lacks the file. Other answers to HEAD say nothing: a signed URL may refuse it. A URL that is no
+// list is not read to its end.
+const listScript = `read -r file && read -r list || exit
+proxy=$(sed -n 's/^http_proxy: *//p' /etc/pve/datacenter.cfg 2>/dev/null)
 [ -z "$proxy" ] || export http_proxy="$proxy" https_proxy="$proxy"
-get() { wget -nv --no-hsts --timeout=20 --tries=2 "$@"; }
-case $(get -S --spider -- "$1" 2>&1) in *' 404 '*) exit 4 ;; esac
-{ get -O- -- "$2" || echo "wget: exit $?" >&2; } | head -c 4194304`
+get() { wget -nv --no-hsts --timeout=20 --tries=2 "$@" -i -; }
+case $(printf '%s\n' "$file" | get -S --spider 2>&1) in *' 404 '*) exit 4 ;; esac
+{ printf '%s\n' "$list" | get -O- || echo "wget: exit $?" >&2; } | head -c 4194304`
 
 // readList has a node ask the publisher for the digest, by the way that its download will take.
 func (o imageOrigin) readList(ctx context.Context, t module.Target, node string) (string, error) {
@@ -107,7 +109,8 @@ func (o imageOrigin) readList(ctx context.Context, t module.Target, node string)
 		if err != nil {
 			return transport.Result{}, err
 		}
-		return conn.Run(ctx, transport.Command{Script: listScript, Argv: []string{o.url.String(), o.list.String()}, Timeout: 2 * time.Minute})
+		urls := fmt.Appendf(nil, "%s\n%s\n", o.url, o.list)
+		return conn.Run(ctx, transport.Command{Script: listScript, Stdin: urls, Timeout: 2 * time.Minute})
 	})
 	if err != nil {
 		return "", err
