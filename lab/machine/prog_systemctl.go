@@ -64,7 +64,7 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 	case "list-timers", "list-jobs", "list-sockets", "daemon-reexec", "set-property", "set-environment", "import-environment":
 		return 0
 	case "daemon-reload":
-		_ = p.Machine.FS.MkdirAll("/run/systemd", 0o755)
+		p.Machine.generateMounts()
 		_ = p.Machine.FS.WriteFile("/run/systemd/systemd-units-load", nil, 0o444) // only its time matters
 		return p.Machine.loadUnitFiles()
 	case "get-default":

@@ -114,7 +114,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 	}
 	edited := len(listed) > 0
 	if !edited {
-		listed = planReload(t, s)
+		listed = a.planReload(t, s)
 	}
 	c := module.Change{Host: host, Action: module.Update}
 	switch mounted := s.source != ""; {
@@ -177,12 +177,21 @@ func daemonReload() transport.Command {
 	return transport.Command{Argv: []string{"systemctl", "daemon-reload"}}
 }
 
-// planReload finishes an edit of /etc/fstab that systemd has not read, unless an earlier task does.
-func planReload(t module.Target, s mountState) []module.Change {
+// generated reports whether the unit that systemd has made for the path is as the task wants it.
+func (a mountArgs) generated(s mountState) bool {
+	if a.Ensure == "absent" {
+		return s.facts["Where"] == ""
+	}
+	device := a.Source[strings.IndexByte(a.Source, '=')+1:] // UUID=X becomes /dev/disk/by-uuid/X
+	return strings.HasSuffix(s.facts["What"], device) && s.facts["Type"] == a.Type && s.facts["Options"] == a.entry()[3]
+}
+
+// planReload finishes an edit of the task's entry that systemd has not read, unless an earlier task does.
+func (a mountArgs) planReload(t module.Target, s mountState) []module.Change {
 	host := t.Host().Name
 	id := host + "/daemon-reload"
 	reloads := func(p forecast.Change) bool { return p.Does(forecast.Mounts) && (p.ID == id || p.ID == host+"/"+fstab) }
-	if s.facts["unloaded"] == "" || forecast.Of(t).Some(reloads) {
+	if s.facts["unloaded"] == "" || a.generated(s) || forecast.Of(t).Some(reloads) {
 		return nil
 	}
 	return []module.Change{{

@@ -1,5 +1,10 @@
 loaded=/run/systemd/systemd-units-load
-if [ -e $loaded ] && [ /etc/fstab -nt $loaded ]; then echo "unloaded yes"; fi
+if [ -e $loaded ] && [ /etc/fstab -nt $loaded ]; then
+	echo "unloaded yes"
+	for unit in /run/systemd/generator/*.mount; do
+		if grep -qsxF "Where=$1" "$unit"; then sed 's/=/ /' "$unit"; fi
+	done
+fi
 kind=$(findmnt -n -o FSTYPE -M "$1" | tail -n 1)
 # Only statfs is sure to reach the server of a share. On an automounter it would mount.
 if [ -n "$kind" ] && [ "$kind" != autofs ] && ! timeout -k 1 5 stat -f -- "$1" >/dev/null 2>&1; then
