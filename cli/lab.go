@@ -66,7 +66,8 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "up [PATH...]", Short: "Start the lab of a site",
 		Long: long(`Starts a lab and serves it until it is interrupted or stopped; with --detach in the background. Cluster nodes start as fresh,
-unclustered Proxmox VE nodes, and other hosts as plain Debian. --speed sets how fast the lab's time runs.
+Proxmox VE nodes, unclustered unless the site takes their cluster as given. Other hosts are plain Debian.
+--speed sets how fast the lab's time runs.
 
 With --formed each cluster is already in service, with shared storage, a few guests and updates waiting.
 
@@ -153,7 +154,7 @@ func makeLab(ctx context.Context, doc *runbooks.Document, o labUpOptions) (*lab.
 	case o.formed:
 		return labsite.Sample(ctx, doc, options)
 	case o.copyOf == "":
-		return labsite.Fresh(ctx, doc, options)
+		return labsite.AsAssumed(ctx, doc, options)
 	}
 	s, err := labsite.ReadSnapshot(o.copyOf)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/labsite"
 	"github.com/pxrun/pxrun/runbooks"
@@ -64,6 +65,14 @@ func (l *labNotes) close() {
 			l.a.note(line)
 		}
 	}
+}
+
+// Follow gives the runbook as it is run on this network.
+func (n *network) Follow(book *engine.Runbook) *engine.Runbook {
+	if n.lab == nil {
+		return book
+	}
+	return n.lab.access.Follow(book)
 }
 
 // LastWarnings is for event.BusConfig.

@@ -154,7 +154,7 @@ func (b *book) listFindings() []finding.Finding {
 // reviewFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.
 func (r *run) reviewFindings(ctx context.Context) {
 	all := r.b.findings
-	if all == nil || r.blocked() != nil {
+	if all == nil || r.stopped() != nil {
 		return
 	}
 	ctx, done := r.stopper.waiting(ctx)

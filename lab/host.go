@@ -255,7 +255,7 @@ func (h *host) software(release cluster.Release) error {
 			return err
 		}
 		l.storage.Attach(node, storage.NodeOptions{
-			Pools: h.spec.Pools, Groups: h.spec.Groups, Size: int64(h.spec.StorageGiB) << 30,
+			Pools: h.spec.Pools, Groups: h.spec.Groups, Size: int64(h.spec.StorageGiB) << 30, Sizes: h.spec.Sizes,
 			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools, OnNode: guests.HandleOnNode,
 		})
 	}

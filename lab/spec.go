@@ -119,6 +119,8 @@ type HostSpec struct {
 	Groups []string `json:"groups,omitempty"`
 	// StorageGiB is the size of each of these; 0 is 900 for a pool and 400 for a group.
 	StorageGiB int `json:"storage_gib,omitempty"`
+	// Sizes are those of local storages by their ID, in bytes, if they differ from that.
+	Sizes map[string]int64 `json:"sizes,omitempty"`
 	// Wanted is what the lab stands in for, if the host lacks it.
 	Wanted Wanted `json:"wanted,omitzero"`
 }

@@ -263,6 +263,14 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items []*engine.Item, u uses, evaluate func(engine.Scope) diag.List) diag.List {
 	first := engine.Scope{Item: items[0]}
 	diags := evaluate(first)
+	if u.each && first.Item != nil && diags.HasErrors() {
+		general := slices.DeleteFunc(slices.Clone(evaluate(engine.Scope{})), func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
+		for _, d := range diags {
+			if d.Subject != nil && !overlaps(general, *d.Subject) {
+				appliesTo(diag.List{d}, fmt.Sprintf("the item %q", first.Item.Key))
+			}
+		}
+	}
 	try := func(s engine.Scope, who string) bool {
 		before := slices.DeleteFunc(slices.Clone(diags), func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
 		wrong := false

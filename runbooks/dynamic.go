@@ -106,6 +106,9 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 		d, diags := a.dynamicIn(b, known)
 		a.wrong, a.dynamics[b] = append(a.wrong, diags...), nil
 		if d == nil {
+			if f, own := known.Field(generates(b)); own && f.Block && len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content" {
+				a.wrong = append(a.wrong, a.checkContent(b.Body.Blocks[0].Body, f.Body)...)
+			}
 			continue
 		}
 		refer(d.forEach, sc)

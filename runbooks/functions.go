@@ -1,6 +1,12 @@
 package runbooks
 
 import (
+	"crypto/md5"  //nolint:gosec // for names and checksums that others define
+	"crypto/sha1" //nolint:gosec // as above
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/base64"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"time"
@@ -46,8 +52,13 @@ var pureFunctions = map[string]function.Function{
 	"formatdate": stdlib.FormatDateFunc, "timeadd": timeAddFunc,
 
 	"base64decode": base64DecodeFunc, "base64encode": base64EncodeFunc, "csvdecode": csvDecodeFunc,
-	"jsondecode": jsonDecodeFunc, "jsonencode": stdlib.JSONEncodeFunc, "sha256": sha256Func,
+	"jsondecode": jsonDecodeFunc, "jsonencode": stdlib.JSONEncodeFunc,
 	"urlencode": urlEncodeFunc, "yamldecode": yamlDecodeFunc, "yamlencode": ctyyaml.YAMLEncodeFunc,
+
+	"md5": hashFunc(md5.New, hex.EncodeToString), "sha1": hashFunc(sha1.New, hex.EncodeToString),
+	"sha256": hashFunc(sha256.New, hex.EncodeToString), "sha512": hashFunc(sha512.New, hex.EncodeToString),
+	"base64sha256": hashFunc(sha256.New, base64.StdEncoding.EncodeToString),
+	"base64sha512": hashFunc(sha512.New, base64.StdEncoding.EncodeToString),
 
 	"cidrcontains": cidrContainsFunc, "cidrhost": cidrHostFunc, "cidrnetmask": cidrNetmaskFunc,
 	"cidrsubnet": cidrSubnetFunc, "cidrsubnets": cidrSubnetsFunc,
@@ -78,6 +89,11 @@ func (s surroundings) in(dir string) map[string]function.Function {
 	all["abspath"] = pathFunc(files.absolute)
 	all["pathexpand"] = pathFunc(files.expand)
 	all["file"] = files.fileFunc()
+	all["filebase64"] = files.bytesFunc(base64.StdEncoding.EncodeToString)
+	all["filemd5"] = files.bytesFunc(digestOf(md5.New, hex.EncodeToString))
+	all["filesha1"] = files.bytesFunc(digestOf(sha1.New, hex.EncodeToString))
+	all["filesha256"] = files.bytesFunc(digestOf(sha256.New, hex.EncodeToString))
+	all["filesha512"] = files.bytesFunc(digestOf(sha512.New, hex.EncodeToString))
 	all["fileexists"] = files.existsFunc()
 	all["templatefile"] = files.templateFunc(s.budget, func() map[string]function.Function {
 		inner := s.in(dir)

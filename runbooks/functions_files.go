@@ -118,9 +118,16 @@ func readText(name string) ([]byte, error) {
 	return raw, err
 }
 
-func (r fileReader) fileFunc() function.Function {
+func (r fileReader) fileFunc() function.Function { return r.readFunc(input.Content) }
+
+// bytesFunc makes a text of a file that need not be one.
+func (r fileReader) bytesFunc(encode func([]byte) string) function.Function {
+	return r.readFunc(func(data []byte) ([]byte, error) { return []byte(encode(data)), nil })
+}
+
+func (r fileReader) readFunc(decode func([]byte) ([]byte, error)) function.Function {
 	return stringFunc(cty.String, []string{"path"}, func(a []string) (cty.Value, error) {
-		text, err := r.read(a[0], input.Content)
+		text, err := r.read(a[0], decode)
 		if err != nil {
 			return cty.NilVal, function.NewArgError(0, err)
 		}

@@ -56,6 +56,8 @@ func TestFunctions(t *testing.T) {
 		`timeadd("2026-01-02T03:04:05Z", "1h")`: `"2026-01-02T04:04:05Z"`, `timestamp()`: `"2026-01-02T03:04:05Z"`,
 		`csvdecode("a,b\n1,2")`: `[{"a":"1","b":"2"}]`, `jsondecode("{\"a\": [1]}").a[0]`: `1`, `yamldecode("a: [1, 2]").a[1]`: `2`, `yamlencode({ a = 1 })`: `"\"a\": 1\n"`,
 		`base64encode("hi")`: `"aGk="`, `base64decode("aGk=")`: `"hi"`, `urlencode("a b/ü")`: `"a+b%2F%C3%BC"`,
+		`md5("a")`:                    `"0cc175b9c0f1b6a831c399e269772661"`,
+		`base64sha256("a")`:           `"ypeBEsobvcr6wjGzmiPcTaeG7/gUfE5yuYB3ha/uSLs="`,
 		`sha256("a")`:                 `"ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb"`,
 		`cidrhost("10.1.0.0/16", 5)`:  `"10.1.0.5"`,
 		`cidrhost("10.1.0.0/16", -2)`: `"10.1.255.254"`, `cidrnetmask("10.1.0.0/20")`: `"255.255.240.0"`, `cidrsubnet("10.1.0.0/16", 8, 3)`: `"10.1.3.0/24"`,

@@ -1,11 +1,10 @@
 package runbooks
 
 import (
-	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"net/url"
 	"regexp"
 	"strings"
@@ -83,14 +82,24 @@ var (
 		}
 		return cty.StringVal(string(raw)), nil
 	})
-	sha256Func = stringFunc(cty.String, []string{"text"}, func(a []string) (cty.Value, error) {
-		sum := sha256.Sum256([]byte(a[0]))
-		return cty.StringVal(hex.EncodeToString(sum[:])), nil
-	})
 	urlEncodeFunc = stringFunc(cty.String, []string{"text"}, func(a []string) (cty.Value, error) {
 		return cty.StringVal(url.QueryEscape(a[0])), nil
 	})
 )
+
+func digestOf(start func() hash.Hash, encode func([]byte) string) func([]byte) string {
+	return func(data []byte) string {
+		h := start()
+		h.Write(data)
+		return encode(h.Sum(nil))
+	}
+}
+
+func hashFunc(start func() hash.Hash, encode func([]byte) string) function.Function {
+	return stringFunc(cty.String, []string{"text"}, func(a []string) (cty.Value, error) {
+		return cty.StringVal(digestOf(start, encode)([]byte(a[0]))), nil
+	})
+}
 
 // sensitiveFunc marks a value as secret, and tells of it so that it is masked in everything that is shown.
 func sensitiveFunc(tell func(cty.Value)) function.Function {

@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -73,8 +74,8 @@ func withBody(b *hclsyntax.Block, body *hclsyntax.Body) *hclsyntax.Block {
 // appliesTo adds to errors what they are about.
 func appliesTo(diags diag.List, what string) diag.List {
 	for _, d := range diags {
-		if what != "" && d.Severity == hcl.DiagError {
-			d.Detail += " This applies to " + what + "."
+		if note := " This applies to " + what + "."; what != "" && d.Severity == hcl.DiagError && !strings.Contains(d.Detail, note) {
+			d.Detail += note
 		}
 	}
 	return diags

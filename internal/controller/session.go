@@ -49,6 +49,11 @@ type session struct {
 // connect prepares the connections of the run.
 func (s *session) connect(ctx context.Context) (err error) {
 	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.note)
+	if net, ok := s.net.(interface {
+		Follow(*engine.Runbook) *engine.Runbook
+	}); ok && s.book != nil {
+		s.book = net.Follow(s.book)
+	}
 	return err
 }
 

@@ -27,6 +27,9 @@ type Access struct {
 	Assumed                      []string        // see lab.Spec.Assumed
 	lab                          lab.Access
 	mark                         int // of what was not tried
+	expected                     lab.Expected
+	follower                     *follower
+	folder                       string // of a temporary lab
 	dial                         Dialer
 	names                        map[string]string // address in the inventory → name in the lab
 }
@@ -99,7 +102,7 @@ func DirOf(state, folder string) (string, error) {
 
 // Temporary starts a lab in this process. stop takes it down and removes its files.
 func Temporary(ctx context.Context, doc *runbooks.Document, o Options) (_ *Access, stop func(), err error) {
-	made, err := asAssumed(ctx, doc, o)
+	made, err := AsAssumed(ctx, doc, o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -117,5 +120,7 @@ func Temporary(ctx context.Context, doc *runbooks.Document, o Options) (_ *Acces
 		stop()
 		return nil, nil, err
 	}
-	return NewAccess(doc.Site, keys, made.Dial), stop, nil
+	access := NewAccess(doc.Site, keys, made.Dial)
+	access.folder = dir
+	return access, stop, nil
 }

@@ -109,6 +109,10 @@ func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 			h.Disks = append(h.Disks, diskOf(d))
 		}
 	}
+	h.Sizes = map[string]int64{}
+	for id, space := range n.Storages {
+		h.Sizes[id] = space.Total
+	}
 	c.packages(&h, n)
 	c.spec.Hosts = append(c.spec.Hosts, h)
 }

@@ -14,6 +14,7 @@ import (
 // declared is a task or one of its items, on one host unless it works on a whole cluster.
 type declared struct {
 	module, label, host, cluster string
+	output                       string // see outputOf
 	// values are its texts and numbers by the path of their argument, such as disk.storage. All elements of a list, and all
 	// blocks of a type, have one path. What is known only in a run is left out.
 	values map[string][]string
@@ -39,6 +40,7 @@ func declarations(doc *runbooks.Document, modules ...string) (all []declared) {
 						scope.Host = &rb.Site.Hosts[host]
 						if args, _ := knownArguments(doc, task, scope); args != nil {
 							d := declared{module: kind, label: cmp.Or(task.Label, task.Name), host: scope.Host.Name, cluster: scope.Host.Cluster}
+							d.output = outputOf(task)
 							all = append(all, d.with(task.Module.Args().Encode(args))...)
 						}
 					}

@@ -21,20 +21,8 @@ var fileToCheck = lazy.Compile(`'%s'|"%s"|%s`)
 func expected(doc *runbooks.Document) lab.Expected {
 	e := lab.Expected{Commands: map[string][]machine.Command{}, Wanted: wanted(doc)}
 	for _, d := range declarations(doc, "command", "script", "wait_for", "file", "template", "line", "lua", "api_object") {
-		c := machine.Command{
-			Script:  cmp.Or(d.get("run"), d.get("command"), fileToCheck.ReplaceAllString(d.get("validate"), `"$$1"`)),
-			Argv:    d.values["argv"],
-			Creates: d.get("creates"), Removes: d.get("removes"), Unless: d.get("unless"), OnlyIf: d.get("only_if"),
-			Env: map[string]string{},
-		}
-		for _, name := range d.keys("env") {
-			c.Env[name] = d.get("env." + name)
-		}
-		switch d.module {
-		case "script":
-			text, _ := os.ReadFile(d.get("source")) // the task reports a file that it cannot read
-			c.Script, c.Argv = cmp.Or(d.get("content"), string(text)), d.values["interpreter"]
-		case "api_object":
+		c := d.command()
+		if d.module == "api_object" {
 			fields := slices.Concat(d.keys("values"), d.keys("create"), d.keys("secrets"), d.values["always"])
 			e.Objects = append(e.Objects, pvetool.Declared{Path: d.get("path"), Key: d.get("key"), Fields: fields})
 		}
@@ -45,6 +33,24 @@ func expected(doc *runbooks.Document) lab.Expected {
 		}
 	}
 	return e
+}
+
+// command is the user's own command in a task, if it has one.
+func (d declared) command() machine.Command {
+	c := machine.Command{
+		Script:  cmp.Or(d.get("run"), d.get("command"), fileToCheck.ReplaceAllString(d.get("validate"), `"$$1"`)),
+		Argv:    d.values["argv"],
+		Creates: d.get("creates"), Removes: d.get("removes"), Unless: d.get("unless"), OnlyIf: d.get("only_if"),
+		Env: map[string]string{}, Output: d.output,
+	}
+	for _, name := range d.keys("env") {
+		c.Env[name] = d.get("env." + name)
+	}
+	if d.module == "script" {
+		text, _ := os.ReadFile(d.get("source")) // the task reports a file that it cannot read
+		c.Script, c.Argv = cmp.Or(d.get("content"), string(text)), d.values["interpreter"]
+	}
+	return c
 }
 
 // keys are those of an argument that is a map.
@@ -62,7 +68,7 @@ func (l *Access) Expect(ctx context.Context, doc *runbooks.Document, loose bool)
 	e := expected(doc)
 	e.Loose = e.Loose || loose
 	answer, err := l.lab.Ask(ctx, lab.Request{Op: "expect", Expected: e})
-	l.mark = answer.Mark
+	l.mark, l.expected = answer.Mark, e
 	return err
 }
 
@@ -73,7 +79,11 @@ func (l *Access) NotTried(ctx context.Context) []string {
 		return []string{"the lab cannot tell what it has not tried: " + err.Error()}
 	}
 	l.mark = answer.Mark
-	return NotTriedNotes(answer.NotTried)
+	lines := NotTriedNotes(answer.NotTried)
+	if left := l.follower.leftOut(); len(left) > 0 {
+		lines = append(lines, "not tried in the lab: "+strings.Join(left, "; "))
+	}
+	return lines
 }
 
 // NotTriedNotes has a line for each set of hosts.

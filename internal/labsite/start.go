@@ -33,6 +33,8 @@ type Options struct {
 	Cabling *runbooks.Document
 	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect and no snapshot has.
 	Tasks *runbooks.Document
+
+	subscribed bool // the site takes working repositories as given
 }
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
@@ -42,8 +44,9 @@ func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, er
 	return start(ctx, "inventory", spec, reloads)
 }
 
-// asAssumed is Fresh, unless the site puts guests or storages on clusters and has no task that forms one.
-func asAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
+// AsAssumed is Fresh, unless the site puts guests or storages on clusters and has no task that forms one.
+func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
+	o.subscribed = len(declarations(doc, "repository")) == 0 && len(declarations(doc, "apt_repository", "upgrade")) > 0
 	several := func(c *inventory.Cluster) bool { return len(c.Nodes) > 1 }
 	if !slices.ContainsFunc(doc.Site.Clusters, several) || len(declarations(doc, "cluster_create", "node_join")) > 0 ||
 		len(declarations(doc, "storage", "backup_job", "ha_resource", "user", "api_object", "image", "container", "vm")) == 0 {
@@ -153,6 +156,9 @@ func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring
 	wirings := addNICs(&spec, doc, fresh)
 	for i, h := range spec.Hosts {
 		spec.Hosts[i].Updates = o.Updates
+		if own, _ := doc.Site.Host(h.Name); o.subscribed && own.Node != nil && own.Node.Lab.Has == nil {
+			spec.Hosts[i].Subscription, spec.Assumed = labSubscription, append(spec.Assumed, "subscription key")
+		}
 		for _, nic := range h.NICs {
 			if !strings.HasPrefix(nic.Name, "nic") {
 				spec.Assumed = append(spec.Assumed, "NIC "+nic.Name)

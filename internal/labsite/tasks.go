@@ -64,8 +64,13 @@ func hostsOf(task *engine.Task, rb *engine.Runbook) (places []int) {
 
 func (o *onNode[A]) evaluate(doc *runbooks.Document, task *engine.Task, scope engine.Scope) (known bool) {
 	o.all, o.whole = knownArguments(doc, task, scope)
-	text, err := json.Marshal(o.all)
-	return o.all != nil && err == nil && json.Unmarshal(text, &o.args) == nil
+	return o.all != nil && convert(o.all, &o.args)
+}
+
+// convert copies the fields of a module's arguments that another type has too.
+func convert(args, into any) (ok bool) {
+	text, err := json.Marshal(args)
+	return err == nil && json.Unmarshal(text, into) == nil
 }
 
 // knownArguments are those that need no run; nil if they are wrong.

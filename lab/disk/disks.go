@@ -83,11 +83,13 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 		return nil, errors.New("the machine has no /dev")
 	}
 	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}, pools: map[string][]vdev{}}
-	taken := map[string]bool{"sda": true}
+	taken := map[string]bool{}
 	for _, s := range specs {
 		taken[s.Device] = true
 	}
-	d.addSystem()
+	system := freeName(taken["sda"], taken) // with sda for data, the system is on NVMe
+	taken[system] = true
+	d.addSystem(system)
 	for _, s := range specs {
 		if err := s.Validate(); err != nil {
 			return nil, err
@@ -150,9 +152,9 @@ func letters(i int) string {
 }
 
 // addSystem puts the disk that the installer made.
-func (d *Disks) addSystem() {
-	spec := Spec{Device: "sda", Size: rootSize, Model: "LAB-SSD", Serial: "SYSTEM"}.withDefaults(0)
-	root := &device{block: block{name: "sda", size: rootSize}, spec: spec}
+func (d *Disks) addSystem(name string) {
+	spec := Spec{Device: name, Size: rootSize, Model: "LAB-SSD", Serial: "SYSTEM"}.withDefaults(0)
+	root := &device{block: block{name: name, size: rootSize}, spec: spec}
 	d.label(root)
 	d.disks = append(d.disks, root)
 	d.addPart(root, mib, "", "BIOS boot")

@@ -150,7 +150,7 @@ func (d *Disks) Swap(name string, other Spec) (undo func(), err error) {
 	}
 	d.mu.Lock()
 	old := d.byName(name)
-	if old == nil || name == "sda" {
+	if old == nil || old == d.disks[0] {
 		d.mu.Unlock()
 		return nil, errors.New("no disk to swap at /dev/" + name)
 	}

@@ -25,6 +25,8 @@ type Command struct {
 	Removes string `json:"removes,omitempty"`
 	Unless  string `json:"unless,omitempty"`
 	OnlyIf  string `json:"only_if,omitempty"`
+	// Output is listed as not tried if a part of the command was not, since what it has printed is then not true.
+	Output string `json:"output,omitempty"`
 }
 
 // Expectation says which commands are a user's.
@@ -211,6 +213,9 @@ func (s *shell) endCommand(a *attempt, x *expected, commands []Command) {
 	for _, c := range commands {
 		m.outcomes.Store(c.Unless, partly)
 		m.outcomes.Store(c.OnlyIf, partly)
+		if partly && c.Output != "" {
+			m.NotTried(c.Output)
+		}
 		if partly {
 			m.passOverSharers(x, c)
 			m.keepPromise(c)

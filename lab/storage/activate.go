@@ -213,7 +213,7 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 	case "dir":
 		used, limit := n.n.Machine().Disk().Usage()
 		if limit == 0 {
-			limit = 96 << 30
+			limit = cmp.Or(n.sizes[s.ID], 96<<30)
 		}
 		return usage{limit, used + 4<<30}, nil
 	case "nfs", "cifs":
@@ -230,6 +230,9 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 		return n.backupServerStatus(v, s)
 	case "lvm", "lvmthin":
 		total, free, _ := n.groupSpace(s.Values["vgname"])
+		if size := n.sizes[s.ID]; size > 0 {
+			total, free = size, size/4*3
+		}
 		if s.Type == "lvmthin" {
 			free = total / 10 * 9 // a thin pool takes nearly all of its group and has given little of it away
 		}
@@ -238,7 +241,7 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 		}
 		return usage{total, total - free}, nil
 	case "zfspool":
-		return usage{cmp.Or(n.size, 900<<30), 10<<30 + n.allocated(s.ID)}, nil
+		return usage{cmp.Or(n.sizes[s.ID], n.size, 900<<30), 10<<30 + n.allocated(s.ID)}, nil
 	case "rbd", "cephfs":
 		return n.cephStatus(s)
 	}

@@ -23,6 +23,8 @@ type NodeOptions struct {
 	Pools, Groups []string
 	// Size is that of each pool and group, in bytes; 0 is the usual one.
 	Size int64
+	// Sizes replaces it for local storages, by their ID.
+	Sizes map[string]int64
 	// GroupSpace answers for volume groups that are not listed here. nil knows none.
 	GroupSpace func(name string) (total, free int64, ok bool)
 	// DiskPools lists the ZFS pools that were created on disks, each with the indented devices of zpool status. DiskGroups lists
@@ -44,6 +46,7 @@ type Node struct {
 	pools  []string
 	groups []string
 	size   int64
+	sizes  map[string]int64
 	space  func(name string) (total, free int64, ok bool)
 	fault  func(vfs.Fault) (undo func() error) // of NodeOptions
 	onNode func(pvetool.Route)
@@ -89,7 +92,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		onNode: o.OnNode, size: o.Size, zfsFiles: map[string]*vfs.Mem{},
+		onNode: o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n
@@ -322,7 +325,7 @@ func (w *World) Resources(node *cluster.Node) []pvetool.Object {
 // told is what pvestatd said last about a storage of the node.
 func (n *Node) told(id string) (usage, bool) {
 	if id == "local" {
-		return usage{96 << 30, 4 << 30}, true
+		return usage{cmp.Or(n.sizes[id], 96<<30), 4 << 30}, true
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()

@@ -50,6 +50,8 @@ var unsuitable = []struct {
 }{
 	{lazy.Compile(`^/access/(users|groups|roles|acl|domains)(/|$)`),
 		"has modules of its own, which keep the last administrator: user, user_group, role, acl, api_token and realm"},
+	{lazy.Compile(`^/cluster/sdn/(zones|vnets)/([^/]{9,}|[^/]*[^/a-zA-Z0-9][^/]*|[0-9][^/]*)(/|$)`),
+		"has an invalid name: that of a zone or VNet has up to 8 letters and digits, and begins with a letter"},
 	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, which names another rule after each edit"},
 	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
 	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},

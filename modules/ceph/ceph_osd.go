@@ -72,7 +72,7 @@ func checkDisks(disks []diskBlock) error {
 			continue
 		}
 		for name, path := range map[string]string{"device": d.Device, "db_device": d.DBDevice, "wal_device": d.WALDevice} {
-			if err := blockdev.CheckByID(path); path != "" && err != nil {
+			if err := blockdev.CheckName(path); path != "" && err != nil {
 				errs = append(errs, schema.At(at+"."+name, err))
 			}
 		}
@@ -165,6 +165,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 	}
 	w.strays()
 	var creates, mends []module.Change
+	disks = w.lasting(disks)
 	data := w.dataDisks(disks)
 	for _, d := range disks {
 		gate := fmt.Sprintf("create an OSD on %s", d.Device)
@@ -197,6 +198,36 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 	}
 	return append(w.plan(creates), mends...)
+}
+
+// lasting replaces the kernel's names by paths in /dev/disk/by-id. On a node with an OSD that no name leads to, the names may
+// have shifted. There a disk without OSDs keeps the kernel's name, and is refused for it.
+func (w *world) lasting(disks []disk) []disk {
+	named, out := map[*ceph.Disk]bool{}, slices.Clone(disks)
+	each := func(do func(host string, name *string, on *ceph.Disk)) {
+		for i := range out {
+			d := &out[i]
+			for _, name := range []*string{&d.Device, &d.DBDevice, &d.WALDevice} {
+				if n := w.local[d.host]; n != nil && *name != "" {
+					if on, ok := n.Disk(*name); ok {
+						do(d.host, name, on)
+					}
+				}
+			}
+		}
+	}
+	each(func(_ string, _ *string, on *ceph.Disk) { named[on] = true })
+	each(func(host string, name *string, on *ceph.Disk) {
+		n, shifted := w.local[host], false
+		for i := range n.Disks {
+			shifted = shifted || !named[&n.Disks[i]] && len(n.OSDsOn(&n.Disks[i])) > 0
+		}
+		if names := n.Names(on); blockdev.IsKernelName(*name) && len(names) > 0 && (!shifted || len(n.OSDsOn(on)) > 0) {
+			w.warn(host, "%s", blockdev.Unstable(*name, names))
+			*name = names[0]
+		}
+	})
+	return out
 }
 
 // unused refuses a disk that is needed although it does not look busy. No permission to wipe overrides that.

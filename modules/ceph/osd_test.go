@@ -116,7 +116,7 @@ func TestDisks(t *testing.T) {
 }
 
 func TestDisksAreNamedTheLastingWay(t *testing.T) {
-	for _, device := range []string{"/dev/sdb", "/dev/disk/by-path/pci-1", "sdb", "/dev/disk/by-id/", "/dev/disk/by-id/../sdb"} {
+	for _, device := range []string{"/dev/sdb1", "/dev/disk/by-path/pci-1", "sdb", "/dev/disk/by-id/", "/dev/disk/by-id/../sdb"} {
 		_, problems := testkit.TryArgs(t, cephOSD(), one(device))
 		require.Contains(t, strings.Join(problems, "\n"), "is not a path in /dev/disk/by-id/", device)
 	}
@@ -124,6 +124,11 @@ func TestDisksAreNamedTheLastingWay(t *testing.T) {
 	tgt := s.target()
 	osdsOf(tgt, "pve1", osd("/dev/sdc"))
 	require.Contains(t, refused(t, cephOSD(), tgt, ""), "at this moment it is "+byIDOf("pve1", "sdc"))
+
+	changes, err := testkit.TryPlan(t, cephOSD(), s.target(), one("/dev/sdb")+one("/dev/sdc"))
+	require.NoError(t, err, "every OSD of the node is on a named disk")
+	require.Len(t, changes, 1)
+	require.Equal(t, "create an OSD from ata-ACME_pve1-sdc on pve1", changes[0].Summary)
 }
 
 func TestADiskOfTwoNamesIsOneDisk(t *testing.T) {

@@ -27,7 +27,7 @@ var localDiskDoc string
 type localDiskArgs struct {
 	Pool        string            `hcl:"pool,optional" doc:"The name of the pool, and of a thin pool's volume group (default: the task's name)."`
 	Type        string            `hcl:"type" oneof:"zfspool lvmthin" doc:"The kind of pool, named like the type of its storage."`
-	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, by their paths in /dev/disk/by-id. With raid10, each two in a row form a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
+	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, best by their paths in /dev/disk/by-id. With raid10, each two in a row form a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
 	RAID        string            `hcl:"raid,optional" oneof:"single mirror raid10 raidz raidz2 raidz3" doc:"The RAID level. Required for zfspool."`
 	Ashift      int               `hcl:"ashift,optional" doc:"The sector size of a new ZFS pool as a power of two, from 9 to 16 (default: 12)."`
 	Compression string            `hcl:"compression,optional" oneof:"on off gzip lz4 lzjb zle zstd" doc:"The compression of a new ZFS pool (default: on)."`
@@ -49,7 +49,7 @@ var reservedByZFS = lazy.Compile(`^(mirror|raidz|draid|spare|log$)`)
 func (a *localDiskArgs) Validate() error {
 	errs := []error{a.checkLayout()}
 	for i, disk := range a.Disks {
-		err := blockdev.CheckByID(disk)
+		err := blockdev.CheckName(disk)
 		if slices.Contains(a.Disks[:i], disk) {
 			err = fmt.Errorf("%s is named twice", disk)
 		}
@@ -58,7 +58,7 @@ func (a *localDiskArgs) Validate() error {
 		}
 	}
 	for _, disk := range slices.Sorted(maps.Keys(a.Wipe)) {
-		if err := cmp.Or(blockdev.CheckByID(disk), blockdev.CheckWipe(a.Wipe[disk])); err != nil {
+		if err := cmp.Or(blockdev.CheckName(disk), blockdev.CheckWipe(a.Wipe[disk])); err != nil {
 			errs = append(errs, schema.At("wipe", err))
 		}
 	}
@@ -142,6 +142,11 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 	}
 	for _, f := range v.findings {
 		finding.Report(t, f)
+	}
+	for _, d := range v.disks {
+		if blockdev.IsKernelName(d.name) {
+			t.Warn(v.host, blockdev.Unstable(d.name, d.lasting))
+		}
 	}
 	return v.changes(), nil
 }

@@ -34,8 +34,9 @@ type verdict struct {
 // poolDisk is a disk that a pool is created on.
 type poolDisk struct {
 	*ceph.Disk
-	name string
-	wipe bool
+	lasting []string // its names in /dev/disk/by-id
+	name    string
+	wipe    bool
 }
 
 func (v *verdict) refuse(saw, want, look, fix string) *module.Listed {
@@ -139,7 +140,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		users, fix = append(users, saw), fix+": "+ending
 	}
 	for _, other := range slices.Sorted(maps.Keys(reserved)) {
-		if n.Links[other] == d.Path {
+		if n.Links[other] == d.Path || other == d.Path {
 			users = append(users, "the site needs it for "+reserved[other])
 		}
 	}
@@ -153,7 +154,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		v.refuse(saw+m.Saw, want, m.Look, "").Override = blockdev.Outdated(v.args.Wipe[name]) +
 			fmt.Sprintf("if nothing on it is needed: wipe = { %q = %q }", name, d.Word())
 	default:
-		v.disks = append(v.disks, poolDisk{Disk: d, name: name, wipe: m.Found != ceph.Free})
+		v.disks = append(v.disks, poolDisk{Disk: d, lasting: n.Names(d), name: name, wipe: m.Found != ceph.Free})
 	}
 }
 

@@ -42,7 +42,7 @@ func TestLocalDiskArguments(t *testing.T) {
 		poolTask("tank", "", "A") + "ashift = 12":                                `are for type = "zfspool"`,
 		poolTask("tank", "single", "A") + "ashift = 4":                           "from 9 to 16",
 		"type = \"zfspool\"\ndisks = [\"/dev/disk/by-id/a\"]":                    "needs a RAID level",
-		"type = \"lvmthin\"\ndisks = [\"/dev/sdb\"]":                             "is not a path in /dev/disk/by-id/",
+		"type = \"lvmthin\"\ndisks = [\"/dev/sdb1\"]":                            "is not a path in /dev/disk/by-id/",
 		poolTask("tank", "", "A") + `wipe = { "/dev/disk/by-id/ata-A" = "yes" }`: "invalid wipe token",
 	} {
 		_, problems := testkit.TryArgs(t, localDisk(), src)

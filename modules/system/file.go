@@ -218,7 +218,7 @@ func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, err
 var protectedFiles = []struct{ pattern, why, fix string }{
 	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and a change of it splits the node off", "change the cluster with cluster_create, node_join and the modules for links"},
 	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on it", "manage root's keys with the module account"},
+	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on it", `manage root's keys with the module account: task "account" "root" { ssh_keys = [KEY] }`},
 	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
 	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", ""},
 	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},

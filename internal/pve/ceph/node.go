@@ -196,11 +196,11 @@ func (n *Node) Installed() bool { return n != nil && n.Binary && !n.Flag }
 // Release is the name of the installed release, "" without one.
 func (n *Node) Release() string { return ReleaseOf(n.Packages["ceph-mon"]) }
 
-// Disk returns the whole disk that a path in /dev/disk/by-id stands for.
-func (n *Node) Disk(byID string) (*Disk, bool) {
-	device, ok := n.Links[byID]
-	if !ok {
-		return nil, false
+// Disk returns the whole disk that a path in /dev/disk/by-id, or the kernel's name, stands for.
+func (n *Node) Disk(name string) (*Disk, bool) {
+	device, linked := n.Links[name]
+	if !linked {
+		device = name
 	}
 	for i := range n.Disks {
 		if n.Disks[i].is(device) {

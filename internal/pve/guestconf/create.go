@@ -77,6 +77,9 @@ func withDefaults(want Want, env Env) map[string]wish {
 		preset("serial0", "socket") // cloud images log to it, and some do not boot without it
 		disks = disks[image:]
 	}
+	if display := wishes["vga"].props["type"]; strings.HasPrefix(display, "serial") {
+		preset(display, "socket") // or the console has nothing to show
+	}
 	order := disks[:min(1, len(disks))]
 	for _, key := range sorted(wishes) {
 		if w := wishes[key]; !w.gone() && w.cdrom {

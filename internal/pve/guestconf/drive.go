@@ -79,6 +79,9 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 	case have["size"] == "" && !c.env.Fresh:
 		c.refuse("the config has no size for "+key, "a volume never shrinks",
 			fmt.Sprintf("run %s rescan --vmid %d", c.have.Kind.Tool(), c.env.ID))
+	case size == 0 && have["size"] != "" && c.have.Kind == guest.VM:
+		c.refuse(key+" has the size 0, as from an empty or damaged image", "a disk with content",
+			"check the image with qemu-img info, then make the disk anew")
 	case size == 0 && have["size"] != "":
 		c.refuse(key+" has no size limit", "a volume never shrinks", "remove size")
 	case size > wanted:

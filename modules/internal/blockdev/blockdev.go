@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/lazy"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -18,6 +19,28 @@ func CheckByID(path string) error {
 		return fmt.Errorf("%q is not a path in %s, which stays the same when disks are added or removed", path, ByID)
 	}
 	return nil
+}
+
+var kernelName = lazy.Compile(`^/dev/((s|v|xv)d[a-z]+|nvme\d+n\d+)$`)
+
+// IsKernelName reports whether a path names a whole disk as the kernel does until the next start.
+func IsKernelName(path string) bool { return kernelName.MatchString(path) }
+
+// CheckName is CheckByID, but accepts the kernel's names too.
+func CheckName(path string) error {
+	if IsKernelName(path) {
+		return nil
+	}
+	return CheckByID(path)
+}
+
+// Unstable is the warning for a disk that is taken by the kernel's name. names are those in ByID.
+func Unstable(path string, names []string) string {
+	text := path + " can be another disk after a reboot"
+	if len(names) > 0 {
+		text += ". Now it is " + names[0] + ": write that"
+	}
+	return text
 }
 
 // CheckWipe accepts tokens as plans print them. A yes would stand for whatever lies on the disk one day.
