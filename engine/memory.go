@@ -2,13 +2,14 @@ package engine
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
 
 // memory holds the values that tasks share: see module.Memory.
-type memory struct{ values sync.Map }
+type memory struct{ values, counters sync.Map }
 
 type remembered struct {
 	value  any
@@ -17,6 +18,13 @@ type remembered struct {
 }
 
 func (m *memory) clear() { m.values.Clear() }
+
+// Counter returns a number that tasks share. No change and no time makes the engine forget it.
+func (t *target) Counter(name string) *atomic.Int64 {
+	found, _ := t.e.links.memory.counters.LoadOrStore(name, new(atomic.Int64))
+	n, _ := found.(*atomic.Int64)
+	return n
+}
 
 // Remember implements module.Memory.
 func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any, error)) (any, error) {

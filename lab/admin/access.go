@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,11 +34,26 @@ func (c call) get(name string) string {
 	return c.Path[name]
 }
 
-// call parses the users that a request names, or all of them.
-func (a access) call(r pvetool.Request, text string, all bool) call {
+// call parses user.cfg for a route, without the users and ACL entries that the request leaves alone.
+func (a access) call(r pvetool.Request, text, verb, route string) call {
 	c := call{Request: r, node: a.node}
 	one, more := c.get("userid"), splitList(c.get("users"))
-	c.config = parseUserConfig(text, func(user string) bool { return all || user == one || slices.Contains(more, user) })
+	named := "" // is in each ACL entry that the call works on
+	if route == "/access/acl" && verb != "get" {
+		named = ":" + normalPath(c.get("path")) + ":"
+	} else if strings.HasPrefix(route, "/access/users") {
+		named = cmp.Or(one, "!")
+	}
+	c.config = parseUserConfig(text, func(kind, rest string) bool {
+		switch kind {
+		case "user":
+			id, _, _ := strings.Cut(rest, ":")
+			return verb == "get" && route == "/access/users" || id == "root@pam" || id == one || slices.Contains(more, id)
+		case "acl": // those of tokens go with their token
+			return (verb != "get" || named == "") && (strings.Contains(rest, named) || strings.Contains(rest, "!"))
+		}
+		return true
+	})
 	return c
 }
 
@@ -65,7 +81,7 @@ func (a access) read(command, path, columns string, known options, do handler) {
 			if err != nil {
 				return nil, err
 			}
-			return do(a.call(r, text, path == "/access/users"))
+			return do(a.call(r, text, "get", path))
 		}})
 }
 
@@ -84,7 +100,7 @@ func (a access) write(command, route, action string, known options, do handler) 
 				if err != nil {
 					return err
 				}
-				c := a.call(r, text, false)
+				c := a.call(r, text, words[0], words[1])
 				if answer, err = do(c); err != nil {
 					return err
 				}

@@ -42,11 +42,15 @@ func isToken(subject string) bool {
 	return strings.LastIndex(subject, "!") > strings.LastIndex(subject, "@")
 }
 
+func normalPath(path string) string {
+	return "/" + strings.Join(strings.FieldsFunc(path, func(r rune) bool { return r == '/' }), "/")
+}
+
 func updateACL(c call) (any, error) {
 	if c.get("users")+c.get("groups")+c.get("tokens") == "" {
 		return nil, pvetool.Invalid("users", "either 'users', 'groups' or 'tokens' is required.")
 	}
-	path := "/" + strings.Join(strings.FieldsFunc(c.get("path"), func(r rune) bool { return r == '/' }), "/")
+	path := normalPath(c.get("path"))
 	if c.get("path") == "" || !c.Options.Is("delete") && !aclPaths.MatchString(path) {
 		return nil, pvetool.Invalid("path", "invalid ACL path '"+c.get("path")+"'")
 	}

@@ -29,22 +29,26 @@ type entry map[string]string
 // userConfig is user.cfg by kind of line. Each acl entry has one subject and one role.
 type userConfig map[string][]entry
 
-// unparsed is the one field of an entry that stands for a run of users' lines.
+// unparsed is the one field of an entry that stands for a run of lines of one kind.
 const unparsed = "lines"
 
-// parseUserConfig takes apart the lines of the users that a call needs, and all other kinds of lines.
-func parseUserConfig(text string, needs func(user string) bool) userConfig {
+// parseUserConfig takes apart the lines that a call needs. rest is a line after its kind.
+func parseUserConfig(text string, needs func(kind, rest string) bool) userConfig {
 	c := userConfig{}
-	from, at := 0, 0
+	from, at, run := 0, 0, ""
 	keep := func() {
 		if from < at {
-			c["user"] = append(c["user"], entry{unparsed: strings.TrimSuffix(text[from:at], "\n")})
+			c[run] = append(c[run], entry{unparsed: strings.TrimSuffix(text[from:at], "\n")})
 		}
+		from = at
 	}
 	for line := range strings.Lines(text) {
 		kind, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
-		if id, _, _ := strings.Cut(rest, ":"); kind == "user" && id != "root@pam" && !needs(id) {
-			at += len(line)
+		if !needs(kind, rest) {
+			if kind != run {
+				keep()
+			}
+			at, run = at+len(line), kind
 			continue
 		}
 		keep()
@@ -101,9 +105,9 @@ func (c userConfig) format(size int) []byte {
 
 // merged makes one line, with a sorted list in a field, of the acl entries that agree in the other field.
 func merged(entries []entry, field, other string) (lines []entry) {
-	byKey := map[[3]string]entry{}
+	byKey := map[[4]string]entry{}
 	for _, e := range entries {
-		key := [3]string{e["propagate"], e["path"], e[other]}
+		key := [4]string{e["propagate"], e["path"], e[other], e[unparsed]}
 		if line, there := byKey[key]; there {
 			line[field] += "," + e[field]
 			continue

@@ -23,7 +23,8 @@ type row struct {
 	k       *kind
 	version uint64 // of the config file that conf was read from
 	conf    *Config
-	disk    int64 // the size of its boot disk: finding it for each line would hold the cluster's lock for too long
+	disk    int64  // the size of its boot disk: finding it for each line would hold the cluster's lock for too long
+	text    string // its line, once that has been read
 	// Of a guest that runs:
 	started *Config
 	state   string
@@ -109,9 +110,13 @@ func (h *Host) rrdLines() string {
 	var b strings.Builder
 	for id, r := range h.w.rows {
 		if r.writer == h.name && now-r.at < statusKept {
-			b.WriteString(r.line(id))
+			if r.text == "" {
+				r.text = r.line(id)
+				h.w.rows[id] = r
+			}
+			b.WriteString(r.text)
 			if h.w.oldRows[id] {
-				b.WriteString(oldRow(id, r.line(id)))
+				b.WriteString(oldRow(id, r.text))
 			}
 		}
 	}

@@ -120,10 +120,14 @@ func (m *Machine) killAll() {
 // Processes lists the running processes by PID, the daemons of active units included.
 func (m *Machine) Processes() []Process { return m.ProcessesWith(func(Process) bool { return true }) }
 
+func (m *Machine) daemonsWith(matches func(Process) bool) []Process {
+	list := append([]Process{{PID: 1, Argv: []string{"/sbin/init"}}}, m.daemonProcesses()...)
+	return slices.DeleteFunc(list, func(p Process) bool { return !matches(p) })
+}
+
 // ProcessesWith lists those that match. A node may have thousands of others.
 func (m *Machine) ProcessesWith(matches func(Process) bool) []Process {
-	list := append([]Process{{PID: 1, Argv: []string{"/sbin/init"}}}, m.daemonProcesses()...)
-	list = slices.DeleteFunc(list, func(p Process) bool { return !matches(p) })
+	list := m.daemonsWith(matches)
 	m.procs.mu.Lock()
 	for _, p := range m.procs.all {
 		if one := p.listed(); matches(one) {
@@ -143,7 +147,7 @@ func (m *Machine) Process(pid int) (Process, bool) {
 		return p.listed(), true
 	}
 	m.procs.mu.Unlock()
-	found := m.ProcessesWith(func(p Process) bool { return p.PID == pid })
+	found := m.daemonsWith(func(p Process) bool { return p.PID == pid })
 	return append(found, Process{})[0], len(found) > 0
 }
 

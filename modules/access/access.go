@@ -34,7 +34,7 @@ var (
 	users  = &reconcile.Collection{Name: "user", Noun: "user", Path: usersPath, Key: "userid", List: listUsers, One: readUser}
 	tokens = &reconcile.Collection{Name: "api_token", Noun: "API token", Path: usersPath, Key: "tokenid", List: listTokens}
 	pools  = &reconcile.Collection{Name: "pool", Noun: "pool", Path: "/pools", Key: "poolid", List: listPools}
-	acls   = &reconcile.Collection{Name: "acl", Noun: "ACL entry", Path: aclPath, List: listACL}
+	acls   = &reconcile.Collection{Name: "acl", Noun: "ACL entry", Path: aclPath, List: listACL, One: readGrant}
 
 	storages = &reconcile.Collection{Name: "storage", Noun: "storage", Path: "/storage", Key: "storage"}
 	guests   = &reconcile.Collection{
@@ -105,12 +105,18 @@ func overridable(err error, override string) error {
 
 // needsGuest is Session.Needs for a guest.
 func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
-	all, err := s.List(ctx, guests)
+	// Settings remove no guest, so an older list serves if it has this one.
+	all, err := module.Remember(s.Target, s.Node+" had guests", module.AcrossSettings, func() (object.Objects, error) {
+		return s.List(ctx, guests)
+	})
+	if err == nil && all[id] == nil {
+		all, err = s.List(ctx, guests)
+	}
 	if err != nil {
 		return err
 	}
 	number, _ := strconv.Atoi(id) // callers have checked its form
-	forecast := members.ForeseeGuests(s.Target).Forecast(number, all[id] != nil)
+	forecast := members.ForeseeGuest(s.Target, number).Forecast(number, all[id] != nil)
 	if s.Forecast = cmp.Or(s.Forecast, forecast); forecast != "" || all[id] != nil {
 		return nil
 	}
@@ -119,8 +125,10 @@ func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
 
 // keepsGuests refuses guests that an earlier task destroys: Proxmox VE removes their ACL entries and pool membership.
 func keepsGuests(s *reconcile.Session, ids ...int) error {
-	if r := members.ForeseeGuests(s.Target).Refuse("", ids...); r != nil {
-		return s.Refuse(r.Saw, r.Want, r.Fix)
+	for _, id := range ids {
+		if r := members.ForeseeGuest(s.Target, id).Refuse("", id); r != nil {
+			return s.Refuse(r.Saw, r.Want, r.Fix)
+		}
 	}
 	return nil
 }

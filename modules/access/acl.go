@@ -77,7 +77,7 @@ func acl() module.Module {
 	spec := module.Spec{Summary: "Give users, groups or API tokens roles on a path", Doc: aclDoc}
 	return reconcile.Define(spec, reconcile.Kind[aclArgs]{
 		Collection: acls, Known: []string{"propagate,flag"},
-		Wants: grantsOf, Check: checkGrant, Review: keepAdministrators[aclArgs], Import: importACL,
+		Wants: grantsOf, Check: checkGrant, Review: keepAdministrators[aclArgs], Import: importACL, After: noteRewritten[aclArgs],
 		Describe: func(_ aclArgs, step reconcile.Step, c *module.Change) {
 			g := parseGrant(step.Want.Key)
 			c.Summary = fmt.Sprintf(map[module.Action]string{
@@ -137,8 +137,8 @@ func checkGrant(ctx context.Context, s *reconcile.Session, a aclArgs, step recon
 			return err
 		}
 	}
-	existing, err := s.List(ctx, subjects[g.kind])
-	switch left := existing[g.subject] == nil; {
+	existing, err := s.Find(ctx, subjects[g.kind], g.subject)
+	switch left := existing == nil; {
 	case err != nil:
 		return err
 	case step.Want.Absent && left:

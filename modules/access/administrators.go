@@ -76,13 +76,16 @@ func removesBystander(ctx context.Context, s *reconcile.Session, c module.Change
 		return false
 	}
 	user, err := s.Find(ctx, users, id)
-	entries, listErr := s.List(ctx, acls)
-	if err != nil || listErr != nil {
+	if err != nil {
 		return false
 	}
-	names := append(elements(user["groups"]), id)
+	concerned := map[string][]string{"user": {id}, "group": elements(user["groups"])}
+	entries, err := grantsOn(ctx, s, "/", concerned)
+	if err != nil {
+		return false
+	}
 	concerns := func(key string) bool {
-		return strings.HasPrefix(key, "/:") && slices.Contains(names, parseGrant(key).subject)
+		return strings.HasPrefix(key, "/:") && slices.Contains(concerned[parseGrant(key).kind], parseGrant(key).subject)
 	}
 	for key := range entries {
 		if concerns(key) {

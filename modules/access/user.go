@@ -70,6 +70,7 @@ func user() module.Module {
 		Check:     checkUser,
 		Review:    keepAdministrators[userArgs],
 		Calls:     userCalls,
+		After:     noteRewritten[userArgs],
 	})
 }
 

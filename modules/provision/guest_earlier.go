@@ -19,6 +19,7 @@ type earlier struct {
 	blueprints map[int]blueprint
 	// reserved are the bytes that their volumes take.
 	reserved map[reservation]int64
+	taken    map[string]int64 // their sums, by place
 	lists    survey
 	foreseen
 }
@@ -49,6 +50,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 	fresh := func() (*earlier, error) {
 		return &earlier{
 			held: make(chan struct{}, 1), claims: map[int]string{}, blueprints: map[int]blueprint{}, reserved: map[reservation]int64{},
+			taken: map[string]int64{},
 		}, nil
 	}
 	if module.Performing(t) || t.Cluster() == nil {

@@ -78,7 +78,9 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 		p.t.Warn(node.Name, fmt.Sprintf("%s cannot start: %s; %s", p.lifecycle, f.Saw, f.Fix))
 	}
 	for name, bytes := range pr.Reserves(host) {
-		p.earlier.reserved[reservation{p.ID, host.place(name)}] = bytes
+		r := reservation{p.ID, host.place(name)}
+		p.earlier.taken[r.place] += bytes - p.earlier.reserved[r]
+		p.earlier.reserved[r] = bytes
 	}
 	return nil
 }
@@ -167,12 +169,7 @@ func (h *nodeHost) overdrawn(pr *guestconf.Proposal) (flaws []guestconf.Flaw) {
 		if _, there, planned := h.storage(name); !there || planned {
 			continue
 		}
-		var before int64
-		for r, bytes := range h.earlier.reserved {
-			if r.guest != h.ID && r.place == h.place(name) {
-				before += bytes
-			}
-		}
+		before := h.earlier.taken[h.place(name)] - h.earlier.reserved[reservation{h.ID, h.place(name)}]
 		if free, known := h.free(name); known && reserves[name]+before > free {
 			saw := fmt.Sprintf("storage %s has %s free, and its volumes need %s", name, guest.FormatBytes(free), guest.FormatBytes(reserves[name]))
 			if before > 0 {

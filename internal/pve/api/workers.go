@@ -67,7 +67,7 @@ func (c *conn) send(ctx context.Context, r *transport.Request, limit time.Durati
 	return result, err
 }
 
-var reportsCommand = transport.Command{Script: "date +%s; timeout 5 cat /etc/pve/.rrd", Timeout: 15 * time.Second}
+var reportsCommand = transport.Command{Script: "date +%s; timeout 5 grep -aF -e -storage /etc/pve/.rrd", Timeout: 15 * time.Second}
 
 // storageAnswers fails if a path names a storage, or all of a node, and pvestatd has not just heard from it.
 func (c *conn) storageAnswers(ctx context.Context, path string) error {

@@ -12,7 +12,7 @@ type index struct {
 	mu      sync.Mutex
 	seen    Earlier
 	lastID  string
-	byID    map[string]Change
+	byID    map[string][]Change
 	members []string
 }
 
@@ -25,12 +25,12 @@ func indexOf(t module.Target) *index {
 	x.mu.Lock()
 	n := len(x.seen.planned)
 	if n == 0 || n > len(all.planned) || &all.planned[0] != &x.seen.planned[0] || all.planned[n-1].ID != x.lastID {
-		n, x.byID, x.members = 0, map[string]Change{}, nil
+		n, x.byID, x.members = 0, map[string][]Change{}, nil
 	}
 	for c := range all.From(n).All() {
-		x.byID[c.ID], x.lastID = c, c.ID
-		if s, ok := Value[Storage](c); ok {
-			x.byID["storage/"+s.ID] = c
+		x.byID[c.ID], x.lastID = append(x.byID[c.ID], c), c.ID
+		if s, ok := Value[Storage](c); ok && c.ID != "storage/"+s.ID {
+			x.byID["storage/"+s.ID] = append(x.byID["storage/"+s.ID], c)
 		}
 		if c.Does(Joins) && c.Host != "" && !slices.Contains(x.members, c.Host) {
 			x.members = append(x.members, c.Host)
@@ -44,10 +44,22 @@ func indexOf(t module.Target) *index {
 func LastOf(t module.Target, id string) *Change {
 	x := indexOf(t)
 	defer x.mu.Unlock()
-	if c, ok := x.byID[id]; ok {
-		return &c
+	if all := x.byID[id]; all != nil {
+		return new(all[len(all)-1])
 	}
 	return nil
+}
+
+// About returns only the earlier changes that have an ID, at a cost that does not grow with the plan.
+func About(t module.Target, id string) (e Earlier) {
+	x := indexOf(t)
+	defer x.mu.Unlock()
+	for _, c := range x.byID[id] {
+		if c.ID == id {
+			e.planned = append(e.planned, *c.planned)
+		}
+	}
+	return e
 }
 
 // Members are the hosts that earlier changes make members, the one that creates the cluster first.

@@ -24,10 +24,17 @@ type Guests struct {
 }
 
 // ForeseeGuests reads the changes guest/ID, guest/ID/start and guest/ID/stop of earlier tasks.
-func ForeseeGuests(t module.Target) Guests {
+func ForeseeGuests(t module.Target) Guests { return foreseeGuests(t, forecast.Of(t)) }
+
+// ForeseeGuest reads only whether earlier tasks create or destroy one guest.
+func ForeseeGuest(t module.Target, id int) Guests {
+	return foreseeGuests(t, forecast.About(t, "guest/"+strconv.Itoa(id)))
+}
+
+func foreseeGuests(t module.Target, changes forecast.Earlier) Guests {
 	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
 	g.earlier = forecast.Of(t)
-	for c := range g.earlier.All() {
+	for c := range changes.All() {
 		rest, ok := strings.CutPrefix(c.ID, "guest/")
 		if !ok {
 			continue

@@ -176,10 +176,8 @@ func (p *Planner[A]) afterEarlierTasks(s *Session, step Step) Step {
 // for a while.
 func (p *Planner[A]) overriding(s *Session, step Step) Step {
 	id, set := p.ID(s.Node, step.Want.Key), object.Values{}
-	for earlier, values := range forecast.Each[object.Values](forecast.Of(s.Target)) {
-		if earlier.ID == id {
-			maps.Copy(set, values)
-		}
+	for _, values := range forecast.Each[object.Values](forecast.About(s.Target, id)) {
+		maps.Copy(set, values)
 	}
 	then := object.Values{}
 	maps.Copy(then, step.Have)

@@ -111,23 +111,33 @@ const listedPerCall = 32
 // Find reads one object; nil if it does not exist. The result must not be modified. Each write outdates the list. So a
 // run asks for single objects after a write, until these have cost as much as the list would.
 func (s *Session) Find(ctx context.Context, c *Collection, key string) (object.Values, error) {
-	counter := func(name string, lifetime module.Lifetime) *atomic.Int64 {
-		n, _ := module.Remember(s.Target, name+c.Name, lifetime, func() (*atomic.Int64, error) { // it cannot fail
-			return new(atomic.Int64), nil
-		})
-		return n
-	}
-	size := counter("size of ", module.AcrossSettings)
-	running := s.Target != nil && module.Performing(s.Target)
-	if c.One != nil && running && counter("asked of ", module.UntilWrite).Add(listedPerCall) < size.Load() {
+	if s.asksSingly(c) {
 		return c.One(ctx, s, key)
 	}
 	all, err := s.List(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	size.Store(int64(len(all)))
+	s.Counter("size of " + c.Name).Store(int64(len(all)))
 	return s.complete(ctx, c, key, all[key])
+}
+
+func (s *Session) asksSingly(c *Collection) bool {
+	if c.One == nil || s.Target == nil || !module.Performing(s.Target) {
+		return false
+	}
+	asked, _ := module.Remember(s.Target, "asked of "+c.Name, module.UntilWrite, func() (*atomic.Int64, error) { // it cannot fail
+		return new(atomic.Int64), nil
+	})
+	return asked.Add(listedPerCall) < s.Counter("size of "+c.Name).Load()
+}
+
+// Counter returns a number that the tasks of a run share. If the target keeps none, it is always 0.
+func (s *Session) Counter(name string) *atomic.Int64 {
+	if t, ok := s.Target.(interface{ Counter(string) *atomic.Int64 }); ok {
+		return t.Counter(name)
+	}
+	return new(atomic.Int64)
 }
 
 // complete adds the fields that the list lacks.
@@ -161,6 +171,13 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 	for _, key := range keys {
 		var all object.Objects
 		exists := s.stillExists(c, key)
+		if !exists && s.asksSingly(c) {
+			one, err := c.One(ctx, s, key)
+			if err != nil {
+				return err
+			}
+			exists = one != nil
+		}
 		if !exists {
 			var err error
 			if all, err = s.List(ctx, c); err != nil {
