@@ -21,6 +21,7 @@ func TestCreation(t *testing.T) {
 			"bios: ovmf|boot: order=sata0;ide2|cpu: host|efidisk0: a:1,efitype=4m,pre-enrolled-keys=1|ide2: none,media=cdrom|" +
 				"memory: 512|ostype: win11|sata0: a:1024,discard=on|tpmstate0: a:1,version=v2.0"},
 		{vm, `options = { kvm = "0" }`, "cpu: x86-64-v2-AES|kvm: 0|memory: 2048|ostype: l26|scsihw: virtio-scsi-single"},
+		{vm, `options = { vga = "serial1" }`, "cpu: x86-64-v3|memory: 2048|ostype: l26|scsihw: virtio-scsi-single|serial1: socket|vga: serial1"},
 		{ct, `rootfs { storage = "a" }|nic "net1" {}|features = { keyctl = true }|password = password`,
 			"features: keyctl=1,nesting=1|net1: bridge=vmbr0,name=eth1|rootfs: a:8|unprivileged: 1|secret password"},
 		{ct, `rootfs { storage = "a" }|unprivileged = false`, "rootfs: a:8|unprivileged: 0"},
