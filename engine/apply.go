@@ -268,7 +268,7 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 	case *Task:
 		n := r.b.byTask[s]
 		if n.left == NotSelected { // without events: a large site would bury the few tasks that run
-			r.results.put(n.task.Name, nil)
+			r.results.put(n.task, nil)
 			return true
 		}
 		return r.task(ctx, n, only) && (!n.spec.Wakes || r.relock())

@@ -74,9 +74,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	}
 	p := &planner{e: e, b: r.b, told: causes{}, crew: r.crew, quiet: true}
 	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
-	for name, result := range r.results.view() {
-		p.results.put(name, result.Hosts)
-	}
+	p.results.byName = r.results.view()
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)

@@ -259,7 +259,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 			r.drop(host, n.task.Path)
 		}
 	}
-	r.results.put(n.task.Name, results)
+	r.results.put(n.task, results)
 	if !inBlock {
 		r.stepDone(ctx, rec)
 	}

@@ -131,12 +131,12 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		for _, h := range hosts {
 			outcomes[h] = HostResult{Status: event.Skipped}
 		}
-		p.results.put(n.task.Name, outcomes)
+		p.results.put(n.task, outcomes)
 	case tp.Deferred == "" && len(hosts) > 0:
 		tp.Hosts = p.hosts(ctx, n, hosts, planned, outcomes)
 		p.own(ctx, n, tp.Hosts, outcomes)
 		if len(outcomes) > 0 && (len(outcomes) == len(hosts) || n.block != nil) {
-			p.results.put(n.task.Name, outcomes) // later tasks can rely on it; in a block each host for itself
+			p.results.put(n.task, outcomes) // later tasks can rely on it; in a block each host for itself
 		}
 	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {

@@ -14,6 +14,18 @@ import (
 type results struct {
 	mu     sync.Mutex
 	byName map[string]TaskResult
+	// unreferenced are kept apart, since byName is copied at each write.
+	unreferenced map[string]TaskResult
+}
+
+// all are the results of every task, also those that no expression uses.
+func (r *results) all() map[string]TaskResult {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := map[string]TaskResult{}
+	maps.Copy(all, r.unreferenced)
+	maps.Copy(all, r.byName)
+	return all
 }
 
 // view is the state of now.
@@ -24,20 +36,20 @@ func (r *results) view() map[string]TaskResult {
 }
 
 // put adds what a task did on some hosts to what is known of it.
-func (r *results) put(name string, hosts map[string]HostResult) {
+func (r *results) put(t *Task, hosts map[string]HostResult) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all := maps.Clone(r.byName[name].Hosts)
-	if all == nil {
-		all = make(map[string]HostResult, len(hosts))
+	into := &r.unreferenced
+	if !t.Unreferenced {
+		r.byName, into = maps.Clone(r.byName), &r.byName
 	}
+	if *into == nil {
+		*into = map[string]TaskResult{}
+	}
+	all := make(map[string]HostResult, len(hosts))
+	maps.Copy(all, (*into)[t.Name].Hosts)
 	maps.Copy(all, hosts)
-	byName := maps.Clone(r.byName)
-	if byName == nil {
-		byName = map[string]TaskResult{}
-	}
-	byName[name] = taskResult(all)
-	r.byName = byName
+	(*into)[t.Name] = taskResult(all)
 }
 
 // taskResult sums up hosts: the worst status that any has.

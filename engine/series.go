@@ -230,7 +230,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	}
 	found := TaskResult{Status: event.OK}
 	if len(b.nodes) == 1 {
-		found = p.results.view()[b.nodes[0].task.Name]
+		found = p.results.all()[b.nodes[0].task.Name]
 	}
 	if !p.plan.Empty() {
 		found = TaskResult{Status: event.Changed, Changed: true}
@@ -263,7 +263,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 
 // whole is the result of the only task, or of all together.
 func (r *run) whole() TaskResult {
-	results := r.results.view()
+	results := r.results.all()
 	if len(r.b.nodes) == 1 {
 		return results[r.b.nodes[0].task.Name]
 	}

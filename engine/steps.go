@@ -127,6 +127,8 @@ type Task struct {
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.
 	ShowsReads bool
+	// Unreferenced says that no expression uses the task's result, so that Scope.Results may lack it.
+	Unreferenced bool
 
 	// Hosts gives the hosts of the task; without it they are all nodes of the runbook's cluster. In a rolling block it gives nil for those
 	// of the block. An empty list is for none.

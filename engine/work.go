@@ -172,7 +172,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		on := []inventory.Host{*n.actsOn(r.b, host)} // readBook has seen to it that there is one
 		plans, outcome := scratch.host(ctx, n, host, on, items, w.changes)
 		if outcome != nil {
-			scratch.results.put(n.task.Name, map[string]HostResult{host: *outcome})
+			scratch.results.put(n.task, map[string]HostResult{host: *outcome})
 		}
 		return plans
 	}

@@ -215,7 +215,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if sc.tasks == nil {
 		return diag.Error("No tasks here", "task.<name> is the result of an earlier task. It exists only inside a runbook.", t.SourceRange())
 	}
-	sc.tasks.withhold(t)
+	sc.tasks.refer(t)
 	name, ok := step(t, 1)
 	if !ok {
 		return nil
@@ -298,17 +298,21 @@ type taskInfo struct {
 	any     bool // the task is wrong itself, so what it has is not known
 }
 
-// withhold keeps what a task reads from being shown if a reference may take it. A reference without a name may mean any task.
-func (n *taskNames) withhold(t hcl.Traversal) {
-	if attr, _ := step(t, 2); attr == "changed" || attr == "status" || attr == "exit" {
-		return
+// refer notes that a reference takes a task's result. What the task reads is then not shown, if the reference may take that
+// too. A reference without a name may mean any task.
+func (n *taskNames) refer(t hcl.Traversal) {
+	attr, _ := step(t, 2)
+	meant := n.built
+	if name, named := step(t, 1); named {
+		meant = map[string]*taskShape{name: n.built[name]}
 	}
-	wanted, named := step(t, 1)
-	for name, shape := range n.built {
-		if !named || name == wanted {
-			for _, part := range shape.all() {
-				part.task.ShowsReads = false
-			}
+	for _, shape := range meant {
+		if shape == nil {
+			continue
+		}
+		for _, part := range shape.all() {
+			part.task.Unreferenced = false
+			part.task.ShowsReads = part.task.ShowsReads && (attr == "changed" || attr == "status" || attr == "exit")
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	bu.l.report(bodyPlace{what: "The task block", body: body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.written(b), Module: m,
-		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Procedure: bu.procedure,
+		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, Procedure: bu.procedure,
 	}
 	bu.constants(t, content)
 	t.Advise = bu.adviceFor(b, m, p)

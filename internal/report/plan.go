@@ -30,6 +30,7 @@ type planView struct {
 	short   bool // see ShortPlan
 	// common are the forecasts of many tasks, and whether each has been told.
 	common map[string]bool
+	column int // see nameWidth
 }
 
 func (v *planView) write(w io.Writer) error {
@@ -39,7 +40,7 @@ func (v *planView) write(w io.Writer) error {
 		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Skipped == engine.NotSelected })
 		v.plan = &selected
 	}
-	if v.short {
+	if v.column = v.nameWidth(); v.short {
 		v.shortTasks()
 	} else {
 		v.common = commonForecasts(v.plan)
@@ -137,7 +138,7 @@ func (v *planView) task(t engine.TaskPlan) {
 	name := stepName(t.Step, v.plan.Runbook)
 	title := t.Module + " " + v.paint(strong, name)
 	heading := func(mark, remark string) {
-		v.line("%s %s%s", mark, pad(title, v.nameWidth()), remark)
+		v.line("%s %s%s", mark, pad(title, v.column), remark)
 	}
 	changes := taskChanges(t)
 	switch {

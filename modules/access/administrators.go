@@ -92,7 +92,7 @@ func removesBystander(ctx context.Context, s *reconcile.Session, c module.Change
 			return false
 		}
 	}
-	for _, others := range []forecast.Earlier{forecast.Of(s.Target), forecast.Beside(s.Target)} {
+	for _, others := range []forecast.Earlier{forecast.About(s.Target, acls.Name+"//:"), forecast.Beside(s.Target)} {
 		for other := range others.All() {
 			if key, ok := strings.CutPrefix(other.ID, acls.Name+"/"); ok && concerns(key) {
 				return false

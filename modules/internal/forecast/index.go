@@ -2,6 +2,7 @@ package forecast
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -29,6 +30,9 @@ func indexOf(t module.Target) *index {
 	}
 	for c := range all.From(n).All() {
 		x.byID[c.ID], x.lastID = append(x.byID[c.ID], c), c.ID
+		if head, rest, _ := strings.Cut(c.ID, ":"); rest != "" {
+			x.byID[head+":"] = append(x.byID[head+":"], c)
+		}
 		if s, ok := Value[Storage](c); ok && c.ID != "storage/"+s.ID {
 			x.byID["storage/"+s.ID] = append(x.byID["storage/"+s.ID], c)
 		}
@@ -50,12 +54,13 @@ func LastOf(t module.Target, id string) *Change {
 	return nil
 }
 
-// About returns only the earlier changes that have an ID, at a cost that does not grow with the plan.
+// About returns only the earlier changes that have an ID, at a cost that does not grow with the plan. An id that ends
+// at its first colon stands for all that begin so.
 func About(t module.Target, id string) (e Earlier) {
 	x := indexOf(t)
 	defer x.mu.Unlock()
 	for _, c := range x.byID[id] {
-		if c.ID == id {
+		if strings.HasPrefix(c.ID, id) {
 			e.planned = append(e.planned, *c.planned)
 		}
 	}
