@@ -176,7 +176,7 @@ func (m *Machine) runProcess(ctx context.Context, p Proc, program Program, start
 	if !m.Up() {
 		return 128 + int(SIGKILL)
 	}
-	pctx, entry := m.start(ctx, p.Argv, p.UID)
+	pctx, entry := m.start(ctx, p.Argv, p.Env, p.UID)
 	if started != nil {
 		started(entry)
 	}

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +16,8 @@ type process struct {
 	pid, ppid int
 	uid       int
 	argv      []string
-	started   time.Duration // of uptime
+	env       map[string]string // as it was started
+	started   time.Duration     // of uptime
 	cancel    context.CancelCauseFunc
 	session   *Session
 	killed    Signal       // set at the end, by end
@@ -39,14 +41,15 @@ type Process struct {
 	Argv           []string
 	// Started is the uptime at which it began.
 	Started time.Duration
+	env     map[string]string
 }
 
 type pidKey struct{}
 
 // start enters a process. Its context ends when parent does, when it is killed, and with the power.
-func (m *Machine) start(parent context.Context, argv []string, uid int) (context.Context, *process) {
+func (m *Machine) start(parent context.Context, argv []string, env map[string]string, uid int) (context.Context, *process) {
 	ctx, cancel := context.WithCancelCause(parent)
-	p := &process{uid: uid, argv: argv, started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
+	p := &process{uid: uid, argv: argv, env: maps.Clone(env), started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
 	if up, ok := parent.Value(pidKey{}).(int); ok {
 		p.ppid = up
 	} else {
@@ -152,7 +155,7 @@ func (m *Machine) Process(pid int) (Process, bool) {
 }
 
 func (p *process) listed() Process {
-	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started}
+	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started, env: p.env}
 }
 
 // Command is the process's command line as ps shows it.

@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -183,7 +184,7 @@ func (p *procFS) process(path string) (proc Process, rest string, ok bool) {
 	return proc, rest, ok
 }
 
-var processFiles = []string{"cmdline", "comm", "maps", "stat", "status"}
+var processFiles = []string{"cmdline", "comm", "environ", "maps", "stat", "status"}
 
 func (p *procFS) processFile(one Process, name string) ([]byte, bool) {
 	command := one.Argv[0][strings.LastIndexByte(one.Argv[0], '/')+1:]
@@ -192,6 +193,12 @@ func (p *procFS) processFile(one Process, name string) ([]byte, bool) {
 		return []byte(strings.Join(one.Argv, "\x00") + "\x00"), true
 	case "comm":
 		return []byte(command + "\n"), true
+	case "environ":
+		var b []byte
+		for _, key := range slices.Sorted(maps.Keys(one.env)) {
+			b = fmt.Appendf(b, "%s=%s\x00", key, one.env[key])
+		}
+		return b, true
 	case "maps":
 		return append(p.m.processMaps(one), p.imageMaps(one)...), true
 	case "stat":
@@ -224,6 +231,9 @@ func (p *procFS) Lstat(path string) (vfs.Info, error) {
 	}
 	if image := p.image(one); rest == "exe" && image != nil {
 		return vfs.Info{Name: name, Mode: fs.ModeSymlink | 0o777, ModTime: now, Target: image[0]}, nil
+	}
+	if rest == "environ" {
+		return vfs.Info{Name: name, Mode: 0o400, ModTime: now, UID: one.UID, GID: one.UID}, nil
 	}
 	if _, ok := p.processFile(one, rest); ok {
 		return vfs.Info{Name: name, Mode: 0o444, ModTime: now}, nil

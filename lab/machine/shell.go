@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strconv"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
@@ -139,7 +140,8 @@ func newShell(ctx context.Context, p *Proc) *shell {
 	s.vars["IFS"] = variable{value: " \t\n", set: true}
 	s.vars["OPTIND"] = variable{value: "1", set: true}
 	s.vars["PS4"] = variable{value: "+ ", set: true}
-	s.vars["PPID"] = variable{value: "1", set: true}
+	self, _ := s.m.Process(p.pid) // it runs
+	s.vars["PPID"] = variable{value: strconv.Itoa(self.PPID), set: true}
 	s.setPWD()
 	view := *p.view
 	s.view = &view
