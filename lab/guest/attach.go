@@ -112,6 +112,10 @@ func (e *editor) newDisk(ctx context.Context, c *call, s *storage, d drive, size
 		if size, err = e.sizeOf(ctx, drive{file: source}); err != nil {
 			return "", err
 		}
+		if !s.files() && !s.chained && cmp.Or(format, "raw") != "raw" {
+			e.say(fmt.Sprintf("format '%s' is not supported by the target storage '%s' - using 'raw' instead", format, s.id))
+			format = "raw"
+		}
 	case e.k == ct:
 		size = size >> 20 << 20
 	case d.key == "efidisk0":
