@@ -35,7 +35,7 @@ func TestTasksWithoutChangesDoNotHideWhatIsNotDone(t *testing.T) {
 			Step: fmt.Sprint("site/t", i), Status: event.NotRun, Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun}},
 		}
 	}
-	steps[0].Hosts[0].Status, steps[4].Hosts[0].NotDone = event.Failed, []string{"add user ann"}
+	steps[0].Hosts[0].Status, steps[4].Hosts[0].NotDone = event.Failed, []string{"add user ann", "add user ann"}
 	var s story
 	s.tell("", "", event.RunStarted{Command: "apply", Runbook: "site", Hosts: []string{"pve1"}, Tasks: len(steps)})
 	s.tell("site/t0", "", event.StepStarted{Index: 1, Module: "pool", Hosts: []string{"pve1"}})

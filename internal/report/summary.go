@@ -222,7 +222,7 @@ func (t transcript) notDone(s event.Summary) []string {
 					texts = append(texts, alike)
 					own[alike] = text
 				}
-				hosts[alike] = append(hosts[alike], h.Host)
+				hosts[alike] = slices.Compact(append(hosts[alike], h.Host)) // items may have the same text
 			}
 		}
 		if len(step.Hosts) == 0 && step.Status == event.NotRun {
