@@ -257,6 +257,9 @@ func (t *target) waitFor(ctx context.Context, c module.Condition, told *event.Wa
 	pause, began := min(firstPause, every), t.e.cfg.Clock.Now()
 	var last error
 	progress := event.Waiting{For: c.Name, Limit: timeout}
+	if end, bounded := ctx.Deadline(); bounded { // the task's timeout may come first
+		progress.Limit = min(timeout, max(time.Until(end).Round(time.Second), time.Second))
+	}
 	for try := 0; ; try++ {
 		if try > 0 {
 			t.lookAgain()

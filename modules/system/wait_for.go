@@ -92,6 +92,9 @@ func (a waitForArgs) wait(ctx context.Context, t module.Target) error {
 			return err
 		},
 	})
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx) // the summary of the change names the condition
+	}
 	if err != nil && last != nil && !strings.Contains(err.Error(), last.text) {
 		return fmt.Errorf("%w (%s)", err, last.text)
 	}
@@ -175,9 +178,11 @@ func (a waitForArgs) holds(ctx context.Context, t module.Target) error {
 		if (r.Exit == 0) != a.Gone {
 			continue
 		}
-		text := "not yet: " + c.name
+		text := "not yet"
 		if a.Gone {
 			text = "still: " + c.name
+		} else if len(all) > 1 {
+			text += ": " + c.name
 		}
 		if said := strings.TrimSpace(string(r.Stderr)); said != "" {
 			text += " (" + oneLine(said) + ")"
