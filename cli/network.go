@@ -89,7 +89,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 		n.close, n.site, cfg.Site = stop, access.Site, access.Site
 		n.lab = a.expect(ctx, doc, access, stop == nil && a.practice == nil)
 		cfg.DialContext = access.DialContext
-		cfg.ExtraIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
+		cfg.LastIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
 	} else {
 		a.noteUnusedLab(ctx, doc)
 		a.useOpenSSHSetup(&cfg)

@@ -188,12 +188,14 @@ func (h *host) accounts() error {
 	return nil
 }
 
+func (h *host) keys() []string { return append([]string{h.lab.clientPublic}, h.spec.Keys...) }
+
 func (h *host) authorize(home string, uid, gid int) error {
 	fs, dir := h.machine.FS, home+"/.ssh"
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := fs.WriteFile(dir+"/authorized_keys", []byte(h.lab.clientPublic+"\n"), 0o600); err != nil {
+	if err := fs.WriteFile(dir+"/authorized_keys", []byte(strings.Join(h.keys(), "\n")+"\n"), 0o600); err != nil {
 		return err
 	}
 	for _, name := range []string{dir, dir + "/authorized_keys"} {
@@ -218,7 +220,7 @@ func (h *host) software(release cluster.Release) error {
 		}
 		node, err := l.world.Install(l.ctx, cluster.NodeOptions{
 			Machine: h.machine, Release: release, Address: netip.MustParseAddr(h.spec.Address), Domain: "example.com",
-			CPUs: h.spec.CPUs, Memory: int64(h.spec.MemoryMiB) << 20, AuthorizedKeys: []string{l.clientPublic},
+			CPUs: h.spec.CPUs, Memory: int64(h.spec.MemoryMiB) << 20, AuthorizedKeys: h.keys(),
 		})
 		if err != nil {
 			return err

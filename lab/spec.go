@@ -61,6 +61,8 @@ type HostSpec struct {
 	Packages []string `json:"packages,omitempty"`
 	// Users may log in with the lab's key besides root.
 	Users []UserSpec `json:"users,omitempty"`
+	// Keys may log in wherever the lab's key may. They are lines of authorized_keys.
+	Keys []string `json:"keys,omitempty"`
 	// RootPassword is root's password; "" is one that nobody knows. Passwords are never written down: they are those of
 	// the site that is rehearsed.
 	RootPassword string        `json:"-"`

@@ -9,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
+	"golang.org/x/crypto/ssh"
 )
 
 // Dialer connects to a machine of a lab by its name.
@@ -56,8 +58,8 @@ type wantedAddr string
 func (a wantedAddr) Network() string { return "tcp" }
 func (a wantedAddr) String() string  { return string(a) }
 
-// NewAccess prepares an inventory for a lab: what concerns the real machines' keys is left out, everything else
-// stays as it is.
+// NewAccess prepares an inventory for a lab: the real machines' host keys and the identities that the lab does not
+// know are left out, everything else stays as it is.
 func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 	l := &Access{IdentityFile: keys.IdentityFile, KnownHostsFile: keys.KnownHosts, dial: dial, names: map[string]string{}}
 	l.StandIns, l.Assumed, l.lab = keys.StandIns, keys.Spec.Assumed, keys
@@ -68,7 +70,8 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 		if _, taken := l.names[h.Address]; !taken && !moves(*h) {
 			l.names[h.Address] = h.Name
 		}
-		h.SSH.IdentityFiles, h.SSH.Certificate, h.SSH.KnownHosts, h.SSH.HostKey = nil, "", nil, ""
+		h.SSH.IdentityFiles, _ = identities(h.SSH)
+		h.SSH.Certificate, h.SSH.KnownHosts, h.SSH.HostKey = "", nil, ""
 		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
 		if h.Guest == nil && !moves(*h) {
 			h.Address = labAddress(site, i)
@@ -77,6 +80,18 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 	}
 	l.Site = &inLab
 	return l
+}
+
+// identities are the files of a login that the lab lets in as well, and their public keys: those without a passphrase.
+// With them a site that moves or restricts the keys of its login is judged by the key that it will really use.
+func identities(login inventory.SSH) (files, public []string) {
+	for _, file := range login.IdentityFiles {
+		text, _ := os.ReadFile(file) // without it, the lab's own key logs in
+		if key, err := ssh.ParsePrivateKey(text); err == nil && login.Certificate == "" {
+			files, public = append(files, file), append(public, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.PublicKey()))))
+		}
+	}
+	return files, public
 }
 
 // Dir is where the lab of a site is kept in a state folder: one for each folder that sites lie in.

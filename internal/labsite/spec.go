@@ -31,6 +31,7 @@ func labSpec(site *inventory.Site, release string, speed float64, seed uint64) l
 			one.Disks = labDisks(h.Node.OSDs)
 			one.BMC = labController(h)
 		}
+		_, one.Keys = identities(h.SSH)
 		if user := h.SSH.User; user != "" && user != "root" {
 			account := lab.UserSpec{Name: user, Sudo: "none", Password: h.SSH.Become.Password.Reveal()}
 			switch {

@@ -40,6 +40,8 @@ type Config struct {
 	Environ []string
 	// ExtraIdentities are key files to offer first. ExtraKnownHosts are read besides each host's own.
 	ExtraIdentities, ExtraKnownHosts []string
+	// LastIdentities are offered after those of a host.
+	LastIdentities []string
 	// Agent is the socket of an SSH agent; empty means none.
 	Agent string
 	// Prompt asks the user for a passphrase, a password or an answer, hidden. Several hosts may call it at once, and it

@@ -238,6 +238,7 @@ func rank(o offer, best string) int {
 // identityPaths lists the key files to try.
 func (d *Dialer) identityPaths(ep endpoint) []string {
 	paths := append(append([]string{}, d.cfg.ExtraIdentities...), ep.identities...)
+	paths = append(paths, d.cfg.LastIdentities...)
 	if ep.defaults && d.cfg.Home != "" {
 		for _, name := range []string{"id_ed25519", "id_ecdsa", "id_rsa"} {
 			path := filepath.Join(d.cfg.Home, ".ssh", name)
