@@ -137,7 +137,7 @@ func TestSSHDIsTriedWithoutSystemd(t *testing.T) {
 	s.h.sh(`(until grep -qs . /tmp/tmp.*/saved/listener; do sleep .01; done
 		pid=$(cat /run/sshd.pid); taskset -p 1 $pid
 		timeout 0.9 taskset 1 chrt -f 1 sh -c 'while :; do :; done') >/dev/null 2>&1 &`)
-	s.file(sshdDropIn, "PubkeyAcceptedAlgorithms rsa-sha2-512")
+	s.file(sshdDropIn, "RevokedKeys /etc/ssh/missing")
 	s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the change was reverted", "login as ops refused")
 	require.True(t, s.loginWorks())
 }
@@ -155,7 +155,7 @@ func TestSSHDStillStartsWithTheHost(t *testing.T) {
 func TestALostLoginIsReverted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string][2]string{
-		"algorithms": {sshdDropIn, "PubkeyAcceptedAlgorithms rsa-sha2-512"},
+		"revocation": {sshdDropIn, "RevokedKeys /etc/ssh/missing"},
 		"PAM":        {"/etc/pam.d/sshd", "account required pam_deny.so"},
 		"sudo":       {"/etc/sudoers.d/ops", "# nothing"},
 		"the shell":  {"/home/ops/.bashrc", "exit"},

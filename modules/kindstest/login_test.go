@@ -45,6 +45,8 @@ func TestWhatIsSureToEndALoginIsRefused(t *testing.T) {
 			{"", dropIn("PermitRootLogin no"), "permitrootlogin no", both},
 			{"", dropIn("X11Forwarding noo"), "10-site.conf line 1: unsupported option", both},
 			{"", dropIn("Port 2222"), "0.0.0.0:2222", both},
+			{"", dropIn("PubkeyAcceptedAlgorithms rsa-sha2-512"), "the key is ssh-ed25519", pxrun},
+			{"", dropIn("PubkeyAcceptedAlgorithms ssh-ed25519"), "the key is ssh-rsa", nodes},
 			{"", dropIn("AllowUsers ann"), "allowusers ann", both},
 			{"", dropIn("Match Address 192.0.2.12\n PubkeyAuthentication no"), "pubkeyauthentication no", nodes},
 			{"", dropIn("AllowUsers root@192.0.2.12"), "allowusers root@192.0.2.12", pxrun},
@@ -98,7 +100,7 @@ task "account" "root" {
 }
 task "file" "conf" {
   path    = "/etc/ssh/sshd_config.d/10-site.conf"
-  content = "PasswordAuthentication no\nAllowGroups keepers\nMatch User ann\n PubkeyAuthentication no\n"
+  content = "PubkeyAcceptedAlgorithms ssh-ed25519,rsa-sha2-256\nPasswordAuthentication no\nAllowGroups keepers\nMatch User ann\n PubkeyAuthentication no\n"
 }
 task "line" "hosts" {
   path = "/etc/hosts"

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 )
 
 // Settings are what "sshd -T" prints for one connection: the words after each keyword.
@@ -121,6 +123,18 @@ func (s Settings) AgainstGroups(u User) string {
 		return s.line("allowgroups")
 	}
 	return ""
+}
+
+// AgainstKey names the setting that is sure to keep out a key of a type, or "".
+func (s Settings) AgainstKey(kind string) string {
+	const keyword = "pubkeyacceptedalgorithms"
+	list := strings.Join(s[keyword], ",")
+	signs := func(algorithm string) bool { return sshkey.Signs(kind, algorithm) }
+	plain := list != "" && !strings.ContainsAny(list, "+^*?") && list[0] != '-'
+	if kind == "" || !plain || slices.ContainsFunc(strings.Split(list, ","), signs) {
+		return ""
+	}
+	return s.line(keyword)
 }
 
 // AgainstAddress names the setting by which sshd does not listen at an address, or "".

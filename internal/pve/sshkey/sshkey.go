@@ -49,6 +49,20 @@ func wellFormed(blob []byte, kind string) bool {
 	return len(blob) == 0 && len(fields) > 1 && fields[0] == kind
 }
 
+// TypeOf is the type of a key that a text has, such as ssh-rsa; "" if it has not.
+func TypeOf(text, fingerprint string) string {
+	for line := range strings.Lines(text) {
+		if key, ok := Parse(line); ok && key.Fingerprint == fingerprint {
+			name := keyLine.FindStringSubmatch(strings.TrimSpace(line))[2]
+			return cmp.Or(signatures[name], name)
+		}
+	}
+	return ""
+}
+
+// Signs reports whether a key of a type signs by an algorithm.
+func Signs(kind, algorithm string) bool { return cmp.Or(signatures[algorithm], algorithm) == kind }
+
 // ForbidsForwarding reports whether the first line with a key has options that keep it from forwarding ports.
 func ForbidsForwarding(text, fingerprint string) bool {
 	for line := range strings.Lines(text) {

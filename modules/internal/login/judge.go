@@ -157,7 +157,7 @@ func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, 
 	for i, s := range settings {
 		l := f.logins[i]
 		files := s.KeyFiles(l.User)
-		names := append(slices.Clone(files), l.key)
+		names := slices.Concat(files, []string{l.key}, s["pubkeyacceptedalgorithms"])
 		if l.key == "" || l.hasPassword || s.Uses("authorizedkeyscommand") || s.Uses("trustedusercakeys") || slices.Equal(names, read) {
 			continue
 		}
@@ -169,6 +169,8 @@ func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, 
 		if read = names; !slices.Contains(sshkey.Fingerprints(strings.Split(all, "\n")), l.key) && !strings.Contains(all, "cert-authority") {
 			why := fmt.Sprintf("the key %s would not be in %s", l.key, cmp.Or(strings.Join(files, " or "), "a file that sshd reads"))
 			losses = append(losses, loss{of: l.of, why: why, unsure: unsure})
+		} else if kind := sshkey.TypeOf(all, l.key); s.AgainstKey(kind) != "" {
+			losses = append(losses, loss{of: l.of, why: refuses(l, s.AgainstKey(kind)) + ": the key is " + kind})
 		} else if len(l.Behind) > 0 && sshkey.ForbidsForwarding(all, l.key) {
 			losses = append(losses, loss{of: l.of, effect: noJump, why: "the options of the key " + l.key + " would forbid forwarding"})
 		}
