@@ -27,7 +27,7 @@ type Wanted struct {
 	Accounts []string `json:"accounts,omitempty"`
 	// Sysctls are there from the start, with the value "unknown".
 	Sysctls []string `json:"sysctls,omitempty"`
-	// Modules are the kernel's. Ports are open while a unit runs that the lab stands in for.
+	// Modules are the kernel's. Ports are open while a unit runs whose program is not tried.
 	Modules []string `json:"modules,omitempty"`
 	Ports   []int    `json:"ports,omitempty"`
 }
@@ -37,7 +37,7 @@ const standInVersion = "0~stand-in"
 
 var (
 	// modelled names what comes and goes with the lab's own repositories and packages.
-	modelled     = regexp.MustCompile(`^(ceph|corosync|proxmox-kernel-[0-9]|pve-?(ha|cluster)|multipathd|rsyslog)`)
+	modelled     = regexp.MustCompile(`^(ceph|corosync|proxmox-kernel-[0-9]|pve-?(ha|cluster)|multipathd|rsyslog($|\.))`)
 	commonFolder = regexp.MustCompile(`^/(etc/default|etc|opt|var/lib|var/log|usr/share|(usr/)?(local/)?s?bin)/`)
 	conffile     = regexp.MustCompile(`^/etc/(.*[^/]|[^/]+\.d/)$`)
 	nameWord     = regexp.MustCompile(`[a-z0-9]{3,}`)

@@ -31,7 +31,7 @@ func (l *Lab) Expect(e Expected) (err error) {
 func (h *host) expect(e Expected) error {
 	name := h.spec.Name
 	h.machine.Expect(machine.Expectation{
-		Commands: e.Commands[name], Loose: e.Loose, Installed: h.standInForCommand,
+		Commands: e.Commands[name], Loose: e.Loose, Ports: e.Wanted[name].Ports, Installed: h.standInForCommand,
 		Faulty: func() bool {
 			return slices.ContainsFunc(h.lab.Faults(), func(f Fault) bool { return f.Hits > 0 && cmp.Or(h.lab.net.host(f.Target), h) == h })
 		},

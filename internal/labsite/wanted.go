@@ -16,7 +16,7 @@ type usage struct {
 	Port                                                        int
 	Options                                                     map[string]any
 	Names, Groups, Load                                         []string
-	Enabled, Parents, Create, CreateGroups                      bool
+	Enabled, Parents, Create, CreateGroups, Gone                bool
 	Values                                                      map[string]any
 }
 
@@ -49,6 +49,9 @@ func wanted(doc *runbooks.Document) map[string]lab.Wanted {
 				made[[2]string{host, path.Clean(u.Path)}] = true
 			}
 			ownUnit := made[[2]string{host, "unit " + strings.TrimSuffix(cmp.Or(u.Service, u.Name), ".service")}]
+			if ownUnit && module == "wait_for" { // its port is still wanted
+				u.Service, ownUnit = "", false
+			}
 			if w := all[host]; u.State != "absent" && u.Ensure != "absent" && (!ownUnit || module == "account") {
 				u.addTo(&w, module)
 				all[host] = w
@@ -77,7 +80,7 @@ func (u usage) addTo(w *lab.Wanted, module string) {
 	for name := range u.Options {
 		add(&w.Modules, name)
 	}
-	if u.Port != 0 {
+	if u.Port != 0 && !u.Gone {
 		w.Ports = append(w.Ports, u.Port)
 	}
 	add(&w.Accounts, u.Owner, u.Group)

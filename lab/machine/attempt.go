@@ -34,6 +34,8 @@ type Expectation struct {
 	Commands []Command
 	// Loose says that there are others, whose text is not known. Then no gap of the lab fails a program.
 	Loose bool
+	// Ports are open while a unit is active whose program is not tried.
+	Ports []int
 	// Installed is told the text of each command that may have installed software.
 	Installed func(text string)
 	// Faulty reports whether a failure may be due to a fault that somebody has asked for.

@@ -59,6 +59,8 @@ type Unit struct {
 	Command string
 	// Ports are the TCP ports that are open while the unit is active.
 	Ports []int
+	// untried says that its program is a user's, which the lab does not run.
+	untried bool
 	// After holds names of units that are started first when this one is, as Requires= and After= together do.
 	After []string
 	// BootDelay is how long after the unit before it this one starts in a boot.

@@ -46,6 +46,9 @@ func (m *Machine) openPorts() []int {
 		if u.Active == "active" {
 			ports = append(ports, u.Ports...)
 		}
+		if x := m.expected.Load(); x != nil && u.untried && u.Active == "active" {
+			ports = append(ports, x.Ports...)
+		}
 	}
 	slices.Sort(ports)
 	return slices.Compact(ports)

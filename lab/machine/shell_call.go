@@ -115,7 +115,12 @@ func (s *shell) invoke(args []string, extra map[string]string) {
 			s.status = s.runBuiltin(b, args)
 			return
 		}
-		s.withVariables(extra, func() { s.status = s.runBuiltin(b, args) })
+		run := func() { s.withVariables(extra, func() { s.status = s.runBuiltin(b, args) }) }
+		if args[0] == "test" { // a guard that is so simple may come without a shell of its own
+			s.asExpected(strings.Join(args, " "), nil, run)
+			return
+		}
+		run()
 		return
 	}
 	s.asExpected("", args, func() { s.status = s.external(s.ctx, args, extra) })

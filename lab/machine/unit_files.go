@@ -71,6 +71,7 @@ func (m *Machine) unitFromFile(name, content string) Unit {
 		u.OnStart = func(ctx context.Context) error { return run(ctx, command) }
 	case command != "":
 		words := strings.Fields(command)
+		u.untried = !strings.HasPrefix(name, "pxrun")
 		u.OnStart = func(ctx context.Context) error {
 			ctx = m.ofUnit(ctx, name)
 			if _, err := lookup(m.FS.View, words[0], defaultPath); err != nil && !m.passesOver(ctx, words[0]) {
