@@ -33,3 +33,15 @@ func TestAWaitReportsItsLatestReading(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaitReportsTheTimeoutOfItsTaskIfThatComesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld("a")
+		w.machines["a"].onSet = noEffect
+		g := w.engine(t)
+		soon := func(t *engine.Task) { t.Timeout = 20 * time.Second }
+		_, err := g.apply(t, w.runbook(task("one", kv{Key: "x", Value: "1", Wait: true}, soon)))
+		require.Error(t, err)
+		require.Equal(t, 20*time.Second, bodies[event.Waiting](g.rec)[0].Limit)
+	})
+}
