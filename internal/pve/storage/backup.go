@@ -24,7 +24,16 @@ type Backup struct {
 	Time   time.Time
 	// Size is that of the archive, which may be compressed.
 	Size int64
+	// Kind is "vm" or "ct".
+	Kind string
+	// Verified and Damaged are the result of the last verification by a Backup Server, if there was one.
+	Verified, Damaged bool
+	// Key is the fingerprint of the key of an encrypted backup, or AnyKey.
+	Key string
 }
+
+// AnyKey stands for a key whose fingerprint is not known, as in storage.cfg.
+const AnyKey = "1"
 
 // ListTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
 const ListTimeout = api.ProxyPatience + 90*time.Second
@@ -49,6 +58,10 @@ func ParseBackups(text []byte) ([]Backup, error) {
 		Size   float64         `json:"size"`
 		Format string          `json:"format"`
 		VMID   json.RawMessage `json:"vmid"`
+
+		Subtype      string
+		Encrypted    json.RawMessage
+		Verification verification
 	}
 	if err := json.Unmarshal(text, &raw); err != nil {
 		return nil, fmt.Errorf("list of backups: %w", err)
@@ -59,7 +72,14 @@ func ParseBackups(text []byte) ([]Backup, error) {
 		if err != nil || b.CTime <= 0 || b.Size == 1 && strings.HasPrefix(b.Format, "pbs-") {
 			continue
 		}
-		out = append(out, Backup{Guest: id, Volume: b.Volid, Time: time.Unix(int64(b.CTime), 0), Size: int64(b.Size)})
+		kind := "vm"
+		if b.Subtype == "lxc" || b.Format == "pbs-ct" || strings.Contains(b.Volid, "/vzdump-lxc-") {
+			kind = "ct"
+		}
+		out = append(out, b.Verification.of(Backup{
+			Guest: id, Volume: b.Volid, Time: time.Unix(int64(b.CTime), 0), Size: int64(b.Size), Kind: kind,
+			Key: strings.Trim(string(b.Encrypted), `"`),
+		}))
 	}
 	return out, nil
 }
