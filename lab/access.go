@@ -124,12 +124,18 @@ func (l *Lab) sshConfig(a Access) string {
 // machine's console, where a person reads the new key.
 func (a Access) consoleKeys() string { return filepath.Join(a.Dir, "console_known_hosts") }
 
-func (l *Lab) renewConsoleKeys() error {
+// renewKeys writes the console's known hosts anew, and with all those of pxrun too.
+func (l *Lab) renewKeys(all bool) error {
 	l.mu.Lock()
 	a := l.access
 	l.mu.Unlock()
 	if a.Dir == "" {
 		return nil
+	}
+	if all {
+		if err := os.WriteFile(a.KnownHosts, []byte(l.knownHosts()), 0o600); err != nil {
+			return err
+		}
 	}
 	return os.WriteFile(a.consoleKeys(), []byte(l.knownHosts()), 0o600)
 }

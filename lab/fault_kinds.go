@@ -63,6 +63,7 @@ func allFaults() map[string]faultKind {
 	add("version", "the node runs another version of Proxmox VE", "version, such as 8.4.1", true, otherVersion)
 	add("power-off", "the node loses power", "", true, powerOff)
 	add("reinstall", "Proxmox VE is installed anew: new host keys, no cluster; OSD disks keep their data", "", true, reinstall)
+	add("new-machine", "a freshly installed machine with blank disks takes the node's place; its host keys are known", "", true, reinstall)
 	add("reboot", "the node reboots cleanly", "", true, reboot)
 	add("bmc-dead", "the node's management controller does not answer", "", true, killController)
 	add("bmc-deaf", "the node's management controller acknowledges power commands but ignores them", "", true, deafenController)

@@ -38,7 +38,7 @@ type Lab struct {
 	world *cluster.World
 	hosts []*host // see all
 
-	reinstall    func(name string) error // Reinstall, which the table of faults cannot name without a cycle
+	reinstall    func(name string, newMachine bool) error // installAnew, which the table of faults cannot name without a cycle
 	reinstalling sync.Mutex
 	reinstalled  int // machines so far
 
@@ -89,7 +89,7 @@ func New(spec Spec) (*Lab, error) {
 	l.world = cluster.NewWorld(cluster.Options{
 		Clock: l.clock, Now: l.now, Path: l.net.Path, Knet: l.net.knet, Find: l.net.Find, Interrupt: l.interrupt, Keys: &l.common.keys,
 	})
-	l.reinstall = l.Reinstall
+	l.reinstall = l.installAnew
 	l.bmcs = bmc.NewNetwork(l.clock)
 	l.storage = storage.New(l.ctx, l.world)
 	l.ceph = ceph.New(l.world)

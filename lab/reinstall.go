@@ -14,7 +14,10 @@ import (
 
 // Reinstall cuts a node's power and installs Proxmox VE on it anew. It has new host keys, and the lab's key for root. Disks other
 // than the system's keep their contents. Addresses on the NICs of its spec are gone; other addresses are as installed before.
-func (l *Lab) Reinstall(name string) error {
+func (l *Lab) Reinstall(name string) error { return l.installAnew(name, false) }
+
+// installAnew is Reinstall. A new machine has blank disks instead, and its user has exchanged its keys in the known hosts.
+func (l *Lab) installAnew(name string, newMachine bool) error {
 	l.reinstalling.Lock()
 	defer l.reinstalling.Unlock()
 	old := l.net.host(name)
@@ -40,7 +43,9 @@ func (l *Lab) Reinstall(name string) error {
 			return err
 		}
 	}
-	h.disks.Inherit(old.disks)
+	if !newMachine {
+		h.disks.Inherit(old.disks)
+	}
 	l.world.NetworkChanged()
 	if old.listen() == "" {
 		return nil
@@ -51,7 +56,7 @@ func (l *Lab) Reinstall(name string) error {
 	}
 	h.setListener(listener)
 	l.wg.Go(func() { h.serve(listener) })
-	return l.renewConsoleKeys()
+	return l.renewKeys(newMachine)
 }
 
 func onNICs(nics []hardware.NIC, address string) bool {
@@ -80,8 +85,8 @@ func (l *Lab) ReinstallIfRemoved(name string) error {
 	return l.Reinstall(name)
 }
 
-func reinstall(_ context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
-	return nil, l.reinstall(h.spec.Name)
+func reinstall(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
+	return nil, l.reinstall(h.spec.Name, f.Kind == "new-machine")
 }
 
 // all are the machines, in the order of the spec.

@@ -93,6 +93,9 @@ var commandRoutes = sync.OnceValue(func() map[*kind][]commandRoute {
 			add("create", "/{vmid}/config", command{positional: []string{"vmid"}, options: table["set"].options, do: setInTask})
 			add("set", "/{vmid}/unlink", table["unlink"])
 			add("set", "/{vmid}/cloudinit", table["cloudinit update"])
+			add("create", "/{vmid}/move_disk", table["move-disk"])
+		} else {
+			add("create", "/{vmid}/move_volume", table["move-volume"])
 		}
 	}
 	return routes

@@ -101,8 +101,10 @@ func (e *editor) cloudDrive(ctx context.Context, s *storage, d drive) (string, e
 	if s.files() {
 		format = cmp.Or(format, "qcow2")
 	}
-	return e.allocate(ctx, s, format, cloudDriveSize, func(free string) string { return diskName.ReplaceAllString(free, "cloudinit") })
+	return e.allocate(ctx, s, format, cloudDriveSize, cloudName)
 }
+
+func cloudName(free string) string { return diskName.ReplaceAllString(free, "cloudinit") }
 
 // newDisk allocates a disk, fills it from its source, and notes its size in d.
 func (e *editor) newDisk(ctx context.Context, c *call, s *storage, d drive, size int64) (volume string, err error) {
@@ -132,10 +134,7 @@ func (e *editor) newDisk(ctx context.Context, c *call, s *storage, d drive, size
 		if e.k == ct && size == 0 && s.files() {
 			d.opts["size"], free = "0T", strings.NewReplacer("/vm-", "/subvol-", ".raw", ".subvol").Replace(free)
 		}
-		if e.conf.is("template") {
-			return s.asBase(free)
-		}
-		return free
+		return s.naming(e.conf)(free)
 	})
 	if err != nil || source == "" {
 		return volume, err

@@ -52,7 +52,7 @@ func (c *call) movable(conf *Config, key, to string) (drive, error) {
 	switch {
 	case d.key == "" || d.unused:
 		return d, fmt.Errorf("%s '%s' does not exist", what, key)
-	case d.cdrom:
+	case d.cdrom && !d.cloud:
 		return d, errors.New("you can't move a cdrom")
 	case !ok:
 		return d, fmt.Errorf("drive '%s' has no associated volume", key)
@@ -117,7 +117,11 @@ func (c *call) relocate(ctx context.Context, d drive, to string, say func(string
 	}
 	return c.change(ctx, c.k, c.id, func(conf *Config) error {
 		e := c.editing(c.k, c.id, conf, say)
-		volume, err := e.allocate(ctx, at, c.o.Values["format"], d.size(), func(free string) string { return free })
+		name := at.naming(conf)
+		if d.cloud {
+			name = cloudName
+		}
+		volume, err := e.allocate(ctx, at, c.o.Values["format"], d.size(), name)
 		if err == nil {
 			err = e.detach(ctx, d.key, conf.Values[d.key], c.o.Is("delete"))
 		}

@@ -87,14 +87,19 @@ func (a *actor) withStorageLock(ctx context.Context, s *storage, work func() err
 
 // fill lets the time of a copy to a storage pass.
 func (c *call) fill(ctx context.Context, to *storage, d drive, say func(string)) error {
+	defer c.writingTo(to)()
+	return c.copyWithin(ctx, d, say)
+}
+
+// writingTo counts a copy to a storage until it is over.
+func (c *call) writingTo(to *storage) (over func()) {
 	count := func(n int) {
 		c.w.mu.Lock()
 		defer c.w.mu.Unlock()
 		c.w.copies[c.storageKey(to)] += n
 	}
 	count(1)
-	defer count(-1)
-	return c.copyWithin(ctx, d, say)
+	return func() { count(-1) }
 }
 
 // diskStorage finds a storage that takes the guest's disks.
@@ -258,4 +263,12 @@ func (s *storage) asBase(volume string) string {
 		return volume
 	}
 	return ownVolume.ReplaceAllStringFunc(volume, strings.NewReplacer("vm-", "base-", "subvol-", "basevol-").Replace)
+}
+
+// naming gives a free name the form that it has in a guest.
+func (s *storage) naming(conf *Config) func(free string) string {
+	if conf.is("template") {
+		return s.asBase
+	}
+	return func(free string) string { return free }
 }

@@ -88,7 +88,7 @@ var shippedPrograms = strings.Fields(`addgroup adduser apparmor_parser arc_summa
 	hexdump host hwclock iconv ifup insmod ip6tables ipset iptables iscsiadm join less locale-gen localectl logrotate losetup lsattr
 	lscpu lsof lspci lsusb lvconvert lvdisplay lvextend lvreduce lvrename lvresize lxc-attach lxc-ls mail mkfs mkfs.btrfs mkfs.ext4
 	mkfs.vfat mkfs.xfs mknod mkswap newaliases nft nsenter nslookup numfmt openvt passwd patch perl postalias postconf postfix postmap
-	postqueue proxmox-backup-client pvdisplay pve-efiboot-tool pve-network-interface-pinning pveam pvedaemon pveperf pveproxy
+	postqueue pvdisplay pve-efiboot-tool pve-network-interface-pinning pveam pvedaemon pveperf pveproxy
 	pvereport pvestatd pveupdate pveupgrade pvresize pvscan qmrestore resize2fs rmmod sendmail setfacl setterm sfdisk sgdisk shred
 	shuf socat split swapoff swapon tar taskset tc top tput tune2fs unshare unxz unzstd update-alternatives update-ca-certificates
 	update-locale update-pciids update-rc.d vgdisplay vgextend vgscan wall wget xfs_growfs xz zcat zdb zgrep zstd

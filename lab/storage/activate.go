@@ -196,13 +196,13 @@ func (n *Node) mountCephFS(v *vfs.View, s pvetool.Section) error {
 
 // admitted compares the password that the node keeps with the server's.
 func (n *Node) admitted(v *vfs.View, s pvetool.Section, e *export) bool {
-	if e.Password == "" {
-		return true
-	}
-	kept, err := v.ReadFile(passwordFile(s.ID))
-	password := strings.TrimPrefix(strings.TrimSuffix(string(kept), "\n"), "password=")
-	user, _, _ := strings.Cut(s.Values["username"], "!")
-	return err == nil && password == e.Password && (e.Username == "" || user == e.Username || s.Values["username"] == e.Username)
+	kept, _ := v.ReadFile(passwordFile(s.ID)) // none is an empty password
+	return e.admits(s.Values["username"], strings.TrimPrefix(strings.TrimSuffix(string(kept), "\n"), "password="))
+}
+
+func (e *export) admits(login, password string) bool {
+	user, _, _ := strings.Cut(login, "!")
+	return e.Password == "" || password == e.Password && (e.Username == "" || user == e.Username || login == e.Username)
 }
 
 func passwordFile(id string) string { return "/etc/pve/priv/storage/" + id + ".pw" }
@@ -260,7 +260,7 @@ func (n *Node) backupServerStatus(v *vfs.View, s pvetool.Section) (usage, error)
 	defer n.w.mu.Unlock()
 	out := usage{total: e.size()}
 	for _, b := range e.backups {
-		out.used += b.size
+		out.used = min(out.total, out.used+b.Size)
 	}
 	if e.full {
 		out.used = out.total

@@ -101,6 +101,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	for path, program := range map[string]machine.Program{
 		"/usr/sbin/pvesm": n.pvesm, "/usr/bin/pvesr": n.pvesr, "/usr/bin/vzdump": n.vzdump,
 		"/usr/sbin/zpool": n.zpool, "/usr/sbin/zfs": n.zfs, "/usr/sbin/showmount": n.showmount,
+		"/usr/bin/proxmox-backup-client": n.backupClient,
 	} {
 		m.Register(path, program)
 	}

@@ -130,7 +130,8 @@ func (n *Node) keep(p *machine.Proc, kindName, id string, values, secrets map[st
 			err = write(passwordFile(id), value+"\n")
 		case key == "encryption-key":
 			if value == "autogen" {
-				value = `{"kdf":null,"created":"2024-01-01T00:00:00+00:00","data":"bGFi","fingerprint":"1f:6c:7f:2b:6b:8f:0c:11"}`
+				value = fmt.Sprintf(`{"kdf":null,"created":"2024-01-01T00:00:00+00:00","data":"bGFi","fingerprint":%q}`,
+					fingerprint(id+n.elapsed().String()))
 			}
 			var decoded struct{ Data, Fingerprint string }
 			if json.Unmarshal([]byte(value), &decoded) != nil || decoded.Data == "" {

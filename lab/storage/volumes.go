@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +23,9 @@ type item struct {
 	size                   int64
 	vmid                   int
 	ctime                  int64
-	notes, config          string
+	notes                  string
 	protected              bool
+	backup                 Backup
 }
 
 // object is an item as the API shows it.
@@ -43,6 +45,9 @@ func (i item) object() pvetool.Object {
 	}
 	if i.protected {
 		o["protected"] = 1
+	}
+	if strings.HasPrefix(i.format, "pbs-") {
+		i.backup.describe(o, "encrypted")
 	}
 	return o
 }
@@ -122,6 +127,8 @@ func (n *Node) describeBackup(v *vfs.View, s pvetool.Section, i item, name strin
 		i.ctime = made.Unix()
 	}
 	file := subdir(s, "backup") + "/" + name
+	i.backup = readArchive(v, file)
+	i.size = cmp.Or(i.backup.Size, i.size)
 	if notes, err := v.ReadFile(file + ".notes"); err == nil {
 		i.notes, _, _ = strings.Cut(string(notes), "\n")
 	}

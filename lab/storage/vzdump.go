@@ -16,47 +16,6 @@ import (
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// snapshot is a backup on a backup server.
-type snapshot struct {
-	kind  string // vm or ct
-	vmid  int
-	time  int64
-	size  int64
-	notes string
-	// config is the guest's, if vzdump has made the backup.
-	config string
-}
-
-// snapshots lists the backups on a backup server.
-func (n *Node) snapshots(v *vfs.View, s pvetool.Section) ([]item, error) {
-	if _, err := n.backupServerStatus(v, s); err != nil {
-		return nil, err
-	}
-	e := n.w.find("pbs", s.Values["server"], s.Values["datastore"])
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	var out []item
-	for _, b := range e.backups {
-		out = append(out, item{
-			volid:  fmt.Sprintf("%s:backup/%s/%d/%s", s.ID, b.kind, b.vmid, time.Unix(b.time, 0).UTC().Format("2006-01-02T15:04:05Z")),
-			format: "pbs-" + b.kind, content: "backup", size: b.size, vmid: b.vmid, ctime: b.time, notes: b.notes, config: b.config,
-		})
-	}
-	return out, nil
-}
-
-// AddBackup puts a backup of a guest onto a backup server, as old as ctime says.
-func (w *World) AddBackup(server, datastore, kind string, vmid int, ctime time.Time) error {
-	e := w.find("pbs", server, datastore)
-	if e == nil {
-		return fmt.Errorf("%s has no datastore %q", server, datastore)
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	e.backups = append(e.backups, snapshot{kind: kind, vmid: vmid, time: ctime.Unix(), size: 1 << 30})
-	return nil
-}
-
 // vzdump is the program of that name.
 func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
 	if code := n.start(ctx, p); code >= 0 {
@@ -191,24 +150,28 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 		return err
 	}
 	notes := strings.NewReplacer("{{guestname}}", g.name, "{{node}}", g.node, "{{vmid}}", strconv.Itoa(g.id)).Replace(values["notes-template"])
-	config := archivedConfig(v, g)
+	folder := strings.Replace(g.kind, "qemu", "qemu-server", 1)
+	config, _ := v.ReadFile(fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", g.node, folder, g.id)) // it was read a moment ago
+	firewall, _ := v.ReadFile(fmt.Sprintf("/etc/pve/firewall/%d.fw", g.id))                    // most guests have none
+	b := Backup{Kind: map[string]string{"qemu": "vm", "lxc": "ct"}[g.kind], ID: g.id, Time: begin, Firewall: string(firewall)}
+	b.Config = archivedConfig(b.Kind, string(config))
 	if s.Type == "pbs" {
 		if _, err := n.backupServerStatus(v, s); err != nil {
 			return err
 		}
 		e := n.w.find("pbs", s.Values["server"], s.Values["datastore"])
+		b.Size, b.Notes, b.Namespace, b.Fingerprint = 1<<30, notes, s.Values["namespace"], keyOf(v, s.ID)
 		n.w.mu.Lock()
 		defer n.w.mu.Unlock()
 		if e.full {
 			return errors.New("backup write data failed: command error: write_data upload error: pipelined request failed: No space left on device (os error 28)")
 		}
-		e.backups = append(e.backups, snapshot{kind: map[string]string{"qemu": "vm", "lxc": "ct"}[g.kind], vmid: g.id, time: begin.Unix(), size: 1 << 30, notes: notes, config: config})
+		e.backups = append(e.backups, b)
 		return nil
 	}
-	name := fmt.Sprintf("vzdump-%s-%d-%s.%s", g.kind, g.id, begin.Format(backupTime), map[string]string{"qemu": "vma", "lxc": "tar"}[g.kind])
-	name += map[string]string{"zstd": ".zst", "gzip": ".gz", "1": ".lzo", "lzo": ".lzo"}[values["compress"]]
+	name := b.fileName() + map[string]string{"zstd": ".zst", "gzip": ".gz", "1": ".lzo", "lzo": ".lzo"}[values["compress"]]
 	file := subdir(s, "backup") + "/" + name
-	if err := v.WriteFile(file, []byte(archiveHead+config), 0o640); err != nil {
+	if err := v.WriteFile(file, b.file(), 0o640); err != nil {
 		return fmt.Errorf("unable to open '%s' - %s", file, machine.Reason(err))
 	}
 	if notes != "" {

@@ -60,7 +60,7 @@ type export struct {
 	hung    bool
 	missing bool
 	full    bool
-	backups []snapshot // of pbs
+	backups []Backup // of pbs
 }
 
 func (e *export) size() int64 {
