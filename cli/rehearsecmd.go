@@ -38,6 +38,7 @@ type rehearseOptions struct {
 // Defaults of rehearsals.
 const (
 	rehearsedRunbook = "rolling_upgrade"
+	recovery         = "recover"
 	// The nodes of a simulation share this machine's processors. Where many are asked at once, each gets its turn later, and a read with a
 	// limit of ten seconds, of theirs, must not run into it: the more there are, the slower their time goes.
 	rehearsalSpeed = 60
@@ -60,6 +61,7 @@ triggers. Rehearsals are recorded apart from real runs. Each begins with a list 
 
   pxrun rehearse -i site.hcl
   pxrun rehearse major_upgrade -i site.hcl
+  pxrun rehearse recover -i site.hcl
   pxrun rehearse rolling_upgrade --snapshot tonight.json --fault power-off:pve2:after=10m
   pxrun rehearse root@192.0.2.11 --arg policy=shutdown --report tonight.html`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -98,9 +100,10 @@ func (o *rehearseOptions) arguments(args []string) error {
 	if o.run.Runbook == "" && len(o.run.Only) == 0 {
 		o.run.Runbook = rehearsedRunbook
 	}
-	o.source.minor = o.run.Runbook == rehearsedRunbook
-	if o.run.Runbook == "major_upgrade" && !slices.ContainsFunc(o.run.Arguments, func(arg string) bool { return strings.HasPrefix(arg, "pause=") }) {
-		o.run.Arguments = append(o.run.Arguments, "pause=never") // there is nothing to inspect after the first node of a copy
+	o.source.backups = slices.Contains([]string{recovery, "recover_drill"}, o.run.Runbook)
+	o.source.minor = o.run.Runbook == rehearsedRunbook || o.source.backups
+	if o.run.Runbook == "major_upgrade" {
+		o.defaultArgument("pause", "never") // there is nothing to inspect after the first node of a copy
 	}
 	if o.speed < 0 {
 		return invalid("invalid --speed %g: it must be above 0", o.speed)
@@ -109,6 +112,12 @@ func (o *rehearseOptions) arguments(args []string) error {
 		return invalid("--snapshot and USER@HOST both name a cluster: use only one")
 	}
 	return o.source.arguments(places)
+}
+
+func (o *rehearseOptions) defaultArgument(name, value string) {
+	if !slices.ContainsFunc(o.run.Arguments, func(arg string) bool { return strings.HasPrefix(arg, name+"=") }) {
+		o.run.Arguments = append(o.run.Arguments, name+"="+value)
+	}
 }
 
 // speedFor is the speed that was asked for, or one that suits a number of nodes.
@@ -147,6 +156,13 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	o.run.site.vars, o.run.site.varFiles, o.run.site.paths = o.source.site.vars, o.source.site.varFiles, o.source.site.paths
+	lost, err := o.losesCluster(s, doc)
+	if err != nil {
+		return err
+	}
+	if lost {
+		o.defaultArgument("old_is_off", "true") // the lab has no old cluster
+	}
 	if doc == nil {
 		if o.run.site.paths, err = labsite.WriteInventory(s, dir); err != nil {
 			return err
@@ -156,19 +172,12 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	if doc, err = a.load(ctx, o.run.site, true); err != nil {
 		return err
 	}
-	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor, Tasks: doc}
-	if o.run.Runbook == "replace_node" { // it applies the site's network tasks
-		options.Cabling = doc
-		if o.speed == 0 {
-			options.Speed /= siteSlower
-		}
-	}
-	made, notes, err := labsite.Copy(ctx, s, doc.Site, options)
+	made, notes, err := o.simulate(ctx, s, doc, lost)
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	if err := a.announce(s, from, notes, len(faults)); err != nil {
+	if err := a.announce(s, from, notes, len(faults), lost); err != nil {
 		return err
 	}
 	a.noteStandIns(made.StandIns())
@@ -197,6 +206,34 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	}
 	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
 	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
+}
+
+// losesCluster reports whether the rehearsal is that of the built-in recover, and refuses one that lacks backups or a site.
+func (o *rehearseOptions) losesCluster(s *snapshot.Snapshot, doc *runbooks.Document) (bool, error) {
+	switch name := o.run.Runbook; {
+	case doc != nil && slices.Contains(doc.RunbookNames(), name):
+		return false, nil
+	case o.source.backups && s.Backups == nil:
+		return false, invalid("%s has no backups. Take the snapshot again: pxrun snapshot --backups", o.file)
+	case name == recovery && doc == nil:
+		return false, invalid("a recovery builds the cluster from the site: name its files with -i, or write them with pxrun import")
+	}
+	return o.run.Runbook == recovery, nil
+}
+
+// simulate starts the copy of the cluster, or new machines if it is lost.
+func (o *rehearseOptions) simulate(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, lost bool) (*lab.Lab, []string, error) {
+	options := labsite.Options{Speed: o.speedFor(len(s.Nodes)), Seed: o.seed, Updates: o.updates, SkipFindings: o.source.minor, Tasks: doc}
+	if lost || o.run.Runbook == "replace_node" { // they apply the site's network tasks
+		options.Cabling = doc
+		if o.speed == 0 {
+			options.Speed /= siteSlower
+		}
+	}
+	if lost {
+		return labsite.Lost(ctx, s, doc, options)
+	}
+	return labsite.Copy(ctx, s, doc.Site, options)
 }
 
 // otherWays follows a refusal that may be due to what a snapshot lacks.
@@ -238,18 +275,21 @@ func (a *app) rehearsed(ctx context.Context, o *rehearseOptions) (s *snapshot.Sn
 	return s, doc, o.file, nil
 }
 
+const uncopiedLimit = "your network files, firewall, users, certificates and notifications: check tasks for them with pxrun plan"
+
 // limits are what no simulation shows; it is said before every rehearsal.
 var limits = []string{
 	"how long your disks, network and packages really take: durations are estimated from sizes",
 	"faults of the new software itself: the packages of the simulation have versions and scripts, no programs",
 	"what happens inside guests: only whether they run is simulated",
 	"hardware: firmware, drivers, a disk that fails under load",
-	"your network files, firewall, users, certificates and notifications: check tasks for them with pxrun plan",
+	uncopiedLimit,
 	"whatever changes on the cluster after the snapshot",
 }
 
 // announce says what is about to happen.
-func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults int) error {
+func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults int, lost bool) error {
+	limits := slices.DeleteFunc(slices.Clone(limits), func(text string) bool { return lost && text == uncopiedLimit })
 	if a.global.json {
 		return report.WriteObject(a.Out, struct {
 			Type   string   `json:"type"`
@@ -264,6 +304,9 @@ func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Rehearsal on a simulation of cluster %q, built from what %s said on %s: %s.\nYour cluster is not touched.", s.Cluster, from, s.Taken.Local().Format("2006-01-02 15:04:05"), contents(s))
+	if lost {
+		b.WriteString(" In the simulation it is gone: there are new machines of its size, your site and the backups.")
+	}
 	if faults > 0 {
 		fmt.Fprintf(&b, " %s will go wrong.", count(faults, "thing"))
 	}

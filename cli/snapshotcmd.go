@@ -27,6 +27,8 @@ type sourceOptions struct {
 	hostKeys string
 	// minor leaves out what only a major upgrade needs.
 	minor bool
+	// backups reads the backups too, which is slow.
+	backups bool
 }
 
 func (o *sourceOptions) flags(f *pflag.FlagSet) {
@@ -63,6 +65,7 @@ See docs/rehearse.md. With --lab the cluster is the one in the lab of the site i
 	f := cmd.Flags()
 	o.flags(f)
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
+	f.BoolVar(&o.backups, "backups", false, "read the newest backups of each guest too, for a rehearsal of a recovery or a drill")
 	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	return cmd
 }
@@ -143,7 +146,7 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 			return nil, "", err
 		}
 		defer func() { err = errors.Join(err, net.Close()) }()
-		s, err = a.readFrom(ctx, net, first, first, o.minor)
+		s, err = a.readFrom(ctx, net, first, first, o)
 		return s, o.host, err
 	}
 	if doc == nil {
@@ -168,7 +171,7 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 	var failed []error
 	for _, name := range names {
 		h, _ := net.site.Host(name)
-		s, err := a.readFrom(ctx, net, h, inventory.Host{SSH: h.SSH}, o.minor)
+		s, err := a.readFrom(ctx, net, h, inventory.Host{SSH: h.SSH}, o)
 		if err == nil {
 			return s, name, nil
 		}
@@ -182,7 +185,7 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 
 // readFrom reads the cluster of one node. Others are reached as the site says, or else as like says, at the address that the
 // cluster knows.
-func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host, minor bool) (*snapshot.Snapshot, error) {
+func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host, o sourceOptions) (*snapshot.Snapshot, error) {
 	conn, err := net.Open(ctx, h)
 	if err != nil {
 		return nil, err
@@ -191,10 +194,10 @@ func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host
 	defer all.close()
 	all.add(conn)
 	surveys := major.Surveys()
-	if minor {
+	if o.minor {
 		surveys = nil
 	}
-	s, err := snapshot.Read(ctx, h.Name, conn, func(ctx context.Context, name, address string) (transport.Conn, error) {
+	connect := func(ctx context.Context, name, address string) (transport.Conn, error) {
 		other, known := net.site.Host(name)
 		if !known {
 			other = like
@@ -205,7 +208,11 @@ func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host
 			all.add(conn)
 		}
 		return conn, err
-	}, surveys...)
+	}
+	s, err := snapshot.Read(ctx, h.Name, conn, connect, surveys...)
+	if err == nil && o.backups {
+		err = s.ReadBackups(ctx, conn, connect)
+	}
 	if err != nil {
 		return nil, err
 	}

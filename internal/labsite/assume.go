@@ -31,15 +31,20 @@ type assumer struct {
 	pools    string
 	mappings map[string]string // the files by their names
 	reloads  []wiring
+	lost     bool // see Options
 }
 
 // assume makes the nodes as large as the site needs, and adds what it uses and does not make. It returns the nodes
 // whose network must be reloaded.
-func assume(spec *lab.Spec, doc *runbooks.Document, release string, formed ...lab.Formed) (reloads []wiring) {
+func assume(spec *lab.Spec, doc *runbooks.Document, o Options, formed ...lab.Formed) (reloads []wiring) {
 	all, reloads := needsOf(doc), assumeNoBridge(spec, doc)
 	for _, c := range doc.Site.Clusters {
-		a := &assumer{needs: all[c.Name], spec: spec, storages: installedStorages(release), places: map[string]string{"local": "/var/lib/vz"}}
+		a := &assumer{needs: all[c.Name], spec: spec, storages: installedStorages(o.Release), places: map[string]string{"local": "/var/lib/vz"}}
 		a.nodes, a.mappings = nodesOf(doc.Site, c), map[string]string{}
+		if a.lost = o.lost; o.onZFS {
+			local, _, _ := strings.Cut(a.storages, "lvmthin:")
+			a.storages = local + "zfspool: local-zfs\n\tpool rpool/data\n\tcontent images,rootdir\n\tsparse 1\n\n"
+		}
 		if i := slices.IndexFunc(formed, func(f lab.Formed) bool { return slices.Contains(c.Nodes, f.Node) }); i >= 0 {
 			a.formed, a.storages, a.places["shared"] = &formed[i], formed[i].Files["storage.cfg"], sharedAddress+":"+sharedExport
 		}
@@ -100,14 +105,16 @@ func (a *assumer) all() {
 	for name, text := range a.mappings {
 		a.clusterFile(name, text)
 	}
-	if a.storages != installed {
+	if a.storages != installed || a.lost {
 		a.clusterFile("storage.cfg", a.storages)
 	}
 	if a.pools != "" && (a.formed == nil || a.formed.Files["user.cfg"] == "") {
 		a.clusterFile("user.cfg", "user:root@pam:1:0:::admin@example.com:::\n"+a.pools)
 	}
 	for _, h := range a.nodes {
-		a.size(h)
+		if !a.lost {
+			a.size(h)
+		}
 	}
 }
 
@@ -128,8 +135,11 @@ func (a *assumer) installer() {
 
 // on notes an assumption, and returns the nodes to which it applies: those of some that the inventory does not describe.
 func (a *assumer) on(nodes []inventory.Host, kind, name string) (machines []*lab.HostSpec) {
+	id, _, _ := strings.Cut(name, ":")
+	onServer := kind == aVolume && strings.Contains(a.places[id], ":")
+	lost := a.lost && slices.Contains(lostKinds, kind) && !onServer
 	for _, h := range nodes {
-		if has := h.Node.Lab.Has; has == nil {
+		if has := h.Node.Lab.Has; has == nil && !lost {
 			a.spec.Assumed = append(a.spec.Assumed, kind+" "+name)
 		} else if !slices.Contains(has, name) {
 			continue

@@ -32,6 +32,7 @@ type copied struct {
 	notes  []string
 	// surveyed are the nodes whose findings for a major upgrade are copied.
 	surveyed []snapshot.Node
+	backups  []placed
 }
 
 func (c *copied) note(format string, args ...any) {
@@ -109,12 +110,17 @@ func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 			h.Disks = append(h.Disks, diskOf(d))
 		}
 	}
-	h.Sizes = map[string]int64{}
-	for id, space := range n.Storages {
-		h.Sizes[id] = space.Total
-	}
+	h.Sizes = sizesOf(n)
 	c.packages(&h, n)
 	c.spec.Hosts = append(c.spec.Hosts, h)
+}
+
+func sizesOf(n snapshot.Node) map[string]int64 {
+	sizes := map[string]int64{}
+	for id, space := range n.Storages {
+		sizes[id] = space.Total
+	}
+	return sizes
 }
 
 // copyAs gives a node that could not be read what another one has, but for what is its own.
@@ -282,6 +288,10 @@ func (c *copied) storages(s *snapshot.Snapshot) {
 	for _, one := range sections {
 		if c.storage(s, &one) {
 			kept = append(kept, one)
+		}
+		if key := s.Backups[one.ID].Key; key != "" { // a stand-in that opens what the real one opens
+			one.Values["encryption-key"] = key
+			c.formed.Files["priv/storage/"+one.ID+".enc"] = fmt.Sprintf(`{"data":"bGFi","fingerprint":%q}`, key)
 		}
 	}
 	c.formed.Files["storage.cfg"] = config.FormatSections(kept)

@@ -35,12 +35,14 @@ type Options struct {
 	Tasks *runbooks.Document
 
 	subscribed bool // the site takes working repositories as given
+	lost       bool // nothing of lostKinds is assumed
+	onZFS      bool // the nodes are installed on ZFS
 }
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
 func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	spec, _ := siteSpec(doc, o, true)
-	reloads := assume(&spec, doc, o.Release)
+	reloads := assume(&spec, doc, o)
 	return start(ctx, "inventory", spec, reloads)
 }
 
@@ -63,14 +65,14 @@ func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab
 		spec, clusters = g.spec, append(clusters, g.formed)
 		spec.Assumed = append(spec.Assumed, "cluster "+c.Name)
 	}
-	wirings = append(wirings, assume(&spec, doc, o.Release, clusters...)...)
+	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
 	return start(ctx, "inventory", spec, wirings, clusters...)
 }
 
 // FreshSpec describes the lab that Fresh starts.
 func FreshSpec(doc *runbooks.Document, o Options) lab.Spec {
 	spec, _ := siteSpec(doc, o, true)
-	assume(&spec, doc, o.Release)
+	assume(&spec, doc, o)
 	return spec
 }
 
@@ -82,7 +84,7 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 		return nil, err
 	}
 	g.formed.Node = c.Nodes[0]
-	wirings = append(wirings, assume(&g.spec, doc, o.Release, g.formed)...)
+	wirings = append(wirings, assume(&g.spec, doc, o, g.formed)...)
 	return start(ctx, "inventory", g.spec, wirings, g.formed)
 }
 
@@ -93,7 +95,7 @@ func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, e
 	if err != nil {
 		return nil, err
 	}
-	wirings = append(wirings, assume(&spec, doc, o.Release, clusters...)...)
+	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
 	return start(ctx, "inventory", spec, wirings, clusters...)
 }
 
@@ -116,6 +118,7 @@ func Copy(
 	if o.SkipFindings {
 		c.surveyed = nil
 	}
+	c.addBackups(s, nil)
 	wirings := c.cableAsDeclared(o)
 	made, err := start(ctx, "cluster", c.spec, wirings, c.formed)
 	if err != nil {
@@ -125,7 +128,7 @@ func Copy(
 		made.Close()
 		return nil, nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
 	}
-	return made, c.notes, nil
+	return made, c.notes, c.putBackups(made)
 }
 
 // cableAsDeclared follows Options.Cabling for the nodes whose links are in its network tasks.

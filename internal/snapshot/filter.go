@@ -53,8 +53,8 @@ const guestKeys = `agent|balloon|bios|boot|cpulimit|cpuunits|freeze|hotplug|meta
 
 var snippetName = lazy.Compile(`snippets/[^,\s]+`)
 
-// hideSnippets replaces the names of snippets, which are free text, in the same way in configs and in paths.
-func hideSnippets(text string) string {
+// HideSnippets replaces the names of snippets, which are free text, in the same way in configs and in paths.
+func HideSnippets(text string) string {
 	return snippetName.ReplaceAllStringFunc(text, func(name string) string {
 		return fmt.Sprintf("snippets/%.4x", sha256.Sum256([]byte(name)))
 	})
@@ -197,7 +197,7 @@ func keepConfig(kind guest.Kind, text string) string {
 		if skip || !needed && !slices.Contains(strings.Split(guestKeys, "|"), key) {
 			continue
 		}
-		b.WriteString(key + ": " + clean(hideSnippets(value)) + "\n")
+		b.WriteString(key + ": " + clean(HideSnippets(value)) + "\n")
 	}
 	return b.String()
 }

@@ -40,6 +40,8 @@ type Snapshot struct {
 	Nodes  []Node  `json:"nodes"`
 	Guests []Guest `json:"guests,omitempty"`
 	Ceph   *Ceph   `json:"ceph,omitempty"`
+	// Backups are by storage. They are nil unless ReadBackups has run.
+	Backups map[string]Backups `json:"backups,omitzero"`
 }
 
 // Node is a member of the cluster. Of one that was away only the name and the address are known.

@@ -138,7 +138,7 @@ func (r *reader) guestFiles(ctx context.Context, configs []byte) {
 		}
 		n.Files = map[string]string{}
 		for path, text := range read.Files {
-			n.Files[hideSnippets(path)] = text
+			n.Files[HideSnippets(path)] = text
 		}
 	}
 }

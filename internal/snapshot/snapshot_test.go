@@ -106,7 +106,7 @@ func TestWhatIsNeededIsKept(t *testing.T) {
 	require.Contains(t, storages, "options vers=3.0\n")
 	require.Contains(t, storages, "username backup\n")
 	require.Contains(t, storages, "server https://192.0.2.61\n")
-	require.Equal(t, "args: ?\nboot: order=scsi0\nhookscript: local:"+hideSnippets("snippets/S3CRET")+"\nmemory: 2048\nname: web\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nscsi0: vm:vm-100-disk-0,size=32G\n\n[PENDING]\nmemory: 4096\n\n[before]\nmemory: 1024\nsnaptime: 1700000000\n", keepConfig(guest.VM, secretiveGuest))
+	require.Equal(t, "args: ?\nboot: order=scsi0\nhookscript: local:"+HideSnippets("snippets/S3CRET")+"\nmemory: 2048\nname: web\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nscsi0: vm:vm-100-disk-0,size=32G\n\n[PENDING]\nmemory: 4096\n\n[before]\nmemory: 1024\nsnaptime: 1700000000\n", keepConfig(guest.VM, secretiveGuest))
 	require.Equal(t, "Types: deb\nURIs: https://mirror.example.com/pve\nSuites: trixie\n", keepSource("# mine\nTypes: deb\nURIs: https://u:p@mirror.example.com/pve\nSigned-By:\n -----BEGIN\n x\nSuites: trixie\n"))
 }
 
@@ -120,7 +120,7 @@ func TestConfigsSayAsMuchAboutMovesAsTheOriginal(t *testing.T) {
 		"lxc.idmap: u 0 5 1\nlxc.idmap = g 0 5 1\nlxc.mount.entry: /srv srv none bind\n[pve:pending]\ndev0: /dev/dri\ndelete: net0\n":                                          guest.CT,
 		"hostname: box\nmemory: 512\nrootfs: local-lvm:vm-1-disk-0,size=4G\nmp0: /mnt/data,mp=/data,shared=1\ndev0: /dev/ttyUSB0\nnet0: name=eth0,bridge=vmbr3\ntemplate: 1\n": guest.CT,
 	} {
-		require.Equal(t, guest.Parse(kind, 100, "pve1", hideSnippets(text)), guest.Parse(kind, 100, "pve1", keepConfig(kind, text)))
+		require.Equal(t, guest.Parse(kind, 100, "pve1", HideSnippets(text)), guest.Parse(kind, 100, "pve1", keepConfig(kind, text)))
 	}
 }
 

@@ -27,6 +27,8 @@ type Backup struct {
 	Namespace, Verification, Fingerprint string
 	// Unfinished is one that is being written, or whose writer has died.
 	Unfinished bool
+	// Folder replaces "dump" for PutBackup, as content-dirs does.
+	Folder string
 }
 
 // archiveHead begins a backup file of the lab. A Backup follows in JSON.
@@ -70,7 +72,8 @@ func (w *World) PutBackup(host, place string, b Backup) error {
 		return nil
 	}
 	b.Time = b.Time.In(m.Now().Location())
-	name := "/dump/" + b.fileName() + ".zst"
+	folder := "/" + cmp.Or(b.Folder, "dump")
+	name := folder + "/" + b.fileName() + ".zst"
 	if b.Unfinished {
 		name = strings.TrimSuffix(name, ".zst") + ".dat"
 	}
@@ -80,7 +83,7 @@ func (w *World) PutBackup(host, place string, b Backup) error {
 	if !strings.HasPrefix(place, "/") {
 		return fmt.Errorf("%s has no datastore %q", host, place)
 	}
-	return cmp.Or(mkdirs(m.FS.View, place+"/dump"), m.FS.WriteFile(place+name, b.file(), 0o644))
+	return cmp.Or(mkdirs(m.FS.View, place+folder), m.FS.WriteFile(place+name, b.file(), 0o644))
 }
 
 // AddBackup puts a backup without a config onto a backup server, as old as ctime says.
