@@ -75,6 +75,7 @@ type monitoredSite struct {
 	doc      *runbooks.Document // nil until it is open
 	clusters []*inventory.Cluster
 	net      Network
+	backups  sync.Map // of *health.BackupLists, by cluster
 }
 
 // Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
@@ -184,7 +185,9 @@ func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inv
 		defer cancel()
 	}
 	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
-	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache)
+	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
+	lists, _ := kept.(*health.BackupLists)
+	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache, lists)
 	save(cache)
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
 	return snapshot, upkeep

@@ -74,7 +74,7 @@ func (c Cluster) summary() (string, role) {
 	if len(c.Left) > 0 {
 		parts = append(parts, Count(len(c.Left), "temporary change"))
 	}
-	if level == good && (len(parts) > 1 || r.Upkeep != nil && len(r.Upkeep.Findings) > 0) {
+	if level == good && (len(parts) > 1 || r.Upkeep != nil && len(checksOf(r.Upkeep.Findings, pve.Warning)) > 0) {
 		level = caution
 	}
 	if r.Upkeep != nil {
@@ -108,6 +108,7 @@ func upkeepSummary(t health.Totals) []string {
 	}
 	add(t.Reboots, "reboots", "due")
 	add(t.Backups, "backups", "missing")
+	add(t.Unrecoverable, "recoveries", "impossible")
 	add(t.Certificates, "certificates", "to renew")
 	add(t.Subscriptions, "subscriptions", "to renew")
 	if len(unknown) > 0 {

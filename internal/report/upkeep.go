@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,9 +48,36 @@ func upkeepHead(r health.Report) []string {
 				line += fmt.Sprintf(", %d %s", n, []string{"missing", "unfinished", "unknown"}[i])
 			}
 		}
+		if u.Recovery.Encrypted {
+			line += "; keep their encryption key outside the cluster"
+		}
 		lines = append(lines, line)
 	}
+	if r.Guests.Total > 0 {
+		lines = append(lines, "Recovery: "+recoveryLine(u.Recovery))
+	}
 	return append(lines, "Certificates: "+firstEnd(u, "certificate"), "Subscriptions: "+firstEnd(u, "subscription"))
+}
+
+func recoveryLine(r health.Recovery) string {
+	if r.Error != "" {
+		return "unknown, " + Clean(r.Error)
+	}
+	line := fmt.Sprintf("%d of %s", r.Recoverable, Count(r.Recoverable+len(r.Unrecoverable)+len(r.Unknown), "guest"))
+	line += " would come back"
+	if len(r.Unknown) > 0 {
+		line += fmt.Sprintf(", %d unknown", len(r.Unknown))
+	}
+	if p := r.Oldest; p != nil {
+		age := fmt.Sprintf("%.0fd", math.Ceil(p.Age.Hours()/24))
+		if p.Age < time.Hour {
+			age = fmt.Sprintf("%dm", int(p.Age.Minutes())+1)
+		} else if p.Age < 72*time.Hour {
+			age = fmt.Sprintf("%.0fh", math.Ceil(p.Age.Hours()))
+		}
+		line += fmt.Sprintf("; up to %s of data would be lost (%s %s)", age, p.Type, Clean(p.Guest))
+	}
+	return line
 }
 
 func lowerBound(t health.Tally) string {

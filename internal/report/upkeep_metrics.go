@@ -11,6 +11,7 @@ import (
 func (m *metrics) upkeep(u *health.Upkeep) {
 	t := u.Totals()
 	topics := map[string]health.Tally{"updates": t.Updates, "reboots": t.Reboots, "backups": t.Backups, "certificates": t.Certificates, "subscriptions": t.Subscriptions}
+	topics["recovery"] = t.Unrecoverable
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		m.set("upkeep_complete", "Whether everything about a topic is known.", truth(!topics[topic].Partial), "topic", topic)
 	}
@@ -41,6 +42,21 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 		for _, state := range slices.Sorted(maps.Keys(states)) {
 			m.set("backup_guests", "Guests by the state of their last backup.", float64(states[state]), "state", state)
 		}
+	}
+	if u.Recovery.Error == "" {
+		m.recovery(u.Recovery)
+	}
+}
+
+func (m *metrics) recovery(r health.Recovery) {
+	const help = "Guests by whether they would come back if the cluster were lost."
+	m.set("recovery_guests", help, float64(r.Recoverable), "state", "recoverable")
+	m.set("recovery_guests", help, float64(len(r.Unknown)), "state", "unknown")
+	m.set("recovery_guests", help, float64(len(r.Unrecoverable)), "state", "unrecoverable")
+	m.set("recovery_partial_guests", "Recoverable guests with a disk outside their backups.", float64(len(r.LeftOut)))
+	m.set("recovery_open", "Whether a recovery waits to be confirmed as complete.", truth(r.Open))
+	if r.Oldest != nil {
+		m.set("recovery_point_age_seconds", "Age of the oldest backup that a recovery would take.", r.Oldest.Age.Seconds())
 	}
 }
 

@@ -62,7 +62,7 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 				require.Contains(t, append(names, ""), c.want, c.edit)
 				require.Equal(t, c.want == "", len(names) == 0, names)
 
-				_, upkeep := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, node.Conn, health.UpdateCache{})
+				_, upkeep := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, node.Conn, health.UpdateCache{}, &health.BackupLists{})
 				for _, f := range upkeep.Findings {
 					if f.Check == "next_boot" {
 						polled = append(polled, f.Saw)

@@ -173,8 +173,6 @@ func (u *Upkeep) backups(s Snapshot) {
 	}
 	warn(b.Failed, "guests whose last backup failed", tasks+" --errors 1; grep ERROR /var/log/vzdump/*.log", "fix the cause, then run the job")
 	warn(b.Overdue, "guests whose backup is overdue", tasks, "check the job's storage and pvescheduler, then run the job")
-	warn(b.Never, "guests in a backup job that have no backup on record", tasks, "run the job, or wait for its first run")
-	warn(b.Uncovered, "guests in no enabled backup job", "cat /etc/pve/jobs.cfg", "add them to a job, for example with the module backup_job")
 }
 
 // guestsApart are the guests of nodes that do not share the backup jobs of source.

@@ -14,6 +14,8 @@ type Tally struct {
 type Totals struct {
 	// Updates and Security count each package once, Reboots counts nodes, and Backups the guests that lack one.
 	Updates, Security, Reboots, Backups Tally
+	// Unrecoverable counts the guests that a recovery would not bring back.
+	Unrecoverable Tally
 	// Certificates and Subscriptions count those that are due.
 	Certificates, Subscriptions Tally
 	// ListsAge is the age of the oldest package lists; negative if none has a date.
@@ -23,6 +25,7 @@ type Totals struct {
 // Totals adds up the nodes.
 func (u *Upkeep) Totals() Totals {
 	t := Totals{ListsAge: -1, Backups: Tally{u.Backups.Missing(), u.Backups.Error != "" || len(u.Backups.Unknown) > 0}}
+	t.Unrecoverable = Tally{len(u.Recovery.Unrecoverable), u.Recovery.Error != "" || len(u.Recovery.Unknown) > 0}
 	all, security := map[string]bool{}, map[string]bool{}
 	partial := false
 	for _, n := range u.Nodes {

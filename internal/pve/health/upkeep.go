@@ -19,8 +19,9 @@ const day = 24 * time.Hour
 
 // Upkeep is the routine work that is due. It is apart from health: no gate and no exit status depends on it.
 type Upkeep struct {
-	Nodes   []NodeUpkeep `json:"nodes"`
-	Backups Backups      `json:"backups"`
+	Nodes    []NodeUpkeep `json:"nodes"`
+	Backups  Backups      `json:"backups"`
+	Recovery Recovery     `json:"recovery"`
 	// Expiries are the certificates and subscriptions; a node without a subscription has no entry for it.
 	Expiries []Expiry      `json:"expiries,omitempty"`
 	Findings []pve.Finding `json:"findings,omitempty"`
@@ -41,23 +42,31 @@ type Reboot struct {
 	Reasons []packages.Reason `json:"reasons,omitempty"`
 }
 
-// ReadWithUpkeep is Read with the upkeep in the same round trip. It brings the cache, which must not be nil, up to date.
-func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache) (Snapshot, *Upkeep) {
+// ReadWithUpkeep is Read with the upkeep in the same round trip. It brings the cache and the lists, which must not be
+// nil, up to date.
+func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache, lists *BackupLists) (Snapshot, *Upkeep) {
 	kernels := slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }) // Perl
+	if time.Now().After(lists.until) {
+		lists.byID = nil
+	}
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
 		reads := slices.Concat(kernels, boot.PendingReads(), []frame.Read{
 			packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead,
 			backupLogsRead, backupTasksRead,
 		})
 		if shared {
-			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead})
+			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads)
+		}
+		if host == hosts[0] && lists.byID == nil {
+			return withLists(probeWith(shared, append(reads, listsRead)...), "$(remote 2>/dev/null)")
 		}
 		return probeWith(shared, reads...)
 	})
-	return s, judgeUpkeep(s, cache)
+	lists.complete(ctx, s, connect)
+	return s, judgeUpkeep(s, cache, lists)
 }
 
-func judgeUpkeep(s Snapshot, cache UpdateCache) *Upkeep {
+func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 	u := &Upkeep{}
 	for _, n := range s.Nodes {
 		u.subscription(n) // the updates depend on it
@@ -72,6 +81,7 @@ func judgeUpkeep(s Snapshot, cache UpdateCache) *Upkeep {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())
 	}
 	u.backups(s)
+	u.warnOfLosses(u.recovery(s, lists))
 	return u
 }
 

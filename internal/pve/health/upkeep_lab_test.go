@@ -18,7 +18,7 @@ func TestUpkeepFollowsANode(t *testing.T) {
 		cache := health.UpdateCache{}
 		after := func(script string) *health.Upkeep {
 			target.Must("pve1", script)
-			_, u := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, target.Conn, cache)
+			_, u := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, target.Conn, cache, &health.BackupLists{})
 			return u
 		}
 		require.Empty(t, after("true").Findings)

@@ -1,0 +1,192 @@
+package health
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+const recoveryFile = "/etc/pve/priv/pxrun-recovery.json"
+
+var recoveryReads = []frame.Read{
+	read("u_recovery", "cat "+recoveryFile), read("u_keys", "ls /etc/pve/priv/storage"), guestLinesRead,
+}
+
+// Recovery says what would come back if the cluster were lost now. Each guest is recoverable, unrecoverable or unknown.
+type Recovery struct {
+	// Error says why nothing is known.
+	Error         string   `json:"error,omitempty"`
+	Recoverable   int      `json:"recoverable"`
+	Unrecoverable []string `json:"unrecoverable,omitempty"`
+	// Unknown may have a backup on a storage that could not be listed, or are on a node that has not joined.
+	Unknown []string `json:"unknown,omitempty"`
+	// LeftOut are, by guest, the disks and mount points that are outside its backups.
+	LeftOut map[string][]string `json:"left_out,omitempty"`
+	// Oldest is the oldest of the backups that a recovery would take.
+	Oldest *RecoveryPoint `json:"oldest,omitempty"`
+	// Encrypted says that one of these backups needs a key.
+	Encrypted bool `json:"encrypted,omitempty"`
+	// Open says that a recovery has not been confirmed as complete.
+	Open      bool      `json:"open,omitempty"`
+	OpenSince time.Time `json:"open_since,omitzero"`
+}
+
+// RecoveryPoint is a backup. Type is vm or ct.
+type RecoveryPoint struct {
+	Guest  string        `json:"guest"`
+	Type   string        `json:"type"`
+	Volume string        `json:"volume"`
+	Time   time.Time     `json:"time"`
+	Age    time.Duration `json:"age_ns"`
+}
+
+// loss is why a guest could not be recovered.
+type loss struct{ why, remedy string }
+
+var (
+	noJob     = loss{"are in no enabled backup job", "add them to a job, for example with the module backup_job"}
+	noStorage = loss{"have no backup outside the cluster", "back them up to a Backup Server or a share elsewhere"}
+	damaged   = loss{"have only damaged backups", "back them up again, and check the disks of the storage"}
+	noKey     = loss{"need a key that their storage lacks", "give the storage its old key, or back them up again"}
+)
+
+// recovery returns the unrecoverable guests by their reason.
+func (u *Upkeep) recovery(s Snapshot, lists *BackupLists) map[loss][]string {
+	r := &u.Recovery
+	if !s.decided() {
+		r.Error = "no quorate node answers"
+		return nil
+	}
+	source := s.Nodes[s.shared]
+	u.openRecovery(source)
+	if r.Error = source.answers.Missing("guests", "h_storage", "u_keys", guestLinesRead.Name); r.Error != "" {
+		return nil
+	}
+	chosen, lost, complete := lists.choose(s)
+	options, by := source.guestOptions(), map[loss][]string{}
+	for _, g := range source.Guests {
+		made, _ := strconv.ParseInt(options[g.ID]["meta"]["ctime"], 10, 64)  // only VMs say when
+		own := slices.DeleteFunc(chosen[g.ID], func(b storage.Backup) bool { // an ID may have had another guest before
+			return b.Kind != kindOf(g) || b.Time.Unix() < made
+		})
+		b, found := storage.Choose(own, time.Time{}, false)
+		switch {
+		case found:
+			r.add(g.ID, b, source.Time, leftOut(options[g.ID]))
+		case !complete:
+			r.Unknown = append(r.Unknown, g.ID)
+		default:
+			why := noStorage
+			if slices.Contains(u.Backups.Uncovered, g.ID) {
+				why = noJob
+			}
+			why = cmp.Or(lost[g.ID], why)
+			r.Unrecoverable, by[why] = append(r.Unrecoverable, g.ID), append(by[why], g.ID)
+		}
+	}
+	for _, st := range lists.storages {
+		if err := lists.byID[st.ID].err; err != nil && (!st.Is("disable") || len(r.Unknown) > 0) {
+			u.warn("", "recovery", "cannot list the backups on "+st.ID+": "+err.Error(), "pvesm list "+st.ID, "")
+		}
+	}
+	r.Unknown = append(r.Unknown, guestsApart(s, source)...)
+	return by
+}
+
+func kindOf(g pve.Guest) string { return map[string]string{"qemu": "vm", "lxc": "ct"}[g.Type] }
+
+func (r *Recovery) add(id string, b storage.Backup, now time.Time, leftOut []string) {
+	r.Recoverable++
+	r.Encrypted = r.Encrypted || b.Key != ""
+	if r.Oldest == nil || b.Time.Before(r.Oldest.Time) {
+		r.Oldest = &RecoveryPoint{id, b.Kind, b.Volume, b.Time.UTC(), max(now.Sub(b.Time), 0)}
+	}
+	if len(leftOut) > 0 {
+		if r.LeftOut == nil {
+			r.LeftOut = map[string][]string{}
+		}
+		r.LeftOut[id] = leftOut
+	}
+}
+
+// choose gives, by guest, the backup that a recovery from each storage would take, or why it would fail.
+func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lost map[string]loss, complete bool) {
+	chosen, lost, complete = map[string][]storage.Backup{}, map[string]loss{}, true
+	keyFiles := strings.Fields(string(s.Nodes[s.shared].answers.Text("u_keys")))
+	for _, st := range l.storages {
+		list, key, byGuest := l.byID[st.ID], "", map[string][]storage.Backup{}
+		complete = complete && list.err == nil
+		if slices.Contains(keyFiles, st.ID+".enc") {
+			key = cmp.Or(st.Values["encryption-key"], storage.AnyKey)
+		}
+		for _, b := range list.backups {
+			id := strconv.Itoa(b.Guest)
+			byGuest[id] = append(byGuest[id], b)
+		}
+		for id, backups := range byGuest {
+			switch b, found := storage.Choose(backups, time.Time{}, false); {
+			case !found:
+				lost[id] = cmp.Or(lost[id], damaged)
+			case !b.OpensWith(key):
+				lost[id] = noKey
+			default:
+				chosen[id] = append(chosen[id], b)
+			}
+		}
+	}
+	return chosen, lost, complete
+}
+
+// warnOfLosses also names the guests that lack a job or its run, unless their loss has said so.
+func (u *Upkeep) warnOfLosses(by map[loss][]string) {
+	for _, l := range []loss{noKey, damaged, noStorage, noJob} {
+		if len(by[l]) > 0 {
+			u.warn("", "recovery", "guests that could not be recovered, as they "+l.why+": "+few(by[l]), "", l.remedy)
+		}
+	}
+	others := func(ids []string, named loss, saw, look, remedy string) {
+		ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(by[named], id) })
+		if len(ids) > 0 {
+			u.warn("", "backup", saw+": "+few(ids), look, remedy)
+		}
+	}
+	others(u.Backups.Never, noStorage, "guests in a backup job that have no backup on record",
+		"pvenode task list --typefilter vzdump", "run the job, or wait for its first run")
+	others(u.Backups.Uncovered, noJob, "guests in no enabled backup job", "cat /etc/pve/jobs.cfg", noJob.remedy)
+	var partly []string
+	for _, id := range slices.Sorted(maps.Keys(u.Recovery.LeftOut)) {
+		partly = append(partly, id+" ("+strings.Join(u.Recovery.LeftOut[id], " ")+")")
+	}
+	if len(partly) > 0 {
+		u.Findings = append(u.Findings, pve.Finding{
+			Severity: pve.Info, Check: "recovery", Saw: "guests with a disk or mount point outside their backups: " + few(partly),
+			Remedy: "set backup=1 where the data is needed; a bind mount needs a backup of its own",
+		})
+	}
+}
+
+func (u *Upkeep) openRecovery(n Node) {
+	text, why := n.answers.Get("u_recovery").Found()
+	if why != "" {
+		u.warn("", "recovery", "cannot read whether a recovery is open: "+why, "cat "+recoveryFile, "")
+	}
+	if text == nil {
+		return
+	}
+	var record struct{ Since int64 }
+	u.Recovery.Open = true
+	saw := "a recovery is open"
+	if json.Unmarshal(text, &record) == nil && record.Since > 0 {
+		u.Recovery.OpenSince = time.Unix(record.Since, 0).UTC()
+		saw += " since " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
+	}
+	u.warn("", "recovery", saw+": its guests get no backups", "cat "+recoveryFile, "end it with pxrun apply recover_complete")
+}
