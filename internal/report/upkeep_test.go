@@ -43,5 +43,8 @@ func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 	} {
 		require.Contains(t, out.String(), line+"\n")
 	}
+	require.Contains(t, report.NewClusterPage(r).Upkeep, [2]string{
+		"Recovery", "1 of 3 guests would come back, 1 unknown; up to 26h of data would be lost (vm 210)",
+	})
 	require.Contains(t, report.Look{}.ClusterLine(report.Cluster{Report: r}, 0), "recoveries impossible: 1+")
 }
