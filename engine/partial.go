@@ -36,7 +36,8 @@ func (b *book) narrow(n *node) {
 
 // passesOver reports whether the selection has no task of a block. Its hosts then get no turn, pause or soak.
 func (b *book) passesOver(block *Rolling) bool {
-	return b.rb.only != nil && !b.rb.only.any(func(n *node) bool { return n.block == block })
+	s := b.rb.only // it knows tasks by their paths, since the steps may have been copied since
+	return s != nil && !slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && s.tasks[n.task.Path] })
 }
 
 // partial describes the selection; nil without one. changed are the tasks and items that change something.
