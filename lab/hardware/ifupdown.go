@@ -279,10 +279,16 @@ func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
 	return status
 }
 
-// bridge lists the VLANs of the bridges' configured ports.
+// bridge lists the VLANs of the bridges' configured ports. The lab's guests send no frames, so its bridges learn no address.
 func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
+	if slices.Equal(p.Args(), []string{"fdb", "show"}) {
+		for _, one := range s.wiring().config {
+			p.Printf("33:33:00:00:00:01 dev %s self permanent\n", one.name)
+		}
+		return 0
+	}
 	if strings.Join(p.Args(), " ") != "-j -compressvlans vlan show" {
-		return p.Fail(1, "not simulated: anything but -j -compressvlans vlan show")
+		return p.Fail(1, "not simulated: anything but fdb show and -j -compressvlans vlan show")
 	}
 	type object = map[string]any
 	ports, running := []object{}, s.wiring()
