@@ -35,6 +35,9 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 		}
 		seen[c.ID] = true
 		if asked.item != "" {
+			if slices.Contains(c.Undoes, c.ID) { // it takes itself back
+				c.Undoes = append(slices.Clip(c.Undoes), c.ID+"["+asked.item+"]")
+			}
 			c.ID += "[" + asked.item + "]" // the same change for another item is another change
 		}
 	}

@@ -320,7 +320,7 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
 	t.key, t.late = approvedKey{n.task.Path, subject, hp.Item}, &p.late
 	defer func() { hp.Gates = t.gates.said() }()
-	t.sheet = &claim.Sheet{}
+	t.sheet, t.results = &claim.Sheet{}, p.results.view()
 	hp.sheet = t.sheet
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}

@@ -139,6 +139,8 @@ type Task struct {
 	When func(Scope) (bool, *Unknown, diag.List)
 	// Args evaluates and decodes the arguments into what Module.NewArgs returned.
 	Args func(Scope) (any, *Unknown, diag.List)
+	// KnownArgs is Args with zero values for what is not known yet. May be nil.
+	KnownArgs func(Scope) any
 }
 
 func (*Task) step()     {}

@@ -38,6 +38,8 @@ type target struct {
 	gates *gateLog // of a task that is being planned
 	late  *lateChecks
 	sheet *claim.Sheet
+	// results are those of the earlier tasks while it is planned.
+	results map[string]TaskResult
 	// beside and deferred are those of module.Situation.
 	beside   []module.Planned
 	deferred []string
@@ -158,7 +160,7 @@ func (t *target) Warn(host, text string) {
 
 func (t *target) Record(host string, r module.Record) {
 	t.e.censuses.add(r)
-	if reading, ok := r.(module.Reading); ok && t.gates != nil && reading.Took > 0 {
+	if reading, ok := r.(module.Reading); ok && t.gates != nil && (reading.Took > 0 || reading.Gate == "") {
 		t.gates.add(GatePlan{Reading: reading})
 	}
 	t.e.tell(context.Background(), t.n.task.Path, host, r)

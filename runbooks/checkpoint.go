@@ -3,14 +3,17 @@ package runbooks
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/diag"
 )
 
 // applyRunbook is the task that applies a runbook of the site, chosen by its attribute name, after an engine.Checkpoint.
+// With the attribute part it applies one of depends.Parts, and the checkpoint follows the first.
 const applyRunbook = "apply_runbook"
 
 // applies reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
@@ -20,10 +23,18 @@ func (bu *builder) applies(b *hcl.Block) bool {
 
 func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l := bu.l
-	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "name", Required: true}}})
+	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "name", Required: true}, {Name: "part"}}})
 	l.report(diags)
-	var name string
+	var name, part string
 	bu.attributes(content).text("name", &name)
+	bu.attributes(content).text("part", &part)
+	switch i := slices.Index(depends.Parts, part); {
+	case i < 0 && part != "":
+		l.report(diag.Error("Unknown part", "The parts are "+strings.Join(depends.Parts, ", ")+".", content.Attributes["part"].Expr.Range()))
+		return nil, nil
+	case i > 0: // the first part has built its steps
+		return bu.parts[depends.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
+	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {
 		if bu.env.base.Variables["arg"].IsWhollyKnown() && !diags.HasErrors() { // else nobody runs it now
@@ -39,5 +50,9 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	call := &hcl.Block{Type: b.Type, Labels: []string{name, b.Labels[1]}, Body: hcl.EmptyBody(), DefRange: b.DefRange, LabelRanges: b.LabelRanges}
 	steps, made := caller.expand(called, call, p)
 	bu.checks = caller.checks
+	if part != "" {
+		bu.parts = l.inParts(steps)
+		return append(bu.parts[depends.Frame], &engine.Checkpoint{Name: "the recovery of the guests"}), made
+	}
 	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), made
 }

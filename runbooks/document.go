@@ -35,11 +35,10 @@ type Document struct {
 	ModuleDecls []ModuleDecl
 	Modules     module.Registry
 
-	built       []*engine.Runbook
-	argumentsOf map[*engine.Task]*arguments
-	reads       map[string][32]byte
-	inputs      map[string][32]byte // see Inputs
-	base        string              // the folder that relative paths start at
+	built  []*engine.Runbook
+	reads  map[string][32]byte
+	inputs map[string][32]byte // see Inputs
+	base   string              // the folder that relative paths start at
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
@@ -69,17 +68,19 @@ func (l *loader) document() *Document {
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
-		argumentsOf: l.argumentsOf,
 	}
 }
 
 // KnownArguments are those of a task's arguments that need no run; the others are zero. They are not checked: a plan
 // uses Task.Args. A task of another document has nil.
 func (d *Document) KnownArguments(t *engine.Task, s engine.Scope) any {
-	a := d.argumentsOf[t]
-	if a == nil {
+	if t.KnownArgs == nil {
 		return nil
 	}
+	return t.KnownArgs(s)
+}
+
+func (a *arguments) known(s engine.Scope) any {
 	v, _, _ := a.read(s)
 	args := a.module.NewArgs()
 	a.module.Args().DecodeIn(a.dir, v, args)

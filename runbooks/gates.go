@@ -107,9 +107,11 @@ func (bu *builder) forGate(b *hcl.Block) *builder {
 	return &own
 }
 
-// gated gives the gate blocks to a task that stops a whole cluster.
+// gated gives the gate blocks to a task that stops a whole cluster, or that says it asks them.
 func (bu *builder) gated(t *engine.Task) {
-	if _, stops := t.Module.NewArgs().(module.Urgency); !stops || bu.cluster == nil || bu.l.opts.WithoutGates {
+	args := t.Module.NewArgs()
+	_, asks := args.(interface{ AsksGates() })
+	if _, stops := args.(module.Urgency); !stops && !asks || bu.cluster == nil || bu.l.opts.WithoutGates {
 		return
 	}
 	for _, name := range bu.l.decls.gates.order {

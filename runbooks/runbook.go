@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/depends"
 	"github.com/pxrun/pxrun/internal/diag"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -60,6 +61,8 @@ type builder struct {
 	points  []string
 	// calls are the runbooks that this one stands inside of, itself included.
 	calls []string
+	// parts are the steps of the runbook that is applied in parts.
+	parts map[depends.Part][]engine.Step
 	// procedure is engine.Task.Procedure.
 	procedure string
 	// objectPrefix precedes the names of objects that are named after their tasks. With plainNames it does not grow

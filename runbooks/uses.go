@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -58,5 +59,5 @@ func (u uses) reason(known func(taskUse) bool, facts bool) string {
 	if len(why) == 0 {
 		return "uses a value that is not known yet"
 	}
-	return strings.Join(why, "; ")
+	return strings.Join(slices.Compact(why), "; ")
 }

@@ -38,7 +38,7 @@ type (
 		// Device is the votes of the QDevice among Present.
 		Device int `json:"device,omitempty"`
 	}
-	// Reading is what a gate saw.
+	// Reading is what a gate saw. One without a Gate is a remark that a plan shows.
 	Reading struct {
 		Gate string `json:"gate"`
 		Saw  string `json:"saw"`

@@ -47,6 +47,7 @@ var makers = map[string]maker{
 
 	"vm":          {names: byID},
 	"container":   {names: byID},
+	"recovery":    {all: true},
 	"ha_resource": {names: []string{"resources"}, noun: "HA"},
 	"ha_group":    {names: byName, noun: "group"},
 	"firewall":    {names: byName},

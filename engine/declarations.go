@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"cmp"
+	"iter"
+
+	"github.com/pxrun/pxrun/internal/depends"
+)
+
+var _ depends.Declarer = (*target)(nil)
+
+// Declarations implements depends.Declarer. A task's problems are left to its own turn.
+func (t *target) Declarations(wanted func(args any) bool) iter.Seq2[string, any] {
+	results := t.results
+	if t.run != nil {
+		results = t.run.results.view()
+	}
+	return func(yield func(string, any) bool) {
+		for _, n := range t.b.nodes {
+			if !wanted(n.task.Module.NewArgs()) {
+				continue
+			}
+			for _, s := range scopesOf(n.task, t.e.scope(t.b, n, &t.hosts[0], nil, results)) {
+				if args := knownArguments(n.task, s); args != nil && !yield(cmp.Or(n.task.Label, n.task.Name), args) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// scopesOf has a scope for each item that is known, or the one of a task without items.
+func scopesOf(t *Task, s Scope) (all []Scope) {
+	if t.Items == nil {
+		return []Scope{s}
+	}
+	items, _, _ := t.Items(Scope{Results: s.Results})
+	for i := range items {
+		s.Item = &items[i]
+		all = append(all, s)
+	}
+	return all
+}
+
+// knownArguments is nil if the task is sure not to run, or wrong.
+func knownArguments(t *Task, s Scope) any {
+	if t.When != nil {
+		if runs, unknown, _ := t.When(s); !runs && unknown == nil {
+			return nil
+		}
+	}
+	args, unknown, problems := t.Args(s)
+	switch {
+	case problems.HasErrors():
+		return nil
+	case unknown != nil && t.KnownArgs != nil:
+		return t.KnownArgs(s)
+	}
+	return args
+}
