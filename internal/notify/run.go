@@ -40,6 +40,7 @@ type tracker struct {
 	failed    bool // an earlier attempt ended badly
 	reverted  int
 	nodesDone []string
+	results   []string // that tasks have told of the whole cluster
 	// earlier is the work of the attempts before this one, and current that of this one so far.
 	earlier, current work
 	down             []string                     // hosts, in this attempt
@@ -168,6 +169,10 @@ func (t *tracker) observe(e event.Event) {
 	case event.ChangeDone:
 		if b.Error == "" {
 			t.current.changes++
+		}
+	case event.Note:
+		if b.Result && e.Step != "" && e.Host == "" {
+			t.results = including(t.results, b.Text)
 		}
 	case event.UndoDone:
 		if b.Error == "" && !b.ByChange {

@@ -94,7 +94,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 	default:
 		what, lines = "ended well", []string{"The run ended well. No action needed."}
 	}
-	return t.message("", what, slices.Concat(lines, capped(left), capped(chores), t.progress(b))...)
+	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), t.progress(b))...)
 }
 
 // stopped explains a run that did not do everything.

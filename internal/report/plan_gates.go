@@ -51,6 +51,8 @@ func (v *planView) gates(t engine.TaskPlan) bool {
 func gateText(g engine.GatePlan) string {
 	text := Clean(g.Gate)
 	switch {
+	case g.Gate == "":
+		return Clean(g.Saw)
 	case g.Later != "":
 		return text + " is checked during the run: " + Clean(g.Later)
 	case g.OK:

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -119,6 +120,9 @@ func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
 	forecast := members.ForeseeGuest(s.Target, number).Forecast(number, all[id] != nil)
 	if s.Forecast = cmp.Or(s.Forecast, forecast); forecast != "" || all[id] != nil {
 		return nil
+	}
+	if by, err := held.By(ctx, s.Target, held.Recovered(number)); by != "" || err != nil { // it may come back later
+		return err
 	}
 	return s.Refuse("there is no guest "+id, "an existing guest", "create the guest first, or correct its ID")
 }

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -52,6 +53,11 @@ func (a *poolArgs) Validate() error {
 }
 
 func (a *poolArgs) ValidateTask(name string) error { return checkTaskName(a.ID, name, checkPoolID) }
+
+// Members are the pool of the task and its guests.
+func (a *poolArgs) Members(task string) (pool string, guests []int) {
+	return cmp.Or(a.ID, task), a.Guests
+}
 
 func pool() module.Module {
 	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{

@@ -20,6 +20,7 @@ import (
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/trial"
@@ -133,6 +134,11 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 	w, err := look(ctx, t, a)
 	if err != nil {
 		return nil, err
+	}
+	if _, node := w.guestConfig(); a.Guest != 0 && node == "" {
+		if lost, err := held.StillLost(ctx, t, w.gate, a.Guest); lost || err != nil {
+			return nil, err
+		}
 	}
 	open, err := w.foresee(t)
 	if err != nil {

@@ -58,3 +58,19 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 	}
 	return all, nil
 }
+
+// notLost are the resources without the guests that an open recovery has yet to bring back.
+func (w *world) notLost(ctx context.Context, t module.Target, change string, sids []string) (others []string, err error) {
+	for _, sid := range sids {
+		lost := false
+		if _, there := w.Guest(sid); !there {
+			if lost, err = held.StillLost(ctx, t, change+" of "+sid, guestID(sid)); err != nil {
+				return nil, err
+			}
+		}
+		if !lost {
+			others = append(others, sid)
+		}
+	}
+	return others, nil
+}

@@ -69,6 +69,9 @@ func haResource() module.Module {
 			if err != nil {
 				return nil, err
 			}
+			if args.Resources, err = w.notLost(ctx, t, "the HA resource", args.Resources); err != nil {
+				return nil, err
+			}
 			back := w.handBack(ctx, t, args)
 			w.ask(ctx, t, args.Resources, args.State)
 			halfMade, err := w.refuseHalfMade(ctx, t, args)

@@ -86,6 +86,9 @@ func haRule() module.Module {
 			if err != nil {
 				return nil, err
 			}
+			if there, err := w.notLost(ctx, t, "the HA rule "+args.Name, args.Resources); len(there) < len(args.Resources) {
+				return nil, err
+			}
 			steps, refusal := w.rule(args, w.unmanaged(args.Resources))
 			if len(steps) > 0 || refusal != nil {
 				if yes, err := held.Back(ctx, t, "the change of HA rule "+args.Name, held.HANodes(args.Name)); yes || err != nil {

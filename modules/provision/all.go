@@ -6,6 +6,6 @@ import "github.com/pxrun/pxrun/engine/module"
 // All returns the modules of this family.
 func All() []module.Module {
 	return []module.Module{
-		imageModule(), vmModule(), containerModule(), restoreDrill(),
+		imageModule(), vmModule(), containerModule(), restoreDrill(), recoveryModule(),
 	}
 }

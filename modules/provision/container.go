@@ -39,7 +39,7 @@ func (a containerArgs) Validate() error {
 }
 
 func (a containerArgs) declared(task string) (l *lifecycle, err error) {
-	l = &lifecycle{Life: a.Life, kind: guest.CT, name: cmp.Or(a.Name, task), named: a.Name != "", image: a.Image}
+	l = &lifecycle{Life: a.Life, kind: guest.CT, name: cmp.Or(a.Name, task), named: a.Name != "", image: a.Image, restore: a.restoring()}
 	if !l.staysNameless() {
 		a.Name = l.name
 	}

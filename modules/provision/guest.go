@@ -26,7 +26,12 @@ type Life struct {
 	Pool            string            `hcl:"pool,optional" doc:"The resource pool that it is in."`
 	Clone           int               `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. It is not used afterwards."`
 	Full            bool              `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
-	Storage         string            `hcl:"storage,optional" doc:"The storage of a full clone's disks (default: those of its source)."`
+	Storage         string            `hcl:"storage,optional" doc:"The storage of the disks of a full clone or a restored guest (default: those of its source)."`
+	RestoreFrom     string            `hcl:"restore_from,optional" doc:"The storage with the backup that it comes from if it does not exist." example:"\"pbs\""`
+	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Take no backup from after this time. Without an offset, it is in UTC." example:"\"2026-03-01 14:30\""`
+	RestoreNewest   bool              `hcl:"restore_newest,optional" doc:"Take the newest backup, even if an older one is verified."`
+	Overcommit      bool              `hcl:"overcommit,optional" doc:"Restore it although the full size of its disks does not fit."`
+	Reused          []string          `hcl:"reused_addresses,optional" doc:"IP and MAC addresses in its backup that other machines have now."`
 	Template        *bool             `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
 	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
 	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
@@ -50,13 +55,30 @@ type lifecycle struct {
 	// downloads are the images that the task fetches, by slot.
 	downloads map[string]*download
 	kept      []keptImage
+	// restore is nil unless it comes from a backup.
+	restore *restoring
+}
+
+// restoring is nil if the task names no backup.
+func (l Life) restoring() *restoring {
+	if l.RestoreFrom == "" {
+		return nil
+	}
+	r := &restoring{
+		from: []string{l.RestoreFrom}, newest: l.RestoreNewest, reused: l.Reused, overcommit: l.Overcommit, perNode: 2, perStorage: 2,
+	}
+	if r.before, _ = parseMoment(l.RestoreBefore); l.Storage != "" { // validate has read it
+		r.Storages = map[string]string{"*": l.Storage}
+	}
+	return r
 }
 
 func (l Life) template() bool { return l.Template != nil && *l.Template }
 
 // validate checks the arguments against each other. name is the declared one.
 func (l Life) validate(name string) error {
-	var errs []error
+	_, err := parseMoment(l.RestoreBefore)
+	errs := []error{schema.At("restore_before", err)}
 	no := func(wrong bool, at, text string) {
 		if wrong {
 			errs = append(errs, schema.At(at, errors.New(text)))
@@ -64,7 +86,9 @@ func (l Life) validate(name string) error {
 	}
 	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Name the ID of its source")
 	no(l.Clone == 0 && l.Full, "full", "it applies only to a clone. Set clone, or remove full")
-	no(l.Clone == 0 && l.Storage != "", "storage", "it applies only to a clone. Set storage in the block of each disk")
+	no(l.Clone == 0 && l.RestoreFrom == "" && l.Storage != "", "storage",
+		"it applies only to a clone or a restore. Set storage in the block of each disk")
+	no(l.RestoreFrom == "" && (l.RestoreBefore != "" || l.RestoreNewest), "restore_from", "name the storage with the backup")
 	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove state")
 	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
 	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set name")

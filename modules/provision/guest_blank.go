@@ -80,7 +80,7 @@ func (p *planning) checkID(leftover bool) error {
 			}
 			doubts = append(doubts, doubt{
 				found[i].Volid, fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
-				"use another id, or restore it: " + fmt.Sprintf(restore, found[i].Volid, p.ID),
+				"use another id, or restore it: with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
 			})
 		}
 		for _, e := range found {

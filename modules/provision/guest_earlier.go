@@ -20,6 +20,8 @@ type earlier struct {
 	// reserved are the bytes that their volumes take.
 	reserved map[reservation]int64
 	taken    map[string]int64 // their sums, by place
+	// restores are the most bytes that restored volumes take, by nodeHost.place.
+	restores map[string]int64
 	lists    survey
 	foreseen
 }
@@ -30,6 +32,7 @@ type foreseen struct {
 
 	actions  map[string]module.Action // by change ID
 	guests   map[int]guest.Guest      // that are created
+	restored map[int]blueprint        // by a recovery, as that leaves them
 	placed   map[string]int64         // their memory and that of those that are started, by node
 	storages map[string]forecast.Fields
 	mappings map[string][]string
@@ -50,7 +53,8 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 	fresh := func() (*earlier, error) {
 		return &earlier{
 			held: make(chan struct{}, 1), claims: map[int]string{}, blueprints: map[int]blueprint{}, reserved: map[reservation]int64{},
-			taken: map[string]int64{},
+			restores: map[string]int64{},
+			taken:    map[string]int64{},
 		}, nil
 	}
 	if module.Performing(t) || t.Cluster() == nil {
@@ -63,7 +67,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 	if last, _ := all.From(max(e.seen-1, 0)).First(); e.seen == 0 || last.ID != e.last {
 		e.foreseen = foreseen{
 			actions: map[string]module.Action{}, guests: map[int]guest.Guest{}, placed: map[string]int64{},
-			storages: map[string]forecast.Fields{}, mappings: map[string][]string{},
+			storages: map[string]forecast.Fields{}, mappings: map[string][]string{}, restored: map[int]blueprint{},
 		}
 	}
 	for c := range all.From(e.seen).All() {
@@ -80,6 +84,9 @@ func (f *foreseen) add(c forecast.Change) {
 	}
 	if m, ok := forecast.Value[forecast.Mapping](c); ok {
 		f.mappings[m.Name] = m.Nodes
+	}
+	if b, ok := forecast.Value[blueprint](c); ok {
+		f.restored[b.ID] = b
 	}
 	s, isStorage := forecast.Value[forecast.Storage](c)
 	switch g, isGuest := forecast.Value[guest.Guest](c); {

@@ -28,7 +28,28 @@ func withMark(description string, id int) string {
 // cutMark returns a guest's description without the mark, and whether it has one.
 func cutMark(c guestconf.Config, id int) (description string, marked bool) {
 	before, after, marked := strings.Cut(c.Next["description"], guest.Mark(id))
-	return strings.TrimRight(before+after, " \n"), marked
+	return strings.TrimRight(before+restoreMarkForm.ReplaceAllString(after, ""), " \n"), marked
+}
+
+// isNew reports whether a marked guest has never run. One from a backup has.
+func isNew(c guestconf.Config, id int) bool {
+	_, restored := restoreMarkOf(c, id)
+	return !restored
+}
+
+// lastEdit takes the mark out of a guest's description, and gives a restored guest the options that were held back.
+func lastEdit(now observed, description string) url.Values {
+	last := url.Values{"delete": {"description"}}
+	if description != "" {
+		last = url.Values{"description": {description}}
+	}
+	mark, _ := restoreMarkOf(now.config(), now.ID)
+	for option, set := range map[string]bool{"onboot": mark.onboot, "protection": mark.protection} {
+		if set {
+			last.Set(option, "1")
+		}
+	}
+	return last
 }
 
 func creationLock(g guest.Guest) bool { return g.Lock == "clone" || g.Lock == "create" }
@@ -288,7 +309,7 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 	if !marked {
 		return nil, fmt.Errorf("%s is not the guest that pxrun was creating: plan again", now)
 	}
-	env.Running, env.Fresh = now.Running(), !now.Running()
+	env.Running, env.Fresh = now.Running(), !now.Running() && isNew(have, l.ID)
 	edit, refusals := guestconf.Compare(have, l.want, env)
 	if len(refusals) > 0 {
 		return nil, refusals
@@ -298,10 +319,7 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 		delete(edit.Set, "description")
 		edit.Delete = slices.DeleteFunc(edit.Delete, func(key string) bool { return key == "description" })
 	}
-	last := url.Values{"delete": {"description"}}
-	if description != "" {
-		last = url.Values{"description": {description}}
-	}
+	last := lastEdit(now, description)
 	if config.Bool(edit.Set["onboot"]) {
 		last.Set("onboot", "1")
 		delete(edit.Set, "onboot")

@@ -26,6 +26,9 @@ type needs struct {
 	guest    guest.Guest // with its bridges, mappings and ties
 	storages []string    // that take its disks
 	files    []string    // images, templates and snippets, as volume IDs
+	// sizes are those of restored volumes by storage, and readers the nodes that can read their backup.
+	sizes   map[string]int64
+	readers []string
 	// fits is what the ties say of the nodes among which pxrun chooses.
 	fits map[string]guest.Fit
 }
@@ -85,7 +88,7 @@ func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
 		slices.ContainsFunc(n.guest.Bridges, func(name string) bool { return ends(p.lacksBridge(node, name)) }) ||
 		slices.ContainsFunc(n.guest.Mapped, func(d guest.Device) bool { return ends(p.lacksMapping(node.Name, d.Mapping)) }) ||
 		slices.ContainsFunc(n.files, func(name string) bool { return ends(p.lacksFile(node.Name, name)) }) ||
-		ends(p.lacksTie(node, n))
+		ends(p.lacksRoom(node, n.sizes)) || ends(p.lacksTie(node, n))
 	return found
 }
 

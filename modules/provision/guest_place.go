@@ -130,6 +130,8 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back, or name another"}
 	case !p.t.Selected(node.Name):
 		return lack{saw: "it is left out by --limit", fix: "add it to --limit"}
+	case n.readers != nil && !slices.Contains(n.readers, node.Name):
+		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read its backup", fix: "name such a node, or share the storage"}
 	case choosing && ranks[node.Name] < 0:
 		return lack{saw: "HA rules or maintenance keep the guest off it", look: "ha-manager status", fix: "name a node"}
 	}

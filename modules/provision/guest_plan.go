@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
 
@@ -87,13 +88,23 @@ func (p *planning) refuse(saw, want, fix string) *module.Refusal {
 
 func (p *planning) decide() ([]module.Change, error) {
 	g, there := p.Guest(p.ID)
-	switch {
+	have := guestconf.Parse(g.Kind, p.texts[g.ID])
+	switch b, restored := p.earlier.restored[p.ID]; {
+	case restored:
+		g, have, p.forecast = b.Guest, b.config, "an earlier task restores it"
 	case !there && p.Ensure == "absent":
 		return nil, nil
 	case !there:
-		return p.planCreation(false)
+		return p.planMissing(nil)
+	case p.Ensure != "absent" && halfRestored(g, p.texts[g.ID]):
+		notes, err := readNotes(p.ctx, p.t, p.From, strconv.Itoa(p.ID))
+		if err != nil {
+			return nil, err
+		}
+		if begun := notes[p.ID]; begun != nil {
+			return p.planMissing(begun)
+		}
 	}
-	have := guestconf.Parse(g.Kind, p.texts[g.ID])
 	_, marked := cutMark(have, g.ID)
 	if g.Kind == p.kind && creationLock(g) && (marked || g.Name == "") && p.Ensure != "absent" {
 		if err := p.identify(g, have); err != nil && g.Name != "" {
@@ -119,14 +130,35 @@ func (p *planning) decide() ([]module.Change, error) {
 	if err := p.leaveHeld(g); err != nil {
 		return nil, err
 	}
-	changes, err := p.planUpdate(g, have, marked)
-	if err == nil && marked {
+	mark, restored := restoreMarkOf(have, g.ID)
+	if restored {
+		p.asRestored()
+	}
+	if mark.recovery {
+		p.leaveToRecovery(g)
+	}
+	changes, err := p.planUpdate(g, have, marked && !mark.recovery)
+	if err == nil && marked && !restored {
 		err = p.checkWhole(g, have)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return changes, p.checkSlots(have)
+}
+
+// planMissing plans a guest that does not exist, or only as far as the restore that has begun.
+func (p *planning) planMissing(begun *restoreNote) ([]module.Change, error) {
+	if lost, err := held.StillLost(p.ctx, p.t, p.gate, p.ID); lost || err != nil {
+		return nil, err
+	}
+	switch {
+	case p.comparing, p.restore == nil && begun == nil:
+		return p.planCreation(false)
+	case p.restore == nil:
+		return nil, p.refuse("its restore from "+begun.Backup+" is not finished", "a whole guest", "set restore_from again, to finish it")
+	}
+	return p.planReturn(begun)
 }
 
 // precheck has a node judge the calls that create a guest, and those of an edit.

@@ -30,7 +30,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 		node, d = p.nodeOf(g)
 	}
 	env := p.env(node)
-	env.Running, env.Fresh = d.Running(), marked && !d.Running()
+	env.Running, env.Fresh = d.Running(), marked && !d.Running() && isNew(have, g.ID)
 	var err error
 	if env.Running && node.Err == nil {
 		if env.RawPending, err = p.rawPending(p.ctx, p.t, g); err != nil {

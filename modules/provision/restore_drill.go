@@ -24,6 +24,7 @@ var restoreDrillDoc string
 type drillArgs struct {
 	Guest   int            `hcl:"guest" min:"100" max:"999999999" doc:"The ID of the guest whose backup is tested. The guest need not exist any more." example:"100"`
 	From    string         `hcl:"from,optional" doc:"The storage of the backup (default: every storage for backups)." example:"\"pbs\""`
+	Backup  string         `hcl:"backup,optional" doc:"The volume ID of the backup (default: the newest)."`
 	MaxAge  time.Duration  `hcl:"newest_within,optional" min:"1s" doc:"Refuse if the newest backup is older than this." example:"\"26h\""`
 	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The unused ID of the copy (default: 900000000 plus the guest's)."`
 	Node    inventory.Refs `hcl:"node,optional" doc:"The node of the copy (default: the guest's, or else the first that has the backup and room)." example:"cluster.lab.pve3"`

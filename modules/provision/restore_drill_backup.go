@@ -93,6 +93,9 @@ func (b *drillBackup) restores(text, key, volume string) bool {
 	return strings.Contains("\n"+text, "\n#qmdump#map:"+key+":")
 }
 
+// drillName begins the name of a copy.
+const drillName = "restore-drill-"
+
 // parameters are those of the restore. They take effect with the first configuration that can be started, so the copy is
 // never connected and never starts at boot. Neither force nor unique is among them: the one overwrites a guest, the
 // other gives a container its original NICs back (pve-container 6, LXC/Create.pm, sanitize_and_merge_config).
@@ -100,7 +103,7 @@ func (b *drillBackup) parameters(c drillCopy) url.Values {
 	p := url.Values{
 		"vmid": {strconv.Itoa(c.id)}, "storage": {c.storage}, "description": {c.mark}, "onboot": {"0"}, "protection": {"0"},
 	}
-	name, nic := fmt.Sprint("restore-drill-", b.Guest), "e1000,link_down=1"
+	name, nic := fmt.Sprint(drillName, b.Guest), "e1000,link_down=1"
 	if b.kind == guest.CT {
 		p["ostemplate"], p["restore"], p["hostname"] = []string{b.Volume}, []string{"1"}, []string{name}
 		nic = "name=eth$1,link_down=1"

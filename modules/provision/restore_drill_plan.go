@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -28,9 +26,6 @@ type drill struct {
 	copy      drillCopy
 	leftovers []drillCopy
 }
-
-// drillReaders is how many nodes or storages are asked at once.
-const drillReaders = 16
 
 func (d *drill) gate() string { return fmt.Sprint("restore drill of guest ", d.Guest) }
 
@@ -57,16 +52,12 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 	if err := d.findBackup(ctx, t, view.Nodes, usable); err != nil {
 		return nil, err
 	}
-	if err := d.readBackup(ctx, t); err != nil {
-		return nil, err
-	}
 	if len(d.backup.unsized) > 0 {
 		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: it is estimated from the archive, "+
 			"and the copy may need much more room than shown",
 			d.gate(), strings.Join(d.backup.unsized, ", ")))
 	}
-	id, _, _ := strings.Cut(d.backup.Volume, ":")
-	if s, _ := d.site.Storage(id); s.Type == "pbs" && d.Limit > 0 {
+	if s, _ := d.site.Storage(storageOf(d.backup.Backup)); s.Type == "pbs" && d.Limit > 0 {
 		t.Warn(d.backup.nodes[0], d.gate()+": bwlimit has no effect on a restore from a Backup Server: use its traffic control")
 	}
 	if err := d.judge(); err != nil {
@@ -92,8 +83,8 @@ func (d *drill) look(ctx context.Context, t module.Target, nodes []string) error
 			return err
 		}
 	}
-	found, err := iter.Mapper[string, drillNode]{MaxGoroutines: drillReaders}.MapErr(nodes, func(node *string) (drillNode, error) {
-		r, err := drillRun(ctx, t, *node, drillProbe(d.spare()))
+	found, err := iter.Mapper[string, drillNode]{MaxGoroutines: readers}.MapErr(nodes, func(node *string) (drillNode, error) {
+		r, err := runOn(ctx, t, *node, drillProbe(d.spare()))
 		if err != nil {
 			return drillNode{}, err
 		}
@@ -106,54 +97,8 @@ func (d *drill) look(ctx context.Context, t module.Target, nodes []string) error
 	return err
 }
 
-// drillSource is a list of backups: that of a shared storage, or of one node's local storage.
-type drillSource struct {
-	storage string
-	nodes   []string
-}
-
-// sources lists where usable nodes can find backups. unseen are the lists that only other nodes can read.
-func (d *drill) sources(all, usable []string) (sources []drillSource, unseen []string) {
-	for _, s := range d.site.Storages {
-		if d.From != "" && s.ID != d.From || s.Is("disable") || storage.Rejects(s, "backup") {
-			continue
-		}
-		nodes := storage.NodesOf(s, usable)
-		switch {
-		case len(nodes) == 0:
-			unseen = append(unseen, s.ID)
-		case storage.Shared(s):
-			sources = append(sources, drillSource{s.ID, nodes})
-		default:
-			for _, node := range storage.NodesOf(s, all) {
-				if slices.Contains(nodes, node) {
-					sources = append(sources, drillSource{s.ID, []string{node}})
-				} else {
-					unseen = append(unseen, s.ID+" on "+node)
-				}
-			}
-		}
-	}
-	return sources, unseen
-}
-
-func (s drillSource) list(ctx context.Context, t module.Target) ([]storage.Backup, error) {
-	node := s.nodes[0]
-	return module.Remember(t, "backups "+node+" "+s.storage, module.UntilWrite, func() ([]storage.Backup, error) {
-		conn, err := t.Conn(ctx, node)
-		if err != nil {
-			return nil, err
-		}
-		list, err := storage.ReadBackups(ctx, conn, node, s.storage)
-		if err != nil {
-			return nil, fmt.Errorf("the backups on %s cannot be listed on %s: %w", s.storage, node, err)
-		}
-		return list, nil
-	})
-}
-
 func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []string) error {
-	sources, unseen := d.sources(all, usable)
+	sources, unseen := backupSources(d.site.Storages, strings.Fields(d.From), all, usable)
 	if len(sources) == 0 {
 		return d.refuse(fmt.Sprintf("no enabled storage for backups %son %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
 			"a storage with backups", "pvesm status --content backup", "set from to such a storage")
@@ -161,39 +106,26 @@ func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []s
 	if len(unseen) > 0 && len(d.Node) == 0 {
 		t.Warn(usable[0], d.gate()+": not searched, since the run cannot use their nodes: "+strings.Join(unseen, ", "))
 	}
-	lists, err := iter.Mapper[drillSource, []storage.Backup]{MaxGoroutines: drillReaders}.MapErr(sources,
-		func(s *drillSource) ([]storage.Backup, error) { return s.list(ctx, t) })
+	c, err := readCatalog(ctx, t, sources)
 	if err != nil {
 		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup", "repair the storage, or set from to another")
 	}
-	var searched []string
-	for i, list := range lists {
-		searched = append(searched, sources[i].storage)
-		if b, there := storage.Newest(list)[d.Guest]; there && b.Time.After(d.backup.Time) {
-			d.backup = drillBackup{Backup: b, nodes: sources[i].nodes}
+	b, there := storage.Newest(slices.DeleteFunc(c.byGuest[d.Guest], func(b storage.Backup) bool {
+		return d.Backup != "" && b.Volume != d.Backup
+	}))[d.Guest]
+	if !there {
+		var searched []string
+		for _, s := range sources {
+			searched = addOnce(searched, s.storage)
 		}
-	}
-	if d.backup.Volume == "" {
-		return d.refuse("it has no backup on "+strings.Join(slices.Compact(searched), ", "), "a backup",
+		return d.refuse(strings.TrimSpace("it has no backup "+d.Backup)+" on "+strings.Join(searched, ", "), "a backup",
 			fmt.Sprintf("pvesm list %s --vmid %d", searched[0], d.Guest), fmt.Sprintf("create one: vzdump %d --storage %s", d.Guest, searched[0]))
 	}
-	return nil
-}
-
-func (d *drill) readBackup(ctx context.Context, t module.Target) error {
-	node := d.backup.nodes[0]
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return err
+	text, err := c.config(ctx, t, d.gate(), b)
+	if r, refused := errors.AsType[*module.Refusal](err); refused {
+		return d.refuse(r.Saw, r.Want, r.Look, fmt.Sprint("create a new backup: vzdump ", d.Guest))
 	}
-	call := api.Get(api.Join("/nodes", node, "vzdump", "extractconfig"), url.Values{"volume": {d.backup.Volume}})
-	call.Timeout, call.SecretAnswer = api.ProxyPatience+2*time.Minute, true
-	var text string
-	err = api.Do(ctx, conn, call, &text)
-	if _, refused := errors.AsType[*api.Error](err); refused {
-		return d.refuse(fmt.Sprintf("the configuration in %s cannot be read: %v", d.backup.Volume, err), "a readable backup",
-			"pvesm extractconfig "+d.backup.Volume, fmt.Sprint("create a new backup: vzdump ", d.Guest))
-	}
+	d.backup = drillBackup{Backup: b, nodes: c.nodes[b.Volume]}
 	d.backup.read(text)
 	return err
 }

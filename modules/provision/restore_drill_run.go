@@ -51,7 +51,7 @@ func (c drillCopy) remove(ctx context.Context, t module.Target) error {
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), drillGrace)
 		defer cancel()
 	}
-	r, err := drillRun(ctx, t, c.node, c.removal())
+	r, err := runOn(ctx, t, c.node, c.removal())
 	if err != nil {
 		return fmt.Errorf("the copy %d may be left (pxrun release or the next drill removes it): %w", c.id, err)
 	}
@@ -61,8 +61,8 @@ func (c drillCopy) remove(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-// drillRun runs a script that must succeed.
-func drillRun(ctx context.Context, t module.Target, node string, c transport.Command) (transport.Result, error) {
+// runOn runs a script that must succeed.
+func runOn(ctx context.Context, t module.Target, node string, c transport.Command) (transport.Result, error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
 		return transport.Result{}, err
@@ -118,7 +118,7 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 // stillFits asks the storage itself: the plan had pvestatd's last report, and other copies may have come and gone.
 func (d *drill) stillFits(ctx context.Context, t module.Target, conn transport.Conn) error {
 	node := d.copy.node
-	r, err := drillRun(ctx, t, node, drillProbe(d.copy.id))
+	r, err := runOn(ctx, t, node, drillProbe(d.copy.id))
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (d *drill) restore(ctx context.Context, t module.Target, conn transport.Con
 	if d.Limit > 0 {
 		parameters.Set("bwlimit", strconv.Itoa(d.Limit))
 	}
-	if _, err := drillRun(ctx, t, d.copy.node, d.copy.restoring(d.backup, parameters)); err != nil {
+	if _, err := runOn(ctx, t, d.copy.node, d.copy.restoring(d.backup, parameters)); err != nil {
 		return err
 	}
 	var r transport.Result

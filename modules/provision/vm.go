@@ -27,7 +27,7 @@ func (a vmArgs) Validate() error {
 }
 
 func (a vmArgs) declared(task string) (l *lifecycle, err error) {
-	l = &lifecycle{Life: a.Life, kind: guest.VM, name: cmp.Or(a.Name, task), named: a.Name != ""}
+	l = &lifecycle{Life: a.Life, kind: guest.VM, name: cmp.Or(a.Name, task), named: a.Name != "", restore: a.restoring()}
 	if !l.staysNameless() {
 		a.Name = l.name
 	}

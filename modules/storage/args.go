@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -237,4 +238,10 @@ func (a *storageArgs) Backend() (storage.Backend, bool) {
 		return b, false
 	}
 	return b, true
+}
+
+// BackupServer is the storage of the task, if that is a Backup Server.
+func (a *storageArgs) BackupServer(task string) (storage.BackupServer, bool) {
+	s := storage.BackupServer{ID: cmp.Or(a.ID, task), Options: a.wanted(), Password: a.Password, Key: a.EncryptionKey}
+	return s, a.Type == "pbs" && a.Ensure != "absent"
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -140,6 +141,15 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 	Diff:    storage.DiffBackup,
 	Check:   checkBackupJob,
 	Natural: jobKeys,
+	Review: func(ctx context.Context, s *reconcile.Session, a backupJobArgs, changes []module.Change) ([]module.Change, error) {
+		if len(changes) == 0 || a.Ensure == "absent" {
+			return changes, nil
+		}
+		if yes, err := held.Back(ctx, s.Target, "backup job "+cmp.Or(a.ID, s.Target.Task()), held.Backups(a.Storage)); yes || err != nil {
+			return nil, err
+		}
+		return changes, nil
+	},
 	Describe: func(a backupJobArgs, step reconcile.Step, c *module.Change) {
 		switch step.Action {
 		case module.Create:
@@ -205,6 +215,11 @@ func checkBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, 
 	}
 	if step.Action != "" {
 		return nil
+	}
+	if a.NewestWithin > 0 { // the backups of recovered guests are old on purpose
+		if by, err := held.By(ctx, s.Target, held.Backups(a.Storage)); by != "" || err != nil {
+			return err
+		}
 	}
 	job, _ := config.FindSection(w.Backups, a.ID)
 	return w.checkAges(ctx, s.Target, a, job)

@@ -220,6 +220,9 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if a.Ensure == "absent" {
 		return w.planNoReplication(t, a)
 	}
+	if yes, err := held.Back(ctx, t, a.gate(), held.Recovered(a.Guest)); yes || err != nil {
+		return nil, err
+	}
 	exists := slices.ContainsFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
 	forecast := w.earlier.Forecast(a.Guest, exists)
 	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -85,6 +86,13 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	}
 	w.forecast = cmp.Or(w.Coming, awaited(forecast.Of(t), a))
 	actor := w.Actor(a.Nodes)
+	if there && have.Values["prune-backups"] == "keep-all=1" && a.PruneBackups != "" && a.PruneBackups != "keep-all=1" {
+		if yes, err := held.Back(ctx, t, "the pruning of storage "+a.ID, held.Backups(a.ID)); err != nil {
+			return nil, err
+		} else if yes {
+			a.PruneBackups = ""
+		}
+	}
 	diffs := storage.Compare(have, a.wanted(), a.Remove)
 	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
 		return nil, refusals

@@ -3,7 +3,9 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/transport"
@@ -41,6 +43,26 @@ func (s TaskStatus) Ended() bool { return s.Status == "stopped" }
 func (t Task) Status(ctx context.Context, conn transport.Conn) (s TaskStatus, err error) {
 	err = Do(ctx, conn, Get(Join("/nodes", t.Node, "tasks", t.UPID, "status"), nil), &s)
 	return s, err
+}
+
+// Progress gives what holds at the task's end, and a function that says how far it is. A restore's log tells that.
+func (t Task) Progress(conn transport.Conn) (end string, progress func(context.Context) string) {
+	read, last, fields := 0, "it is still running", strings.Split(t.UPID, ":")
+	if len(fields) < 7 || !strings.HasSuffix(fields[5], "restore") {
+		return "the task " + t.UPID + " has ended", func(context.Context) string { return last }
+	}
+	return fmt.Sprintf("guest %s is restored on %s", fields[6], t.Node), func(ctx context.Context) string {
+		var log []struct {
+			N int
+			T string
+		}
+		call := Get(Join("/nodes", t.Node, "tasks", t.UPID, "log"), url.Values{"start": {strconv.Itoa(read)}, "limit": {"1000"}})
+		if Do(ctx, conn, call, &log) == nil && len(log) > 0 && log[0].T != "no content" {
+			read = log[len(log)-1].N
+			last, _, _ = strings.Cut(t.call.mask(log[len(log)-1].T), " (read ")
+		}
+		return last
+	}
 }
 
 // logLines is how much of a task's log a message quotes.

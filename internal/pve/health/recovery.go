@@ -14,10 +14,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-const recoveryFile = "/etc/pve/priv/pxrun-recovery.json"
+// RecoveryFile exists while a recovery is open.
+const RecoveryFile = "/etc/pve/priv/pxrun-recovery.json"
 
 var recoveryReads = []frame.Read{
-	read("u_recovery", "cat "+recoveryFile), read("u_keys", "ls /etc/pve/priv/storage"), guestLinesRead,
+	read("u_recovery", "cat "+RecoveryFile), read("u_keys", "ls /etc/pve/priv/storage"), guestLinesRead,
 }
 
 // Recovery says what would come back if the cluster were lost now. Each guest is recoverable, unrecoverable or unknown.
@@ -176,7 +177,7 @@ func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 func (u *Upkeep) openRecovery(n Node) {
 	text, why := n.answers.Get("u_recovery").Found()
 	if why != "" {
-		u.warn("", "recovery", "cannot read whether a recovery is open: "+why, "cat "+recoveryFile, "")
+		u.warn("", "recovery", "cannot read whether a recovery is open: "+why, "cat "+RecoveryFile, "")
 	}
 	if text == nil {
 		return
@@ -188,5 +189,5 @@ func (u *Upkeep) openRecovery(n Node) {
 		u.Recovery.OpenSince = time.Unix(record.Since, 0).UTC()
 		saw += " since " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
 	}
-	u.warn("", "recovery", saw+": its guests get no backups", "cat "+recoveryFile, "end it with pxrun apply recover_complete")
+	u.warn("", "recovery", saw+": its guests get no backups", "cat "+RecoveryFile, "end it with pxrun apply recover_complete")
 }

@@ -61,7 +61,7 @@ var declared = []struct {
 	{CallsAPI, "api_object"},
 	{Storages, "storage"},
 	{Maps, "mapping_dir mapping_pci mapping_usb"},
-	{Guests, "vm container"},
+	{Guests, "vm container recovery"},
 	{Moves, "migrate move_disk"},
 	{Ceph, "ceph_crush ceph_flag ceph_fs ceph_keys ceph_mds ceph_mgr ceph_mon ceph_node ceph_osd ceph_pool"},
 	{Ceph, "ceph_config ceph_mgr_module ceph_upgrade_daemons ceph_upgrade_finish"},

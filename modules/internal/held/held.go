@@ -1,5 +1,5 @@
-// Package held keeps a site from undoing a maintenance, a cluster stop or a replacement that is in progress. It reads
-// the records that those keep on the nodes.
+// Package held keeps a site from undoing a maintenance, a cluster stop, a replacement or a recovery that is in progress.
+// It reads the records that those keep on the nodes.
 package held
 
 import (
@@ -63,6 +63,9 @@ func By(ctx context.Context, t module.Target, things ...Thing) (string, error) {
 	if t.Cluster() == nil || module.Noted(t, ownWork) {
 		return "", nil
 	}
+	if opens(t, things) {
+		return byRecovery, nil
+	}
 	all, err := module.Remember(t, "held "+t.Cluster().Name, module.AcrossSettings, func() (map[Thing]string, error) {
 		return read(ctx, t)
 	})
@@ -76,7 +79,7 @@ func By(ctx context.Context, t module.Target, things ...Thing) (string, error) {
 
 // probe prints each record after a zero byte and its path.
 var probe = transport.Command{Timeout: 20 * time.Second, Argv: []string{power.File, health.OutOfService}, Script: `# read what is in progress
-for f in "$1" "$2" /etc/pve/priv/pxrun-replace-*.json; do
+for f in "$1" "$2" /etc/pve/priv/pxrun-replace-*.json ` + RecoveryFile + `; do
 	if [ -e "$f" ]; then printf '\000%s\n' "$f"; cat "$f" || exit; fi
 done`}
 
@@ -119,8 +122,11 @@ func read(ctx context.Context, t module.Target) (map[Thing]string, error) {
 
 type holders map[Thing]string
 
-// add reads the ledger of a drained node, or the record of a replacement.
+// add reads the ledger of a drained node, or the record of a replacement or a recovery.
 func (h holders) add(node, file, content, run string) error {
+	if file == RecoveryFile {
+		return h.addRecovery(content)
+	}
 	var r struct {
 		Run        string
 		Runs       []string

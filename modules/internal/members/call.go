@@ -45,13 +45,14 @@ func await(ctx context.Context, t module.Target, host string, task api.Task, lim
 		return err
 	}
 	var status api.TaskStatus
-	err = WaitForWork(ctx, t, "the task "+task.UPID+" has ended", limit, func(ctx context.Context) (err error) {
+	end, progress := task.Progress(conn)
+	err = WaitForWork(ctx, t, end, limit, func(ctx context.Context) (err error) {
 		status, err = task.Status(ctx, conn)
 		switch {
 		case api.Says(err, "no such task"):
 			return module.Fatal(err)
 		case err == nil && !status.Ended():
-			return Working("it is still running")
+			return Working(progress(ctx))
 		}
 		return err
 	})

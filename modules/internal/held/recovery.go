@@ -1,0 +1,79 @@
+package held
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// RecoveryFile exists while a recovery is open. RecoveryChange is the ID of the change that writes it.
+const (
+	RecoveryFile   = health.RecoveryFile
+	RecoveryFormat = 1
+	RecoveryChange = "recovery"
+)
+
+// Recovery is the content of RecoveryFile.
+type Recovery struct {
+	Format int `json:"format"`
+	// Since is when it began, and Newest the time of the newest backup that the originals had, in seconds since 1970.
+	Since  int64 `json:"since"`
+	Newest int64 `json:"newest"`
+	// Storages hold the backups of the Guests that were lost, whether they are back or not.
+	Storages []string `json:"storages"`
+	Guests   []int    `json:"guests"`
+	// Back are the settings that its end makes.
+	Back []Setting `json:"back,omitempty"`
+}
+
+// Setting is an option of an object of the API.
+type Setting struct {
+	Path   string `json:"path"`
+	Option string `json:"option"`
+	Value  string `json:"value"`
+}
+
+// Recovered is a guest of an open recovery. It may still be missing.
+func Recovered(id int) Thing { return Thing{"recovered", strconv.Itoa(id)} }
+
+// Backups is a storage with the backups of an open recovery.
+func Backups(storage string) Thing { return Thing{"backups", storage} }
+
+const byRecovery = "a recovery is open, until pxrun apply recover_complete"
+
+func (r Recovery) holds(thing Thing) bool {
+	id, _ := strconv.Atoi(thing.name) // no guest has the ID 0
+	return thing == Recovered(id) && slices.Contains(r.Guests, id) || thing == Backups(thing.name) && slices.Contains(r.Storages, thing.name)
+}
+
+func (h holders) addRecovery(content string) error {
+	var r Recovery
+	err := json.Unmarshal([]byte(content), &r)
+	for _, id := range r.Guests {
+		h[Recovered(id)] = byRecovery
+	}
+	for _, storage := range r.Storages {
+		h[Backups(storage)] = byRecovery
+	}
+	return err
+}
+
+// opens reports whether an earlier task opens a recovery that holds one of the things.
+func opens(t module.Target, things []Thing) bool {
+	r, _ := forecast.Last[Recovery](forecast.About(t, RecoveryChange))
+	return slices.ContainsFunc(things, r.holds)
+}
+
+// StillLost reports whether a guest that does not exist belongs to an open recovery, and no earlier task brings it back.
+// It then reports that a change is left out.
+func StillLost(ctx context.Context, t module.Target, change string, id int) (bool, error) {
+	if forecast.LastOf(t, "guest/"+strconv.Itoa(id)) != nil {
+		return false, nil
+	}
+	return Back(ctx, t, change, Recovered(id))
+}

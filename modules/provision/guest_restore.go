@@ -1,0 +1,333 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// restoring says from which backups guests come, and how.
+type restoring struct {
+	from   []string // all storages if it is empty
+	before time.Time
+	newest bool
+	guestconf.Redirect
+	reused     []string
+	overcommit bool
+	// perNode and perStorage limit the restores that run at once.
+	perNode, perStorage int
+	// recovery says that a recovery finishes the guest, and not its own task.
+	recovery bool
+}
+
+// restoreRate is the rate of one restore that estimates assume, in bytes a second.
+const restoreRate = 100 << 20
+
+// restoration is the planned restore of one guest.
+type restoration struct {
+	guestconf.Restoration
+	guest    guest.Guest
+	backup   storage.Backup
+	edit     guestconf.Edit // what its task declares otherwise
+	after    guestconf.Config
+	original original
+	// stuck is why it could not start on its node; "" if it could.
+	stuck string
+}
+
+// catalog lists the backups that guests may come from.
+func (p *planning) catalog(r *restoring) (*catalog, error) {
+	usable := slices.DeleteFunc(slices.Clone(p.Names()), func(node string) bool { return p.offline(node) || !p.t.Selected(node) })
+	sources, unseen := backupSources(p.Storages, r.from, p.Names(), usable)
+	for _, name := range r.from {
+		if !slices.ContainsFunc(sources, func(s backupSource) bool { return s.storage == name }) {
+			l := p.lacksStorage(p.From, name, "backup")
+			return nil, p.refuse(cmp.Or(l.saw, "no node in the run can read storage "+name), "a storage with backups", l.fix)
+		}
+	}
+	if len(unseen) > 0 {
+		p.warnOnce("not searched for backups, since the run cannot use their nodes: " + strings.Join(unseen, ", "))
+	}
+	c, err := readCatalog(p.ctx, p.t, sources)
+	if err != nil {
+		return nil, p.refuse(err.Error(), "the lists of all backups", "repair the storage, or name only another one")
+	}
+	return c, nil
+}
+
+// choose picks the guest's backup. That of an unfinished restore or of the approved plan stays.
+func (p *planning) choose(c *catalog, begun *restoreNote) (storage.Backup, bool) {
+	var kept struct{ Backup string }
+	if was := p.approved(); begun != nil {
+		kept.Backup = begun.Backup
+	} else if was != nil {
+		text, _ := json.Marshal(was.After) // it may come from a journal
+		_ = json.Unmarshal(text, &kept)    // a forecast names none
+	}
+	all := slices.DeleteFunc(slices.Clone(c.byGuest[p.ID]), func(b storage.Backup) bool { return p.kind != "" && b.Kind != string(p.kind) })
+	if i := slices.IndexFunc(all, func(b storage.Backup) bool { return b.Volume == kept.Backup && !b.Damaged }); i >= 0 {
+		return all[i], true
+	}
+	return storage.Choose(all, p.restore.before, p.restore.newest)
+}
+
+// planReturn plans a guest whose task names its backup. begun is the note of a restore that is not finished.
+func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
+	from := p.restore.from[0]
+	if l := p.lacksStorage(p.From, from, "backup"); l.saw != "" && cmp.Or(l.coming, p.mayProvide(0)) != "" {
+		p.forecast = cmp.Or(l.coming, p.mayProvide(0))
+		g := p.foresee(guestconf.Config{Kind: p.kind}.Clone(p.ID, p.name, ""), cmp.Or(string(p.Node), p.nodes[0]), p.template())
+		return []module.Change{{
+			ID: guestID(p.ID), Action: module.Create, Summary: fmt.Sprintf("restore %s from storage %s", g, from), Facts: []any{g.String(), from},
+			Intent: g, Apply: func(context.Context, module.Target) error { return errGone }, // it is planned again
+		}}, nil
+	}
+	c, err := p.catalog(p.restore)
+	if err != nil {
+		return nil, err
+	}
+	b, found := p.choose(c, begun)
+	if !found {
+		none := doubt{"no-backup", p.restore.lacks(c, p.lifecycle), "correct restore_from or restore_before"}
+		if err := p.withoutDoubt(fmt.Sprintf("pvesm list %s --vmid %d", from, p.ID), func() []doubt { return []doubt{none} }); err != nil {
+			return nil, err
+		}
+		return p.planCreation(false)
+	}
+	r, err := p.foreseeRestore(c, b, begun != nil)
+	if err != nil {
+		return nil, err
+	}
+	if begun == nil {
+		err = stillAlive(p.ctx, p.t, []original{r.original}, p.restore.reused)
+	}
+	if err != nil {
+		return nil, err
+	}
+	downloads, err := p.planDownloads(r.guest.Node, &r.edit, false)
+	node, _ := p.nodeOf(r.guest)
+	return append(downloads, p.restoreChange(r, p.startsNew(), begun != nil), p.finishing(r.guest, p.env(node), r.edit, true)), err
+}
+
+// lacks says that a guest has no backup to take.
+func (r *restoring) lacks(c *catalog, l *lifecycle) string {
+	text := fmt.Sprintf("%s has no backup", l)
+	if len(c.byGuest[l.ID]) > 0 {
+		text += " that is whole, undamaged and of its kind"
+	}
+	if !r.before.IsZero() {
+		text += " from before " + moment(r.before)
+	}
+	return text
+}
+
+// foreseeRestore judges the restore of a backup, and places the guest.
+func (p *planning) foreseeRestore(c *catalog, b storage.Backup, begun bool) (*restoration, error) {
+	source, _, _ := p.storage(storageOf(b))
+	if refusal := withoutKey(b, source.Values["encryption-key"]); refusal != nil {
+		return nil, refusal
+	}
+	text, err := c.config(p.ctx, p.t, p.gate, b)
+	if err != nil {
+		return nil, err
+	}
+	r := &restoration{Restoration: guestconf.Restore(p.kind, p.ID, text, p.want, p.restore.Redirect), backup: b}
+	p.asRestored()
+	if err := p.judgeRestore(r); err != nil {
+		return nil, err
+	}
+	node, err := p.placeRestore(r, c.nodes[b.Volume], begun)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range r.Config.Guest(p.ID, node).Volumes {
+		if v.CDROM && strings.Contains(v.File, ":iso/") && p.lacksFile(node, v.File).saw != "" {
+			r.Eject(v.Key)
+		}
+	}
+	r.guest = p.foresee(r.after, node, config.Bool(r.after.Next["template"]))
+	r.original = originalOf(p.t, r.guest, r.Config, r.after)
+	p.warnOfRestore(r, c)
+	return r, nil
+}
+
+// asRestored takes out of the task what only makes a new guest.
+func (p *planning) asRestored() {
+	l := *p.lifecycle
+	l.Clone, p.lifecycle = 0, &l
+}
+
+// judgeRestore refuses a backup of another guest, or one that cannot become as declared.
+func (p *planning) judgeRestore(r *restoration) error {
+	if name := r.Config.Name(); p.want.Kind == "" { // it has no task
+		p.name = name
+		p.gate = p.lifecycle.String()
+	} else if !strings.EqualFold(name, p.name) && (p.RenameFrom == nil || name != *p.RenameFrom) {
+		return p.refuse(fmt.Sprintf("%s is a backup of a guest named %q", r.backup.Volume, name), "a backup of "+p.gate,
+			fmt.Sprintf("correct the task; or, if it is the same guest, write rename_from = %q in it", name))
+	}
+	if res, managed := p.HA.Resource(guest.Guest{Kind: p.kind, ID: p.ID}.SID()); managed && res.State != "ignored" {
+		return p.refuse("HA still has the resource "+res.SID, "nothing that starts the guest before it is whole", "ha-manager remove "+res.SID)
+	}
+	var refusals module.Refusals
+	if r.edit, refusals = guestconf.Compare(r.Config, p.want, guestconf.Env{ID: p.ID, TagStyle: p.TagStyle}); len(refusals) > 0 {
+		return refusals
+	}
+	r.after = r.Config.After(r.edit, p.ID)
+	return nil
+}
+
+// placeRestore chooses the node among those that can read the backup. A recovery goes on with a guest that lacks only
+// something for its start, such as a device.
+func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (string, error) {
+	n := needsOf(p.kind, withRaw(parameters(r.after.Next), r.after))
+	n.files = slices.DeleteFunc(n.files, func(file string) bool { return strings.Contains(file, ":iso/") })
+	n.storages, n.readers = append(n.storages, slices.Sorted(maps.Keys(r.Sizes))...), readers
+	n.proposal = &guestconf.Proposal{ID: p.ID, Before: r.Config, After: r.after, Edit: r.edit, Starts: p.startsNew()}
+	if !begun && !p.restore.overcommit {
+		n.sizes = r.Sizes
+	}
+	node, err := p.place(n, "")
+	if refusal, ok := err.(*module.Refusal); ok && p.restore.recovery { //nolint:errorlint // place does not wrap it
+		r.stuck = strings.TrimPrefix(refusal.Saw, strings.Join(p.nodes, ", ")+": ")
+		n.proposal, n.files, n.guest = nil, nil, guest.Guest{Bridges: n.guest.Bridges}
+		node, err = p.place(n, "")
+	}
+	if err != nil {
+		return "", err
+	}
+	host := &nodeHost{planning: p, node: p.capacityOf([]string{node}).nodes[node]}
+	for name, size := range r.Sizes {
+		p.earlier.restores[host.place(name)] += size
+	}
+	return node, nil
+}
+
+// lacksRoom is the first storage of a node that cannot take the full size of restored volumes.
+func (p *planning) lacksRoom(node *guest.Node, sizes map[string]int64) lack {
+	host := &nodeHost{planning: p, node: node}
+	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+		if left, known := host.left(name); known && sizes[name] > left {
+			return lack{
+				saw: fmt.Sprintf("storage %s will have %s free, and its disks take up to %s", name, guest.FormatBytes(max(left, 0)),
+					guest.FormatBytes(sizes[name])),
+				look: "pvesm status", fix: "make room, or use another storage", override: "overcommit = true, if the storage is thin",
+			}
+		}
+	}
+	return lack{}
+}
+
+// left is the space of a storage after the restores that are planned so far.
+func (h *nodeHost) left(name string) (bytes int64, known bool) {
+	if _, there, planned := h.storage(name); !there || planned {
+		return 0, false
+	}
+	free, known := h.free(name)
+	return free - h.earlier.restores[h.place(name)], known
+}
+
+// warnOfRestore tells what the guest comes back without, and where newer data may be.
+func (p *planning) warnOfRestore(r *restoration, c *catalog) {
+	if module.Performing(p.t) {
+		return
+	}
+	warn := func(format string, args ...any) {
+		p.t.Warn(r.guest.Node, r.guest.String()+fmt.Sprintf(format, args...))
+	}
+	if len(r.Outside) > 0 {
+		warn(" comes back without the data of %s, which its backup does not hold", strings.Join(r.Outside, ", "))
+	}
+	if newest, _ := storage.Choose(c.byGuest[p.ID], p.restore.before, true); newest.Time.After(r.backup.Time) && !newest.Verified {
+		warn(" has a newer backup, of %s, which is not verified", moment(newest.Time))
+	}
+	if slices.ContainsFunc(c.byGuest[p.ID], func(b storage.Backup) bool { return b.Damaged && b.Time.After(r.backup.Time) }) {
+		warn(" has a newer backup that has failed its verification")
+	}
+	found, _ := p.find(p.shelves("images", "rootdir")) // a restore overwrites no volume, so a list may be missing
+	for _, e := range found {
+		if e.isDisk() {
+			warn(" still has the volume %s, which may be newer than its backup. It stays as it is", e)
+		}
+	}
+}
+
+// restoreChange is the change that restores a guest, and leaves it stopped and marked.
+func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Change {
+	l, g, b := p.lifecycle, r.guest, r.backup
+	mark := restoreMark{
+		backup: b.Volume, recovery: p.restore.recovery, start: starts,
+		onboot: config.Bool(r.after.Next["onboot"]), protection: config.Bool(r.after.Next["protection"]),
+	}
+	params := parameters(r.Params)
+	for key, value := range map[string]string{
+		"description": withMark(r.after.Next["description"], p.ID) + mark.String(), "onboot": "0", "protection": "0",
+	} {
+		params.Set(key, value)
+		r.Config.Next[key] = value
+	}
+	if params.Set("vmid", strconv.Itoa(p.ID)); p.kind == guest.CT {
+		params["ostemplate"], params["restore"] = []string{b.Volume}, []string{"1"}
+	} else {
+		params.Set("archive", b.Volume)
+	}
+	call := api.Call{Method: http.MethodPost, Path: api.Join("/nodes", g.Node, p.kind.API()), Params: params, Timeout: restoreWait}
+	note := restoreNote{Guest: p.ID, Node: g.Node, Backup: b.Volume, Then: r.Then, Moves: r.Moves}
+	c := module.Change{
+		ID: guestID(p.ID), Host: g.Node, Action: module.Create, Facts: []any{g.String(), begun}, After: r.shown(), Group: "restore",
+		Summary: fmt.Sprintf("restore %s on %s from its backup of %s (%s)", g, g.Node, moment(b.Time), guest.FormatBytes(b.Size)),
+		Slots:   p.storageSlots(g.Node, slices.Collect(maps.Keys(r.Sizes))),
+		Apply:   func(ctx context.Context, t module.Target) error { return l.comeBack(ctx, t, note, call) },
+	}
+	c.Impact.Takes = 10*time.Second + time.Duration(b.Size/restoreRate)*time.Second
+	for slot := range c.Slots {
+		c.Slots[slot] = p.restore.perStorage
+	}
+	if c.Slots["restore@"+g.Node] = p.restore.perNode; begun {
+		c.Summary = "wait for the unfinished restore; if that has failed, remove what is left and " + c.Summary
+	}
+	if g.Status = stateStopped; starts && !mark.recovery {
+		g.Status = stateRunning
+	}
+	if c.Intent = g; mark.recovery {
+		forecast.Add(&c, blueprint{r.Config.Guest(p.ID, g.Node), r.Config})
+	}
+	p.precheck(g, guestconf.Edit{}, call)
+	return c
+}
+
+func (r *restoration) shown() map[string]string {
+	shown := map[string]string{"backup": r.backup.Volume}
+	var disks []string
+	for _, name := range slices.Sorted(maps.Keys(r.Sizes)) {
+		disks = append(disks, guest.FormatBytes(r.Sizes[name])+" on "+name)
+	}
+	for name, value := range map[string]string{"disks": strings.Join(disks, ", "), "not in the backup": strings.Join(r.Outside, ", ")} {
+		if value != "" {
+			shown[name] = value
+		}
+	}
+	if r.backup.Verified {
+		shown["verified"] = "yes"
+	}
+	for _, set := range []map[string]string{r.Params, r.Then} {
+		maps.Copy(shown, set)
+	}
+	delete(shown, "storage")
+	return shown
+}

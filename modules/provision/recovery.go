@@ -1,0 +1,191 @@
+package provision
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/schema"
+)
+
+//go:embed recovery.md
+var recoveryDoc string
+
+type recoveryArgs struct {
+	Step string `hcl:"step" oneof:"check restore start complete choose report" doc:"Which step it is." example:"\"restore\""`
+
+	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all that take backups)."`
+	Before string   `hcl:"before,optional" doc:"Take no backup from after this time, as restore_before of vm does."`
+	Newest bool     `hcl:"newest,optional" doc:"Take the newest backup, even if an older one is verified."`
+	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"Choose these guests. Without guests, tags and pools, all are chosen."`
+	Tags   []string `hcl:"tags,optional" doc:"Choose the guests with one of these tags."`
+	Pools  []string `hcl:"pools,optional" doc:"Choose the guests of these pools."`
+	Except []int    `hcl:"except,optional" each_min:"100" doc:"Guests that are left out."`
+
+	Storages   map[string]string `hcl:"storages,optional" doc:"The new storage for each old one; * stands for all others."`
+	Bridges    map[string]string `hcl:"bridges,optional" doc:"The new bridge for each old one; * stands for all others."`
+	PerNode    int               `hcl:"per_node,optional" default:"2" min:"1" doc:"How many restores run at once on a node."`
+	PerStorage int               `hcl:"per_storage,optional" default:"2" min:"1" doc:"How many restores write to a storage at once."`
+	Overcommit bool              `hcl:"overcommit,optional" doc:"Restore although the full size of the disks does not fit."`
+
+	Start       string            `hcl:"start,optional" default:"auto" oneof:"auto all none" doc:"Which restored guests are started."`
+	StayStopped []int             `hcl:"stay_stopped,optional" doc:"Guests that are not started."`
+	Gates       map[string]string `hcl:"gates,optional" doc:"For a startup order, the gate block that must pass before later guests start. ask waits for a person."`
+
+	OldNodes []netip.Addr `hcl:"old_nodes,optional" doc:"Addresses of the old cluster, none of which may answer."`
+	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the originals are off, so that nobody is asked."`
+	Reused   []string     `hcl:"reused_addresses,optional" doc:"IP and MAC addresses of originals that other machines have now."`
+
+	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For report: the age of each drilled guest's backup."`
+	Took    map[string]int `hcl:"took_seconds,optional" doc:"For report: how long each took to come back."`
+	Missing []int          `hcl:"missing,optional" doc:"For report: the chosen guests that did not come back."`
+}
+
+// Validate checks what needs no cluster.
+func (a *recoveryArgs) Validate() error {
+	_, err := parseMoment(a.Before)
+	errs := []error{schema.At("before", err)}
+	for order := range a.Gates {
+		if strings.Trim(order, "0123456789") != "" {
+			errs = append(errs, schema.At("gates", fmt.Errorf("%q is no startup order: write a number, as in { 1 = \"dns\" }", order)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// AsksGates makes the site's gate blocks known to the task.
+func (*recoveryArgs) AsksGates() {}
+
+type recoveryOut struct {
+	Backups map[string]string `hcl:"backups" doc:"Of choose: the volume ID of each chosen guest's backup."`
+	Missing []int             `hcl:"missing" doc:"Of choose: the chosen guests without a backup."`
+}
+
+// recovery is one plan of one step. Its planning is of no guest.
+type recovery struct {
+	recoveryArgs
+	*planning
+	how *restoring
+	// declared are the guests of the runbook's tasks, pools the pool of each guest that has one.
+	declared map[int]*lifecycle
+	pools    map[int]string
+}
+
+func recoveryModule() module.Module {
+	return module.Define(module.Spec{
+		Name: "recovery", Summary: "One step of the recovery of lost guests from their backups", Doc: recoveryDoc,
+		Scope: module.PerCluster, ExplicitFacts: true, Purpose: module.Procedure,
+	}, module.Funcs[recoveryArgs, recoveryOut]{
+		Plan: func(ctx context.Context, t module.Target, a recoveryArgs) ([]module.Change, error) {
+			switch a.Step {
+			case "check":
+				return nil, newRecovery(ctx, t, a).check()
+			case "report":
+				return a.planReport(), nil
+			case "choose":
+				return nil, nil
+			}
+			steps := map[string]func(*recovery) ([]module.Change, error){
+				"restore": (*recovery).planRestores, "start": (*recovery).planStarts, "complete": (*recovery).planCompletion,
+			}
+			return onCluster(ctx, t, a, steps[a.Step])
+		},
+		Read: func(ctx context.Context, t module.Target, a recoveryArgs) (recoveryOut, error) {
+			if a.Step != "choose" {
+				return recoveryOut{}, nil
+			}
+			return onCluster(ctx, t, a, (*recovery).chooseForDrill)
+		},
+	})
+}
+
+// poolTask is the arguments of a task that puts guests into a pool.
+type poolTask interface {
+	Members(task string) (pool string, guests []int)
+}
+
+func newRecovery(ctx context.Context, t module.Target, a recoveryArgs) *recovery {
+	before, _ := parseMoment(a.Before) // Validate has read it
+	r := &recovery{
+		recoveryArgs: a, planning: &planning{lifecycle: &lifecycle{}, ctx: ctx, t: t, gate: "recover the guests"},
+		declared: map[int]*lifecycle{}, pools: map[int]string{},
+		how: &restoring{
+			from: a.From, before: before, newest: a.Newest, Redirect: guestconf.Redirect{Storages: a.Storages, Bridges: a.Bridges},
+			reused: a.Reused, overcommit: a.Overcommit, perNode: a.PerNode, perStorage: a.PerStorage, recovery: true,
+		},
+	}
+	for task, args := range depends.Declared[guestArgs](t) {
+		if l, _ := args.declared(task); l.ID != 0 { // its own plan reports an error
+			r.declared[l.ID], r.pools[l.ID] = l, l.Pool
+		}
+	}
+	for task, args := range depends.Declared[poolTask](t) {
+		pool, ids := args.Members(task)
+		for _, id := range ids {
+			r.pools[id] = pool
+		}
+	}
+	return r
+}
+
+// onCluster does a step that reads the cluster's guests.
+func onCluster[T any](ctx context.Context, t module.Target, a recoveryArgs, step func(*recovery) (T, error)) (none T, err error) {
+	r := newRecovery(ctx, t, a)
+	e, done := earlierOf(t)
+	defer done()
+	if r.guests, err = lookAtGuests(ctx, t, r.gate, e.joins); err != nil {
+		return none, err
+	}
+	for pool, ids := range r.guests.Pools {
+		for _, id := range ids {
+			if r.pools[id] == "" {
+				r.pools[id] = pool
+			}
+		}
+	}
+	r.earlier = e
+	defer func() { e.seen = 0 }() // the next task adds this one's changes anew
+	return step(r)
+}
+
+// of is the planning of one guest: as its task declares it, if it has one.
+func (r *recovery) of(id int) *planning {
+	l := lifecycle{Life: Life{ID: id, ShutdownTimeout: 3 * time.Minute}}
+	if own := r.declared[id]; own != nil {
+		l = *own
+	}
+	how := *r.how
+	if own := l.restore; own != nil && how.before.IsZero() { // later backups may be known to be bad
+		how.before = own.before
+	}
+	l.restore = &how
+	return &planning{lifecycle: &l, guests: r.guests, ctx: r.ctx, t: r.t, earlier: r.earlier, gate: l.String()}
+}
+
+// remark shows a line in the plan.
+func (r *recovery) remark(format string, args ...any) {
+	if !module.Performing(r.t) {
+		r.t.Record(r.t.Host().Name, module.Reading{Saw: fmt.Sprintf(format, args...), OK: true})
+	}
+}
+
+// chosen reports whether the arguments choose a guest. tags is asked only if they decide.
+func (a recoveryArgs) chosen(id int, pool string, tags func() []string) bool {
+	switch {
+	case slices.Contains(a.Except, id):
+		return false
+	case len(a.Guests)+len(a.Tags)+len(a.Pools) == 0, slices.Contains(a.Guests, id), slices.Contains(a.Pools, pool):
+		return true
+	}
+	return len(a.Tags) > 0 && slices.ContainsFunc(tags(), func(tag string) bool {
+		return slices.ContainsFunc(a.Tags, func(wanted string) bool { return strings.EqualFold(tag, wanted) })
+	})
+}

@@ -1,0 +1,70 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// chooseForDrill finds the backups that a recovery of the chosen guests would take. A template cannot be started.
+func (r *recovery) chooseForDrill() (recoveryOut, error) {
+	out := recoveryOut{Backups: map[string]string{}, Missing: []int{}}
+	c, err := r.catalog(r.how)
+	if err != nil {
+		return out, err
+	}
+	all := map[int]guest.Guest{}
+	for _, id := range r.recoveryArgs.Guests { // they need not exist
+		all[id] = guest.Guest{}
+	}
+	for _, g := range r.guests.Guests {
+		all[g.ID] = g
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if g := all[id]; g.Template || strings.HasPrefix(g.Name, drillName) || !r.chosen(id, r.pools[id], func() []string { return g.Tags }) {
+			continue
+		}
+		if b, found := storage.Choose(c.byGuest[id], r.how.before, r.Newest); found {
+			out.Backups[strconv.Itoa(id)] = b.Volume
+		} else {
+			out.Missing = append(out.Missing, id)
+		}
+	}
+	if len(out.Backups)+len(out.Missing) == 0 {
+		return out, r.refuse("no guest is chosen", "a guest to restore", "correct the IDs, tags or pools")
+	}
+	return out, nil
+}
+
+// planReport tells the result of a drill. It fails for guests that could not be recovered.
+func (a recoveryArgs) planReport() []module.Change {
+	return []module.Change{{
+		ID: "report", Action: module.Run, Imperative: true, Summary: "report the data lost and the time taken",
+		Apply: func(_ context.Context, t module.Target) error {
+			if ids := slices.Sorted(maps.Keys(a.Lost)); len(ids) > 0 {
+				oldest, took := slices.MaxFunc(ids, func(x, y string) int { return cmp.Compare(a.Lost[x], a.Lost[y]) }), 0
+				for _, seconds := range a.Took {
+					took += seconds
+				}
+				span := func(seconds int) string { return humanize.Duration(time.Duration(seconds) * time.Second) }
+				module.Tell(t, "", fmt.Sprintf("recovered %d of %d guests in %s, one after the other; data lost: up to %s (guest %s)",
+					len(ids), len(ids)+len(a.Missing), span(took), span(a.Lost[oldest]), oldest))
+			}
+			if len(a.Missing) > 0 {
+				return module.Untouched(fmt.Errorf("not recovered: %s. They have no backup, failed, or come after one that failed",
+					strings.Trim(fmt.Sprint(a.Missing), "[]")))
+			}
+			return nil
+		},
+	}}
+}

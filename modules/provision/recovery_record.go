@@ -1,0 +1,212 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// readRecord is nil if no recovery is open.
+func (r *recovery) readRecord() (*held.Recovery, error) {
+	all, err := readShared[*held.Recovery](r.ctx, r.t, r.guests.From, held.RecoveryFile)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	if all[0].Format > held.RecoveryFormat {
+		return nil, fmt.Errorf("%s has format %d: use the newer pxrun that began this recovery", held.RecoveryFile, all[0].Format)
+	}
+	return all[0], nil
+}
+
+// planOpening is the change that begins or widens the recovery, if one is needed. was may be nil.
+func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chosen []*candidate) ([]module.Change, error) {
+	record, node := held.Recovery{Format: held.RecoveryFormat, Since: time.Now().Unix()}, r.guests.From
+	if was != nil {
+		record = *was
+	}
+	var ids []string
+	for _, one := range chosen {
+		ids = append(ids, strconv.Itoa(one.ID))
+	}
+	more := slices.DeleteFunc(slices.Clone(lost), func(id int) bool { return slices.Contains(record.Guests, id) })
+	for _, id := range more {
+		for _, b := range c.byGuest[id] {
+			record.Storages, record.Newest = addOnce(record.Storages, storageOf(b)), max(record.Newest, b.Time.Unix())
+		}
+	}
+	record.Guests = slices.Concat(record.Guests, more)
+	edits, err := r.guards(record.Storages, ids)
+	if err != nil || len(edits)+len(more) == 0 {
+		return nil, err
+	}
+	shown := map[string]string{}
+	for _, e := range edits {
+		shown[e.Path+" "+e.Option] = e.Value
+		if !slices.ContainsFunc(record.Back, func(b held.Setting) bool { return b.Path == e.Path && b.Option == e.Option }) {
+			record.Back = append(record.Back, held.Setting{Path: e.Path, Option: e.Option, Value: e.was})
+		}
+	}
+	asks, storages := len(more) > 0 && !r.OldIsOff, strings.Join(record.Storages, ", ")
+	change := module.Change{
+		ID: held.RecoveryChange, Host: node, Action: module.Create, After: shown, Facts: []any{storages, asks}, Intent: record,
+		Summary: "keep backup jobs, pruning and replication away from the backups on " + storages + ", until recover_complete",
+		Apply: func(ctx context.Context, t module.Target) error {
+			if asks {
+				if err := confirm(ctx, t, node, originalsOff); err != nil {
+					return module.Untouched(fmt.Errorf("%w\n  next: if they are off, give old_is_off", err))
+				}
+			}
+			err := writeShared(ctx, t, node, held.RecoveryFile, record)
+			for _, e := range edits {
+				if err == nil {
+					err = put(ctx, t, node, e.Setting)
+				}
+			}
+			return err
+		},
+	}
+	if asks {
+		change.Summary = "ask whether the originals are off; then " + change.Summary
+	}
+	return []module.Change{change}, nil
+}
+
+const originalsOff = "Are the old cluster and the originals of these guests off, and will they stay off? " +
+	"They do not answer, but a machine that is cut off looks the same."
+
+func confirm(ctx context.Context, t module.Target, host, question string) error {
+	if person, ok := t.(module.Replacer); ok {
+		return person.Confirm(ctx, host, question)
+	}
+	return module.ErrUnattended
+}
+
+// guard is a setting that keeps the cluster away from the old backups, with the value that it replaces.
+type guard struct {
+	held.Setting
+	was string
+}
+
+// plain is a string or a number of the API, as text.
+type plain string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (p *plain) UnmarshalJSON(text []byte) error {
+	*p = plain(strings.Trim(string(text), `"`))
+	return nil
+}
+
+// guards are the settings that are still needed, for the storages with the backups and the guests that come back.
+func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
+	set := func(path, option, was, value string) {
+		if was != value {
+			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, was})
+		}
+	}
+	recovered := func(id string) bool { return slices.Contains(ids, id) }
+	for _, s := range r.guests.Storages {
+		if keep := s.Values["prune-backups"]; keep != "" && slices.Contains(storages, s.ID) {
+			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1")
+		}
+	}
+	jobs, err := fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/backup", nil))
+	for _, job := range jobs {
+		path, named, left := api.Join("/cluster/backup", string(job["id"])), string(job["vmid"]), string(job["exclude"])
+		others := slices.DeleteFunc(config.SplitList(named), recovered)
+		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == string(job["pool"]) }
+		switch {
+		case !slices.Contains(storages, cmp.Or(string(job["storage"]), "local")), job["enabled"] == "0":
+		case job["pool"] != "" && slices.ContainsFunc(ids, inPool), named != "" && len(others) == 0:
+			set(path, "enabled", "1", "0")
+		case named != "" && len(others) < len(config.SplitList(named)):
+			set(path, "vmid", named, strings.Join(others, ","))
+		case job["all"] == "1":
+			more := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(config.SplitList(left), id) })
+			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	jobs, err = fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/replication", nil))
+	for _, job := range jobs { // a replica may be newer than the backup
+		if recovered(string(job["guest"])) && job["disable"] != "1" {
+			set(api.Join("/cluster/replication", string(job["id"])), "disable", "", "1")
+		}
+	}
+	return all, err
+}
+
+// put makes a setting. An empty value removes the option.
+func put(ctx context.Context, t module.Target, node string, s held.Setting) error {
+	if id, ok := strings.CutPrefix(s.Path, "/storage/"); ok {
+		_, err := members.Run(ctx, t, node, "pvesm set", transport.Command{Argv: []string{"pvesm", "set", id, "--" + s.Option, s.Value}})
+		return err
+	}
+	params := url.Values{s.Option: {s.Value}}
+	if s.Value == "" {
+		params = url.Values{"delete": {s.Option}}
+	}
+	return members.Call(ctx, t, node, api.Call{Method: http.MethodPut, Path: s.Path, Params: params}, nil)
+}
+
+// removedSince matches the answer about a job or a storage that is gone.
+var removedSince = lazy.Compile(`(?i)no such|does not exist|not found`)
+
+// planCompletion ends the recovery, and takes its settings back.
+func (r *recovery) planCompletion() ([]module.Change, error) {
+	record, err := r.readRecord()
+	if record == nil {
+		return nil, err
+	}
+	var refusals module.Refusals
+	var abandoned []string
+	for _, id := range record.Guests {
+		switch g, there := r.Guest(id); {
+		case there && halfRestored(g, r.texts[id]):
+			refusals = append(refusals, r.refuse(g.String()+" is not finished", "guests that are whole", "run pxrun apply recover again"))
+		case there, r.of(id).Ensure == "absent":
+		case r.declared[id] != nil:
+			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which is still lost", r.declared[id]),
+				"all guests of the site", "recover it with pxrun apply recover, or take it out of the site"))
+		default:
+			abandoned = append(abandoned, strconv.Itoa(id))
+		}
+	}
+	if len(refusals) > 0 {
+		return nil, refusals
+	}
+	if len(abandoned) > 0 && !module.Performing(r.t) {
+		r.t.Warn("", "these guests have a backup and were not recovered: "+strings.Join(abandoned, ", "))
+	}
+	node, shown, storages := r.guests.From, map[string]string{}, strings.Join(record.Storages, ", ")
+	for _, s := range record.Back {
+		shown[s.Path+" "+s.Option] = cmp.Or(s.Value, "removed")
+	}
+	return []module.Change{{
+		ID: held.RecoveryChange + "/complete", Host: node, Action: module.Delete, After: shown, Facts: []any{storages},
+		Summary: "end the recovery: backup jobs, pruning and replication may change the backups on " + storages,
+		Apply: func(ctx context.Context, t module.Target) error {
+			for _, s := range record.Back {
+				if err := put(ctx, t, node, s); err != nil && !removedSince.MatchString(err.Error()) {
+					return err
+				}
+			}
+			return writeShared(ctx, t, node, held.RecoveryFile, nil)
+		},
+	}}, nil
+}

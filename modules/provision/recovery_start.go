@@ -1,0 +1,139 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// aPerson is the name of the gate that asks.
+const aPerson = "ask"
+
+func (r *recovery) knowsGates() error {
+	known := []string{aPerson}
+	for _, g := range module.GatesOf(r.t) {
+		known = addOnce(known, g.Name)
+	}
+	for _, name := range r.Gates {
+		if !slices.Contains(known, name) {
+			return r.refuse(strings.TrimSuffix(fmt.Sprintf("the site has no gate block %q.%s", name, diag.DidYouMean(name, known)), "."),
+				"one of "+strings.Join(known, ", "), "correct the name, or declare the gate")
+		}
+	}
+	return nil
+}
+
+// planStarts finishes the restored guests, one startup order after the other.
+func (r *recovery) planStarts() (changes []module.Change, err error) {
+	all := map[int]blueprint{}
+	for _, g := range r.guests.Guests {
+		if g.Unfinished {
+			all[g.ID] = blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}
+		}
+	}
+	maps.Copy(all, r.earlier.restored)
+	var waiting []guest.Guest
+	starts := map[int]bool{}
+	for id, b := range all {
+		if mark, _ := restoreMarkOf(b.config, id); mark.recovery {
+			starts[id] = mark.start && r.Start != "none" && !slices.Contains(r.StayStopped, id)
+			if edited, ok := r.earlier.blueprints[id]; ok {
+				b = edited
+			}
+			waiting = append(waiting, b.Guest)
+		}
+	}
+	slices.SortFunc(waiting, guest.StartOrder)
+	passed, delay := -1, time.Duration(0)
+	for _, g := range waiting {
+		if rank := g.Startup.Rank(); starts[g.ID] && rank > passed {
+			changes = append(changes, r.planWaits(passed, rank, delay)...)
+			passed, delay = rank, 0
+		}
+		if starts[g.ID] {
+			delay = max(delay, g.Startup.Up)
+		}
+		changes = append(changes, r.releasing(g, starts[g.ID]))
+	}
+	for i := range changes {
+		if forecast.Of(r.t).Will(forecast.Guests) {
+			changes[i].Predicted = "earlier tasks restore and configure the guests"
+		}
+	}
+	return changes, r.knowsGates()
+}
+
+// planWaits are the delay and the gates between two orders. After a cut, the gates of all earlier orders are asked again.
+func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []module.Change) {
+	wait := func(id, summary string, fact any, apply func(context.Context, module.Target) error) {
+		changes = append(changes, module.Change{ID: id, Action: module.Run, Imperative: true, Summary: summary, Facts: []any{fact}, Apply: apply})
+	}
+	if delay > 0 {
+		wait(fmt.Sprint("delay/", from), fmt.Sprintf("wait for %s, the startup delay of order %d", delay, from), delay,
+			func(ctx context.Context, t module.Target) error { return t.Sleep(ctx, delay) })
+	}
+	gates := map[int]string{}
+	for text, name := range r.Gates {
+		if order, err := strconv.Atoi(text); err == nil && order >= from && order < to {
+			gates[order] = name
+		}
+	}
+	for _, order := range slices.Sorted(maps.Keys(gates)) {
+		name, summary := gates[order], "wait for the gate "+gates[order]
+		if name == aPerson {
+			summary = "ask whether the next guests may start"
+		}
+		wait(fmt.Sprint("gate/", order), summary, name, func(ctx context.Context, t module.Target) error {
+			if name == aPerson {
+				return confirm(ctx, t, t.Host().Name, fmt.Sprintf("The guests up to startup order %d run. May the next ones start?", order))
+			}
+			for _, g := range slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool { return g.Name != name }) {
+				if err := g.Ask(ctx); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return changes
+}
+
+func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
+	l, reused := r.of(g.ID).lifecycle, r.Reused
+	c := module.Change{
+		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("finish %s, which stays stopped", g),
+		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
+		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			if now.Unfinished = false; starts && !now.Running() {
+				if err := stillAlive(ctx, t, []original{originalOf(t, now.Guest, now.config())}, reused); err != nil {
+					return module.Untouched(err)
+				}
+				if err := l.switchTo(ctx, t, now.Detail, stateRunning); err != nil {
+					return err
+				}
+			}
+			now, err := observe(ctx, t, l.ID) // HA may have started it elsewhere
+			if err != nil {
+				return err
+			}
+			description, _ := cutMark(now.config(), l.ID)
+			return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, lastEdit(now, description), "config"), nil)
+		}),
+	}
+	if starts {
+		c.ID, c.Summary = guestID(g.ID)+"/start", "start "+g.String()
+	}
+	return c
+}

@@ -1,0 +1,15 @@
+# Ends a recovery. The site is then applied with a plan of its own, which has its backup jobs and its replication.
+
+runbook "recover_complete" {
+  description = "Confirm that a recovery is complete, and let backups, pruning and replication go on"
+
+  arguments "recover" "runbook" {}
+
+  task "recovery" "complete" {
+    step = "complete"
+  }
+
+  task "apply_runbook" "site" {
+    name = arg.runbook
+  }
+}
