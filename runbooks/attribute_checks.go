@@ -161,10 +161,10 @@ func (c *attributeCheck) root(t hcl.Traversal, locals map[string]*shape) (*shape
 		}
 	case root == "cluster" && named && name == "nodes":
 		return listOf(hostShape()), 2
-	case root == "cluster" && named:
+	case root == "cluster" && named && name != "vars":
 		if attr, ok := step(t, 2); ok && attr == "nodes" {
 			return listOf(hostShape()), 3
-		} else if ok && attr != "name" {
+		} else if ok && attr != "name" && attr != "vars" {
 			return hostShape(), 3
 		}
 	case root == "host" && named:

@@ -155,6 +155,8 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	case slices.Contains(bu.calls, called.Labels[0]):
 		l.report(diag.Error("Runbook inside itself", fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))
 		return nil, wrong
+	case bu.passesOver(called, b):
+		return nil, wrong
 	}
 	content, diags := contentOf(called, runbookSchema)
 	l.report(diags)
@@ -164,6 +166,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 		own: bu.own, procedure: bu.procedure, namesakes: namesakes{},
+		many: appendNew(slices.Clone(bu.many), l.manyOf(called)...),
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
 		inner.procedure = inner.name

@@ -23,6 +23,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "gate", LabelNames: []string{"name"}},
 	{Type: "module", LabelNames: []string{"name"}},
 	{Type: "schedule", LabelNames: []string{"name"}},
+	{Type: "wave", LabelNames: []string{"name"}},
 	{Type: "notify", LabelNames: []string{"name"}},
 	{Type: "pxrun"},
 	{Type: "ssh"},
@@ -31,6 +32,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 // declarations are the top-level blocks by kind and name, not evaluated yet.
 type declarations struct {
 	variables, secrets, clusters, groups, runbooks, modules, schedules, notifies, gates named
+	waves                                                                               named
 	locals                                                                              map[string]*hcl.Attribute
 	localNames                                                                          []string
 	ssh                                                                                 []*hcl.Block
@@ -88,6 +90,7 @@ func (d *declarations) add(b *hcl.Block) diag.List {
 	kinds := map[string]*named{
 		"variable": &d.variables, "secret": &d.secrets, "cluster": &d.clusters, "group": &d.groups,
 		"runbook": &d.runbooks, "module": &d.modules, "schedule": &d.schedules, "notify": &d.notifies, "gate": &d.gates,
+		"wave": &d.waves,
 	}
 	switch b.Type {
 	case "locals":

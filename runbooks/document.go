@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -31,6 +32,8 @@ type Document struct {
 	Runbooks  []RunbookInfo
 	Schedules []Schedule
 	Notifies  []Notify
+	// Waves are in the files' order.
+	Waves []schedule.Wave
 	// ModuleDecls are the modules that the files declare, Modules all that tasks can be.
 	ModuleDecls []ModuleDecl
 	Modules     module.Registry
@@ -49,6 +52,11 @@ type RunbookInfo struct {
 	Name, Description string
 	// Cluster is the name of its cluster, or "".
 	Cluster string
+	// Clusters are set for a runbook that runs on each of several. It is built for Options.Cluster, or else for the
+	// first.
+	Clusters []string
+	// InWaves says that it installs updates, and that the site has waves for that.
+	InWaves bool
 	// Tasks are the names of its tasks in order, Tags all tags that they bear.
 	Tasks, Tags []string
 	// Uses are the runbooks that it has as tasks.
@@ -68,6 +76,7 @@ func (l *loader) document() *Document {
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
+		Waves: l.waves,
 	}
 }
 

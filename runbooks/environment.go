@@ -46,11 +46,7 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 	values := maps.Clone(l.values)
 	values["secret"] = l.secretObject()
 	if cluster != nil {
-		// cluster.nodes and cluster.name are those of the runbook's own cluster.
-		clusters := values["cluster"].AsValueMap()
-		own := clusters[cluster.name]
-		clusters["nodes"], clusters["name"] = own.GetAttr("nodes"), own.GetAttr("name")
-		values["cluster"] = cty.ObjectVal(clusters)
+		values["cluster"] = l.clustersSeenFrom(cluster)
 	}
 	e := &environment{
 		secrets: l.opts.Redactor,

@@ -44,8 +44,12 @@ func (l *loader) eval(expr hcl.Expression, sc scope) cty.Value {
 		l.report(wrong)
 		return cty.DynamicVal
 	}
+	variables := l.variablesFor(expr.Variables())
+	if sc.cluster != nil && len(expr.Variables()) > 0 {
+		variables["cluster"] = l.clustersSeenFrom(sc.cluster)
+	}
 	v, diags := expr.Value(&hcl.EvalContext{
-		Variables: l.variablesFor(expr.Variables()),
+		Variables: variables,
 		Functions: l.functions(expr.Range().Filename),
 	})
 	l.report(diags)
@@ -112,6 +116,10 @@ func (l *loader) clusterParts(c *clusterDecl, t hcl.Traversal, into map[string]m
 	if ok && attr == "name" {
 		return
 	}
+	if ok && attr == "vars" && l.skeleton.hasVars(c) {
+		parts[attr] = l.get(ref{"cluster", c.name}, at)
+		return
+	}
 	if n, isNode := c.node(attr); ok && isNode {
 		parts[attr] = l.get(ref{"host", n.name}, at)
 		return
@@ -174,6 +182,8 @@ func cycle(path []ref, at hcl.Range) diag.List {
 
 func (l *loader) compute(r ref) cty.Value {
 	switch r.kind {
+	case "cluster":
+		return l.clusterVars(l.skeleton.clusterBy[r.name])
 	case "var":
 		if v, ok := l.variableBy[r.name]; ok {
 			return v.Value

@@ -71,7 +71,7 @@ func inside() map[string]*hcl.BodySchema {
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,
 		"retry": retrySchema, "before": hookSchema, "check": hookSchema, "after": hookSchema, "gate": hookSchema,
 		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "pxrun": settingsSchema,
-		"blackout": blackoutSchema, "approval": approvalSchema, "schedule.after": afterSchema,
+		"blackout": blackoutSchema, "approval": approvalSchema, "schedule.after": afterSchema, "wave": waveSchema,
 	}
 }
 

@@ -3,9 +3,10 @@ package runbooks
 // languageDocs are a sentence about each block and each of its attributes, as editors show them. A test wants one for all that the
 // schemas of the blocks name.
 var languageDocs = map[string]string{
-	"cluster": "A Proxmox VE cluster, with a node block for each of its machines.",
-	"host":    "A machine that is not a cluster node.",
-	"node":    "A machine of the cluster.",
+	"cluster":      "A Proxmox VE cluster, with a node block for each of its machines.",
+	"cluster.vars": "Values for expressions: cluster.vars, cluster.NAME.vars. Its nodes have them too, unless they set their own.",
+	"host":         "A machine that is not a cluster node.",
+	"node":         "A machine of the cluster.",
 
 	"host.address":          "Where to log in: an IP address or a DNS name.",
 	"host.vars":             "Values for expressions: host.NAME.vars.",
@@ -74,6 +75,7 @@ var languageDocs = map[string]string{
 	"secret.description": "What it is for.",
 
 	"runbook":             "A procedure: steps that run in the order of the file.",
+	"runbook.clusters":    "Several clusters or patterns. It runs on each, with that cluster's vars.",
 	"runbook.cluster":     "The cluster that it is for: cluster.lab. Its nodes are the hosts of tasks that name none.",
 	"runbook.plain_names": "Whether the runbooks that it uses name their objects as they do alone: web, not guests.web. Without it, a prefix gets a warning.",
 	"runbook.drift":       "Whether pxrun drift compares it when no runbook is named. By default it does, except for a procedure such as an upgrade.",
@@ -125,11 +127,18 @@ var languageDocs = map[string]string{
 	"between":                     "Steps after each host while others are left.",
 	"hook":                        "Steps at a point of a runbook: before_ or after_ a task of a rolling block, or between_nodes.",
 
-	"module":                       "A module of the site, written in Lua.",
-	"module.source":                "The Lua file.",
+	"module":            "A module of the site, written in Lua.",
+	"module.source":     "The Lua file.",
+	"wave":              "Clusters that are upgraded before those of the next wave block.",
+	"wave.clusters":     "Clusters or patterns. A cluster belongs to the first wave that has it.",
+	"wave.soak":         "How long they must run well before the next wave begins. Default: no time.",
+	"wave.max_parallel": "How many of them run at once. Default 1.",
+
 	"schedule":                     "When a runbook runs by itself.",
 	"schedule.runbook":             "The runbook: runbook.NAME.",
 	"schedule.cluster":             "The cluster that it is for; otherwise the runbook's own.",
+	"schedule.clusters":            "Several clusters or patterns. The block is evaluated for each, with that cluster's vars.",
+	"schedule.later_waves":         "When the waves after the first may begin, written as cron is. Default: as cron.",
 	"schedule.cron":                "When it begins: a cron line (minute, hour, day, month, weekday), or a calendar event such as sat 02:00.",
 	"schedule.timezone":            "The time zone of cron, such as Europe/Berlin.",
 	"schedule.window":              "Length of the maintenance window. A node that would not finish within it is not started.",

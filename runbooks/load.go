@@ -3,6 +3,7 @@ package runbooks
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schedule"
 	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -86,6 +88,7 @@ type loader struct {
 	selves    *sync.Map       // see environment.objects
 	taskCount int             // see maxExpandedTasks
 	usedOnce  map[*hcl.Block]bool
+	many      map[*hcl.Block][]string // see manyOf
 
 	site      *inventory.Site
 	values    map[string]cty.Value // of the runbooks' expressions
@@ -93,6 +96,7 @@ type loader struct {
 	tasks     module.Registry // what tasks can be: opts.Modules and those that the files declare
 	runbooks  []*engine.Runbook
 	infos     []RunbookInfo
+	waves     []schedule.Wave
 	schedules []Schedule
 	notifies  []Notify
 }
@@ -103,6 +107,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		ctx: ctx, opts: o, src: src, hidden: hidden,
 		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
+		many:        map[*hcl.Block][]string{},
 		usedOnce:    map[*hcl.Block]bool{},
 		argumentsOf: map[*engine.Task]*arguments{},
 		secretBy:    map[string]*secretDecl{},
@@ -174,6 +179,7 @@ func (l *loader) load() {
 	l.declareModules()
 	l.checkHooks()
 	l.checkGates()
+	l.loadWaves()
 	l.loadRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()
@@ -207,6 +213,9 @@ func (l *loader) loadSite() {
 	for _, g := range l.skeleton.groups {
 		l.get(ref{"group", g.name}, g.block.DefRange)
 	}
+	for _, c := range l.skeleton.clusters {
+		l.get(ref{"cluster", c.name}, c.block.DefRange)
+	}
 	l.connections()
 	l.checkAddresses()
 	l.checkNameCase()
@@ -218,7 +227,8 @@ func (l *loader) loadSite() {
 	l.values = l.staticValues()
 }
 
-// assemble makes the inventory. Variables of groups apply to hosts that do not set them; a later group wins.
+// assemble makes the inventory. Variables of a cluster and of groups apply to hosts that do not set them; a later
+// group wins.
 func (l *loader) assemble() *inventory.Site {
 	site := &inventory.Site{}
 	for _, c := range l.skeleton.clusters {
@@ -234,6 +244,9 @@ func (l *loader) assemble() *inventory.Site {
 	for _, h := range l.skeleton.hosts {
 		host := h.host
 		vars := map[string]cty.Value{}
+		if h.cluster != nil {
+			maps.Copy(vars, h.cluster.vars)
+		}
 		for _, g := range byHost[h.name] {
 			host.Groups = append(host.Groups, g.name)
 			for key, v := range g.group.Vars {
@@ -266,7 +279,7 @@ func (l *loader) staticValues() map[string]cty.Value {
 	}
 	clusters := map[string]cty.Value{}
 	for _, c := range l.site.Clusters {
-		clusters[c.Name] = clusterObject(c, hosts)
+		clusters[c.Name] = l.clusterObject(c, hosts)
 	}
 	vars, locals := map[string]cty.Value{}, map[string]cty.Value{}
 	for _, v := range l.variables {
@@ -281,8 +294,11 @@ func (l *loader) staticValues() map[string]cty.Value {
 	}
 }
 
-func clusterObject(c *inventory.Cluster, hosts map[string]cty.Value) cty.Value {
+func (l *loader) clusterObject(c *inventory.Cluster, hosts map[string]cty.Value) cty.Value {
 	parts := map[string]cty.Value{"name": cty.StringVal(c.Name)}
+	if decl := l.skeleton.clusterBy[c.Name]; l.skeleton.hasVars(decl) {
+		parts["vars"] = cty.ObjectVal(decl.vars)
+	}
 	nodes := make([]cty.Value, len(c.Nodes))
 	for i, name := range c.Nodes {
 		nodes[i], parts[name] = hosts[name], hosts[name]

@@ -184,7 +184,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 	if !ok {
 		return nil
 	}
-	if name == "nodes" || name == "name" {
+	if l.skeleton.isOwn(name) {
 		if sc.cluster != nil {
 			return nil
 		}
@@ -207,6 +207,9 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 	}
 	if _, isNode := c.node(attr); isNode {
 		return l.checkAttribute(t, 3, "host", hostAttributes)
+	}
+	if attr == "vars" {
+		return nil
 	}
 	return diag.Error("Unknown node", fmt.Sprintf("The cluster %q has no node %q.%s", name, attr, suggestion(attr, append(c.nodeNames(), "nodes", "name"))), t[2].SourceRange())
 }

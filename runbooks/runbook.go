@@ -22,7 +22,7 @@ var stepBlocks = []hcl.BlockHeaderSchema{
 var (
 	runbookSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{
-			{Name: "cluster"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
+			{Name: "cluster"}, {Name: "clusters"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
 		},
 		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...),
 	}
@@ -40,6 +40,8 @@ type builder struct {
 	content      *hcl.BodyContent
 	// own is the cluster that the runbook names, or else the nearest of its callers.
 	own ownCluster
+	// many are all clusters of the runbook or of its caller, if cluster is one of several.
+	many []string
 	// hosts is the runbook's own hosts attribute; nil without one.
 	hosts *hcl.Attribute
 	// defaultHosts evaluates it, once for all tasks.
@@ -91,7 +93,9 @@ func (l *loader) loadRunbooks() {
 	}
 	l.optional = false
 	for _, name := range l.wanted() {
-		if b, ok := l.callable(name); ok {
+		if b, ok := l.callable(name); ok && l.manyOf(b) != nil {
+			l.loadForEach(b, l.manyOf(b))
+		} else if ok {
 			l.loadRunbook(b, nil)
 		}
 	}
@@ -146,7 +150,9 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.blockNames, bu.plainNames, bu.namesakes = map[string]bool{}, l.plainNames(b, content), namesakes{}
 	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
-	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name {
+	bu.many = l.manyOf(b)
+	info.Clusters, info.InWaves = bu.many, len(l.waves) > 0 && l.upgrades(rb.Name)
+	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name && bu.many == nil {
 		l.report(bu.own.allow(chosen.name, "this run", b.DefRange))
 		bu.cluster = chosen
 	}
@@ -179,7 +185,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 			check()
 		}
 	}
-	if len(rb.Steps) == 0 && !l.diags.HasErrors() {
+	if len(rb.Steps) == 0 && bu.many == nil && !l.diags.HasErrors() {
 		l.report(diag.Warning("Empty runbook", fmt.Sprintf("The runbook %q has no steps.", rb.Name), b.DefRange))
 	}
 	info.Tasks = append(bu.all, info.Tasks...)
@@ -202,11 +208,11 @@ func (l *loader) runbookCluster(content *hcl.BodyContent, body hcl.Body) *cluste
 	return nil
 }
 
-// usesOwnCluster reports whether a runbook refers to cluster.nodes or cluster.name.
+// usesOwnCluster reports whether a runbook refers to cluster.nodes, cluster.name or cluster.vars.
 func usesOwnCluster(body hcl.Body) bool {
 	return slices.ContainsFunc(bodyVariables(body), func(t hcl.Traversal) bool {
 		name, _ := step(t, 1)
-		return t.RootName() == "cluster" && (name == "nodes" || name == "name")
+		return t.RootName() == "cluster" && (name == "nodes" || name == "name" || name == "vars")
 	})
 }
 

@@ -23,6 +23,8 @@ type Schedule struct {
 	// Ping is the URL of a monitor; nil without one, and empty if its secret was not read.
 	Ping  *secret.String
 	Range diag.Range
+
+	laterCron string // Cron in the waves after the first
 }
 
 var (
@@ -30,6 +32,7 @@ var (
 		Attributes: []hcl.AttributeSchema{
 			{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
 			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"}, {Name: "ping"}, {Name: "action"}, {Name: "undeclared"},
+			{Name: "clusters"}, {Name: "later_waves"},
 		},
 		Blocks: []hcl.BlockHeaderSchema{{Type: "blackout"}, {Type: "approval"}, {Type: "after"}},
 	}
@@ -49,20 +52,48 @@ type scheduleLoader struct {
 func (l *loader) loadSchedules() {
 	sl := scheduleLoader{l, map[string]*time.Location{"": time.Local}, map[[2]string]schedule.Blackout{}, map[string][]*Variable{}}
 	for _, name := range l.decls.schedules.order {
-		l.schedules = append(l.schedules, sl.schedule(name, l.decls.schedules.byName[name]))
+		l.schedules = append(l.schedules, sl.schedule(name, l.decls.schedules.byName[name])...)
 	}
 	sl.checkAfter()
 }
 
-func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
+func (l scheduleLoader) schedule(name string, b *hcl.Block) []Schedule {
 	content, diags := contentOf(b, scheduleSchema)
 	l.report(diags)
 	s := Schedule{Schedule: schedule.Schedule{Name: name, Enabled: true}, Range: b.DefRange}
-	a := l.attributes(content, scope{})
 	if attr, ok := content.Attributes["runbook"]; ok {
 		s.Runbook = l.nameReference(attr.Expr, "runbook", slices.Concat(l.decls.runbooks.order, stockNames()), "The runbook of a schedule is written runbook = runbook.<name>.")
 	}
+	if clusters, several := l.clusters(s, content); several {
+		return l.members(s, content, clusters)
+	}
 	s.Cluster = l.cluster(s, content.Attributes["cluster"])
+	l.withoutWaves(content)
+	return []Schedule{l.evaluate(s, content)}
+}
+
+// clusters are those of a schedule that has several: its own, or else those of its runbook.
+func (l scheduleLoader) clusters(s Schedule, content *hcl.BodyContent) (clusters []string, several bool) {
+	var bound []string
+	b, own := l.decls.runbooks.get(s.Runbook)
+	if own {
+		bound = l.boundTo(b)
+	}
+	attr := content.Attributes["clusters"]
+	if attr == nil {
+		return bound, own && l.manyOf(b) != nil && content.Attributes["cluster"] == nil
+	}
+	l.report(alone(attr, content, "cluster"))
+	clusters = l.selectClusters(attr)
+	for _, c := range clusters {
+		l.report(notAmong(s.Runbook, bound, c, "this schedule", attr.Range))
+	}
+	return clusters, true
+}
+
+// evaluate completes a schedule that has its runbook and its cluster.
+func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule {
+	a := l.attributes(content, scope{cluster: l.skeleton.clusterBy[s.Cluster]})
 	s.Arguments = l.arguments(s, a)
 	l.timing(&s, a)
 	l.action(&s, a)
@@ -74,7 +105,7 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 	for _, inner := range content.Blocks {
 		switch {
 		case inner.Type == "blackout":
-			s.Blackout = append(s.Blackout, l.blackout(inner, s.Location)...)
+			s.Blackout = append(s.Blackout, l.blackout(inner, s)...)
 		case inner.Type == "approval" && s.Approval == nil:
 			s.Approval = l.approval(inner)
 		case inner.Type == "after" && s.After == nil:
@@ -89,6 +120,10 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) Schedule {
 func (l scheduleLoader) timing(s *Schedule, a attributes) {
 	if at, ok := a.text("cron", &s.Cron); ok {
 		l.checkCron(s.Cron, at)
+	}
+	s.laterCron = s.Cron
+	if at, ok := a.text("later_waves", &s.laterCron); ok {
+		l.checkCron(s.laterCron, at)
 	}
 	at, _ := a.text("timezone", &s.Timezone)
 	if s.Location = l.zones[s.Timezone]; s.Location == nil {
@@ -154,6 +189,7 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 		}
 		if own {
 			l.report(l.ownClusterOf(b).allow(c.name, "this schedule", attr.Range))
+			l.report(notAmong(s.Runbook, l.manyOf(b), c.name, "this schedule", attr.Range))
 		}
 		return c.name
 	}

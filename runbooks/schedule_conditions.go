@@ -3,6 +3,7 @@ package runbooks
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/schedule"
 )
 
-func (l scheduleLoader) blackout(b *hcl.Block, zone *time.Location) (all schedule.Blackout) {
+func (l scheduleLoader) blackout(b *hcl.Block, s Schedule) (all schedule.Blackout) {
 	content, diags := contentOf(b, blackoutSchema)
 	l.report(diags)
-	a := l.attributes(content, scope{})
+	a, zone := l.attributes(content, scope{cluster: l.skeleton.clusterBy[s.Cluster]}), s.Location
 	var dates []string
 	at, _ := a.texts("dates", &dates)
 	for _, text := range dates {
@@ -92,6 +93,11 @@ func (l scheduleLoader) checkAfter() {
 	}
 	for _, s := range l.schedules {
 		if s.After == nil || s.After.Schedule == "" {
+			continue
+		}
+		if slices.ContainsFunc(l.schedules, func(o Schedule) bool { return o.Family == s.After.Schedule }) {
+			l.report(diag.Error("Invalid schedule", fmt.Sprintf(
+				"after needs a schedule of one cluster, and %q has several. Order them with wave blocks.", s.After.Schedule), s.Range))
 			continue
 		}
 		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {

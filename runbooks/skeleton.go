@@ -12,8 +12,11 @@ import (
 var (
 	sshBlock = hcl.BlockHeaderSchema{Type: "ssh"}
 
-	clusterSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{sshBlock, {Type: "node", LabelNames: []string{"name"}}}}
-	hostSchema    = &hcl.BodySchema{
+	clusterSchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "vars"}},
+		Blocks:     []hcl.BlockHeaderSchema{sshBlock, {Type: "node", LabelNames: []string{"name"}}},
+	}
+	hostSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{{Name: "address", Required: true}, {Name: "vars"}, {Name: "host_key"}},
 		Blocks:     []hcl.BlockHeaderSchema{sshBlock},
 	}
@@ -33,6 +36,7 @@ type clusterDecl struct {
 	block   *hcl.Block
 	content *hcl.BodyContent
 	nodes   []*hostDecl
+	vars    map[string]cty.Value // filled by the evaluation
 }
 
 func (c *clusterDecl) node(name string) (*hostDecl, bool) {

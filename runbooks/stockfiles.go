@@ -59,8 +59,9 @@ func (l *loader) hasItsCluster(name string) bool {
 	case len(clusters) == 0:
 		l.report(diag.Error("No cluster", fmt.Sprintf(`The runbook %q works on a cluster, and the site has none. Describe it: cluster "name" { node "pve1" { … } }; or take it from a node: pxrun import root@NODE -o cluster.hcl`, name), diag.Range{}))
 	default:
-		l.report(diag.Error("Which cluster?", fmt.Sprintf("The runbook %q works on one cluster, and the site has %d: %s. Write a runbook of your own with cluster = cluster.%s, and in it task %q \"nodes\" {}.",
-			name, len(clusters), strings.Join(clusters, ", "), clusters[0], name), diag.Range{}))
+		l.report(diag.Error("Which cluster?", fmt.Sprintf("The runbook %q works on a cluster, and the site has %d: %s. "+
+			"Choose with --cluster %s, or take all with --cluster '*'.",
+			name, len(clusters), strings.Join(clusters, ", "), clusters[0]), diag.Range{}))
 	}
 	return false
 }

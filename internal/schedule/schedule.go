@@ -25,6 +25,11 @@ type Schedule struct {
 	Blackout Blackout
 	Approval *Approval
 	After    *After
+
+	// Family is the name of the block, if that has several clusters and so makes a schedule for each.
+	Family string
+	// Wave is that of the cluster, if the family upgrades in waves.
+	Wave *Wave
 }
 
 // Approval makes each firing wait for a person.

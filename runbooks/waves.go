@@ -1,0 +1,109 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/schedule"
+)
+
+var waveSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "clusters", Required: true}, {Name: "soak"}, {Name: "max_parallel"}},
+}
+
+// loadWaves reads the wave blocks. A cluster belongs to the first that has it, so "*" can stand for the rest.
+func (l *loader) loadWaves() {
+	for _, name := range l.decls.waves.order {
+		content, diags := contentOf(l.decls.waves.byName[name], waveSchema)
+		l.report(diags)
+		w, a := schedule.Wave{Name: name, MaxParallel: 1}, l.attributes(content, scope{})
+		a.duration("soak", &w.Soak)
+		a.whole("max_parallel", 1, 1000, &w.MaxParallel)
+		attr := content.Attributes["clusters"]
+		if attr == nil {
+			continue
+		}
+		named := l.selectClusters(attr)
+		w.Clusters = slices.DeleteFunc(slices.Clone(named), func(c string) bool { return schedule.WaveOf(l.waves, c) != nil })
+		if len(named) > 0 && len(w.Clusters) == 0 {
+			l.report(diag.Error("Empty wave", "All of its clusters are in earlier waves. A cluster belongs to the first "+
+				"wave that has it, so move this wave up or remove it.", attr.Range))
+		}
+		l.waves = append(l.waves, w)
+	}
+}
+
+// upgrades reports whether a runbook, or one that it uses, has a task that installs updates.
+func (l *loader) upgrades(runbook string) bool {
+	seen := map[*hcl.Block]bool{}
+	var in func(body hcl.Body) bool
+	called := func(name string) bool {
+		b, ok := l.callable(name)
+		if !ok || seen[b] {
+			return false
+		}
+		seen[b] = true
+		return in(b.Body)
+	}
+	in = func(body hcl.Body) bool {
+		syntax, ok := body.(*hclsyntax.Body)
+		return ok && slices.ContainsFunc(syntax.Blocks, func(b *hclsyntax.Block) bool {
+			if b.Type != "task" || len(b.Labels) == 0 {
+				return in(b.Body)
+			}
+			m, isModule := l.tasks.Get(b.Labels[0])
+			return isModule && m.Spec().PinsPackages || called(b.Labels[0])
+		})
+	}
+	return called(runbook)
+}
+
+// members makes a schedule for each cluster of a block that has several. They are named BLOCK.CLUSTER.
+func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, clusters []string) (all []Schedule) {
+	l.forClusters(clusters, func(c *clusterDecl) {
+		s := block
+		s.Name, s.Family, s.Cluster = block.Name+"."+c.name, block.Name, c.name
+		all = append(all, l.evaluate(s, content))
+	})
+	if len(all) == 0 || len(l.waves) == 0 || all[0].Drift || !l.upgrades(block.Runbook) {
+		l.withoutWaves(content)
+		return all
+	}
+	if all[0].After != nil {
+		l.report(diag.Error("Invalid schedule", "The site's waves order the clusters of this schedule. Remove its after block.",
+			block.Range))
+	}
+	var ordered []Schedule
+	first := ""
+	for i, w := range l.waves {
+		for _, cluster := range w.Clusters {
+			if j := slices.Index(clusters, cluster); j >= 0 {
+				s := all[j]
+				if s.Wave = &l.waves[i]; first == "" || first == w.Name {
+					first = w.Name
+				} else {
+					s.Cron, s.Approval = s.laterCron, nil // the approval of the first wave is that of all
+				}
+				ordered = append(ordered, s)
+			}
+		}
+	}
+	for _, s := range all {
+		if schedule.WaveOf(l.waves, s.Cluster) == nil {
+			l.report(diag.Error("Cluster in no wave", fmt.Sprintf(
+				"This schedule upgrades the cluster %q, which no wave has. Add it to one.", s.Cluster), block.Range))
+		}
+	}
+	return ordered
+}
+
+// withoutWaves refuses what only a schedule in waves can have.
+func (l scheduleLoader) withoutWaves(content *hcl.BodyContent) {
+	if attr := content.Attributes["later_waves"]; attr != nil {
+		l.report(diag.Error("Invalid schedule",
+			"later_waves needs wave blocks, several clusters, and a runbook that installs updates.", attr.Range))
+	}
+}
