@@ -22,6 +22,7 @@ type view struct {
 	terminal *report.Terminal // nil when the report is no live one
 	queue    event.Flusher    // nil unless lines wait for their reader
 	mu       sync.Mutex       // one line at a time
+	told     []string         // the problems that a clusterView has shown
 }
 
 func (v *view) Report(run *journal.Run) (sink event.Sink) {
@@ -68,12 +69,14 @@ func (v *view) Plan(p *engine.Plan) error {
 	return v.Suspend(func() error { return v.writePlan(p) })
 }
 
-func (a *app) writePlan(p *engine.Plan) error {
+func (a *app) writePlan(p *engine.Plan) error { return a.writePlanTo(a.Out, p) }
+
+func (a *app) writePlanTo(out io.Writer, p *engine.Plan) error {
 	show := report.ShortPlan
 	if a.level() >= report.Verbose {
 		show = report.Plan
 	}
-	return output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return show(w, p, l) })
+	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return show(w, p, l) })
 }
 
 func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }

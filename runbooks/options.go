@@ -33,6 +33,8 @@ type Options struct {
 	// SecretsOf are the runbooks whose secrets are needed, besides those of the inventory; nil means all. The secrets of
 	// the other runbooks are read too, so that they can be redacted, but only if that works and asks nobody.
 	SecretsOf []string
+	// Kept, if set, has the secrets that earlier loads have read, and learns those of this one.
+	Kept *KeptSecrets
 	// OptionalNotify leaves the URL of a notify block empty if its secret cannot be read.
 	OptionalNotify bool
 	// WithoutGates keeps the gate blocks from a task that stops a cluster, and makes their secrets optional.

@@ -129,7 +129,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	if file, ok := secret.Credential(credentials, secret.CredentialAge); ok {
 		identity = file
 	}
-	raw, err := r.read(l.ctx, source, words, identity)
+	raw, err := l.opts.Kept.read(l.ctx, r, source, words, identity)
 	if err != nil && l.optional {
 		return unknown
 	}

@@ -17,7 +17,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 		return "", err
 	}
 	defer func() { err = closing(s, err) }()
-	if s.hurry(began); !s.req.AutoApprove && c.Prompter == nil {
+	if s.hurry(began); !s.req.AutoApprove && !r.agreed && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
 	if r.Saved != nil {
@@ -109,7 +109,7 @@ func unexplained(err error) bool {
 
 // agree asks whether the plan is to be applied. Nobody is asked about nothing, or about a plan that cannot be.
 func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
-	if s.req.AutoApprove || plan.Empty() || plan.Blocked() != nil {
+	if s.req.AutoApprove || s.req.agreed || plan.Empty() || plan.Blocked() != nil {
 		return nil //nolint:nilerr // the engine refuses a blocked plan
 	}
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
@@ -118,5 +118,6 @@ func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 // review shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
 // a schedule or a click in the server did not show it.
 func (s *session) review(plan *engine.Plan) (approved bool, err error) {
-	return s.req.AutoApprove && s.req.Saved == nil && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+	typed := s.req.AutoApprove && (s.req.Saved == nil || s.req.agreed)
+	return typed && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
 }

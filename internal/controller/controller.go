@@ -65,6 +65,10 @@ type Controller struct {
 	Now   func() time.Time
 	Clock engine.Clock
 	Jobs  detach.Runner
+
+	// See ReadSecretsOnce.
+	kept     *runbooks.KeptSecrets
+	loadTime time.Time
 }
 
 // Network reaches the hosts of a site.
@@ -117,6 +121,7 @@ type Interrupts struct {
 
 	shutdown chan struct{}
 	once     sync.Once
+	command  *Interrupts // those that a Fan passes on to these; else nil
 }
 
 // NewInterrupts has room for both requests.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/diag"
@@ -44,7 +45,10 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
-		WithoutGates: r.withoutGates,
+		WithoutGates: r.withoutGates, Kept: c.kept,
+	}
+	if c.kept != nil {
+		opts.Now = func() time.Time { return c.loadTime }
 	}
 	for _, text := range r.Vars {
 		v, err := runbooks.ParseAssignment(text)

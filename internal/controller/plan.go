@@ -22,12 +22,18 @@ func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *I
 // PlanInMemory is Plan for a caller that keeps the saved plan itself. It also gets one that is blocked.
 func (c *Controller) PlanInMemory(ctx context.Context, r Request) (plan *engine.Plan, saved *SavedPlan, err error) {
 	plan, err = c.planAndSave(ctx, r, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
-		if saved, err = s.saved(plan); err != nil {
-			return err
-		}
-		return saved.Parse()
+		saved, err = s.inMemory(plan)
+		return err
 	})
 	return plan, saved, err
+}
+
+func (s *session) inMemory(plan *engine.Plan) (*SavedPlan, error) {
+	saved, err := s.saved(plan)
+	if err != nil {
+		return nil, err
+	}
+	return saved, saved.Parse()
 }
 
 func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interrupts, save func(*session, *engine.Plan) error) (_ *engine.Plan, err error) {

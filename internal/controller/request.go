@@ -45,6 +45,8 @@ type Request struct {
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
+	// amongOthers says that the plan is shown with those of other clusters, and agreed that it was approved with them.
+	amongOthers, agreed bool
 
 	// Cluster is the cluster to run the runbook on; "" for its own.
 	Cluster string

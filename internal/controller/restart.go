@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -154,7 +155,7 @@ func (k *restarter) Prepare(ctx context.Context) error {
 	}
 	s, unit := k.s, !k.supervised()
 	k.prepared = true // so that finish removes what a failure leaves
-	s.signals.ExpectsRestart.Store(true)
+	cmp.Or(s.signals.command, s.signals).ExpectsRestart.Store(true)
 	if s.req.Schedule != "" {
 		return nil // its claim is on the board
 	}

@@ -78,7 +78,7 @@ func (s *session) applyWords(file string) string {
 // find that: a window or a pause alters none of them.
 func (s *session) checkInputs(saved SavedPlan) error {
 	c := s.c
-	if line := saved.describe(); line != "" {
+	if line := saved.describe(); line != "" && !s.req.agreed {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
 	if saved.Inputs == nil {

@@ -11,6 +11,9 @@ import (
 
 // showWithWay shows the plan of a runbook, and the way around hosts that do not answer.
 func (s *session) showWithWay(plan *engine.Plan) error {
+	if s.req.amongOthers && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
+		return nil // see PlanMany
+	}
 	err := s.showPlan(plan)
 	if way := s.wayAround(plan); way != "" {
 		s.c.View.Info(way)

@@ -48,10 +48,7 @@ func groupChanges(changes []module.Change) []changeGroup {
 	for _, c := range changes {
 		c.Summary, c.Shown = c.Text(), ""
 		shared := ofEach(c)
-		key := fmt.Sprintf("%s\x00%s\x00%s\x00%s\x00%s\x00%s", c.Action, c.Risk, shared.Summary, shared.Predicted, compact(c.Before), compact(c.After))
-		if shared.Undo != nil {
-			key += "\x00" + shared.Undo.Summary
-		}
+		key := changeKey(c)
 		if i, seen := at[key]; seen {
 			groups[i].Change, groups[i].hosts = shared, append(groups[i].hosts, c.Host)
 			continue
@@ -60,6 +57,17 @@ func groupChanges(changes []module.Change) []changeGroup {
 		groups = append(groups, changeGroup{c, []string{c.Host}})
 	}
 	return groups
+}
+
+// changeKey is equal for changes that differ in nothing but the host.
+func changeKey(c module.Change) string {
+	c.Summary = c.Text()
+	c = ofEach(c)
+	key := fmt.Sprintf("%s\x00%s\x00%s\x00%s\x00%s\x00%s", c.Action, c.Risk, c.Summary, c.Predicted, compact(c.Before), compact(c.After))
+	if c.Undo != nil {
+		key += "\x00" + c.Undo.Summary
+	}
+	return key
 }
 
 // ofEach is a change as it is told of several hosts: "restart each".

@@ -42,6 +42,14 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 	return err
 }
 
+// DriftResult sums a comparison up for the line of its cluster.
+func DriftResult(r *drift.Report) string {
+	if len(r.Differences)+len(r.Findings) == 0 && len(r.Unknown) > 0 {
+		return "not known: " + r.Unknown[0].Reason
+	}
+	return r.Summary()
+}
+
 type driftView struct {
 	Look
 	lines []string

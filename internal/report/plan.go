@@ -162,12 +162,7 @@ func (v *planView) task(t engine.TaskPlan) {
 	case len(changes) == 0:
 		heading(v.paint(caution, "?"), v.paint(caution, "not known yet"))
 	default:
-		mark, r := symbol(changes[0])
-		for _, c := range changes[1:] {
-			if other, _ := symbol(c); other != mark && (mark != "+" || other != ">") { // a guest is created, then started
-				mark, r = "~", caution
-			}
-		}
+		mark, r := taskSymbol(changes)
 		remark := v.paint(dim, Count(len(changes), "change"))
 		if v.common[forecastOf(changes)] {
 			remark += v.paint(caution, ", expected")
@@ -180,6 +175,17 @@ func (v *planView) task(t engine.TaskPlan) {
 	if asked || len(changes) > 0 || len(deferredHosts(t)) > 0 {
 		v.line("")
 	}
+}
+
+// taskSymbol is the symbol of a task's changes, of which there is at least one.
+func taskSymbol(changes []module.Change) (string, role) {
+	mark, r := symbol(changes[0])
+	for _, c := range changes[1:] {
+		if other, _ := symbol(c); other != mark && (mark != "+" || other != ">") { // a guest is created, then started
+			mark, r = "~", caution
+		}
+	}
+	return mark, r
 }
 
 // forecastOf is why all changes are forecasts; "" if they have no reason in common.
@@ -229,9 +235,16 @@ func (v *planView) sharedForecast(t engine.TaskPlan) engine.TaskPlan {
 // eachChange yields the changes of a task on all hosts, each with its host.
 func eachChange(t engine.TaskPlan) iter.Seq[module.Change] {
 	return func(yield func(module.Change) bool) {
+		itemChanges(t)(func(_ string, c module.Change) bool { return yield(c) })
+	}
+}
+
+// itemChanges is eachChange with the item of each.
+func itemChanges(t engine.TaskPlan) iter.Seq2[string, module.Change] {
+	return func(yield func(string, module.Change) bool) {
 		for _, h := range t.Hosts {
 			for _, c := range h.Changes {
-				if c.Host = cmp.Or(c.Host, h.Host); !yield(c) {
+				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, c) {
 					return
 				}
 			}
@@ -409,17 +422,7 @@ func (v *planView) problems() {
 }
 
 func (v *planView) total() {
-	counts := map[module.Action]int{}
-	unknown, changes := 0, 0
-	for _, t := range v.plan.Tasks {
-		if t.Deferred != "" || len(deferredHosts(t)) > 0 {
-			unknown++
-		}
-		for c := range eachChange(t) {
-			counts[c.Action]++
-			changes++
-		}
-	}
+	text := planCounts(v.plan)
 	v.paragraph()
 	if v.plan.Blocked() != nil && v.plan.ErrorsCaught {
 		v.line("%s A run would continue, and end as failed.", v.paint(bad, "The script catches these errors."))
@@ -427,11 +430,37 @@ func (v *planView) total() {
 		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
 	}
-	if changes == 0 && unknown == 0 {
+	if text == "" {
 		if v.plan.Empty() {
 			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings, v.plan.Partial))
 		}
 		return
+	}
+	o := outlookOf(v.plan)
+	o.hosts = v.hosts
+	switch text += "."; {
+	case v.short && o.forecast:
+		text += " Some are forecasts; -v shows all."
+	case v.short || v.counted:
+		text += " -v shows all."
+	}
+	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
+	if !v.saved {
+		v.outlook(o)
+	}
+}
+
+// planCounts says how many changes of each kind a plan has, and how many tasks are not known yet; "" if there is neither.
+func planCounts(p *engine.Plan) string {
+	counts := map[module.Action]int{}
+	unknown := 0
+	for _, t := range p.Tasks {
+		if t.Deferred != "" || len(deferredHosts(t)) > 0 {
+			unknown++
+		}
+		for c := range eachChange(t) {
+			counts[c.Action]++
+		}
 	}
 	var parts []string
 	for _, kind := range []struct {
@@ -453,16 +482,5 @@ func (v *planView) total() {
 		}
 		text += Count(unknown, "task") + verb + " planned when earlier results are known"
 	}
-	o := outlookOf(v.plan)
-	o.hosts = v.hosts
-	switch text += "."; {
-	case v.short && o.forecast:
-		text += " Some are forecasts; -v shows all."
-	case v.short || v.counted:
-		text += " -v shows all."
-	}
-	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
-	if !v.saved {
-		v.outlook(o)
-	}
+	return text
 }

@@ -51,7 +51,7 @@ func (v *planView) shortTasks() {
 		case len(changes) == 0:
 			done = append(done, name)
 		default:
-			v.shortChanges(pad(name, nameWidth), changes, who)
+			v.shortChanges(pad(name, nameWidth), changes, who, "")
 		}
 	}
 	if len(done) > 0 {
@@ -68,8 +68,11 @@ func hasClosedGate(t engine.TaskPlan) bool {
 	})
 }
 
-func (v *planView) shortChanges(name string, changes []module.Change, who func([]string) string) {
-	variants := 0
+func (v *planView) shortChanges(name string, changes []module.Change, who func([]string) string, margin string) {
+	variants, label := 0, ""
+	if name != "" {
+		label = v.paint(strong, name) + "  "
+	}
 	var folded []string
 	for _, g := range groupChanges(changes) {
 		final := g.Risk == module.RiskDestructive || g.Final != ""
@@ -81,7 +84,7 @@ func (v *planView) shortChanges(name string, changes []module.Change, who func([
 			}
 		}
 		mark, r := symbol(g.Change)
-		head := fmt.Sprintf("%s %s  %s  ", v.paint(r, mark), v.paint(strong, name), pad(who(g.hosts), 4))
+		head := margin + v.paint(r, mark) + " " + label + pad(who(g.hosts), 4) + "  "
 		indent := v.hanging(head, plain, v.changeText(g.Change))
 		if g.Predicted != "" && (packages || final) {
 			v.hanging(indent, dim, "expected: "+g.Predicted)
@@ -91,7 +94,7 @@ func (v *planView) shortChanges(name string, changes []module.Change, who func([
 		}
 	}
 	if len(folded) > 0 {
-		v.hanging("  "+pad("", textWidth(name))+"  ", dim, "and likewise on "+hostList(folded, 3))
+		v.hanging(margin+"  "+pad("", textWidth(label)), dim, "and likewise on "+hostList(folded, 3))
 	}
 }
 

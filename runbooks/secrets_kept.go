@@ -1,0 +1,40 @@
+package runbooks
+
+import (
+	"context"
+	"fmt"
+	"sync"
+)
+
+// KeptSecrets lets the loads of one command share what they have read: a secret's command runs once, and a passphrase is asked
+// for once. The zero value is ready, and is safe for concurrent use.
+type KeptSecrets struct {
+	mu    sync.Mutex
+	reads map[string]keptRead
+}
+
+type keptRead struct {
+	raw []byte
+	err error
+	// asked says that a passphrase could be asked for.
+	asked bool
+}
+
+// read is that of r. A nil receiver keeps nothing.
+func (k *KeptSecrets) read(ctx context.Context, r secretReader, source string, words []string, identity string) ([]byte, error) {
+	if k == nil {
+		return r.read(ctx, source, words, identity)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := fmt.Sprintf("%q %q %q %q", r.dir, source, words, identity)
+	got, ok := k.reads[key]
+	if !ok || got.err != nil && !got.asked && r.prompt != nil {
+		got.raw, got.err = r.read(ctx, source, words, identity)
+		if got.asked = r.prompt != nil; k.reads == nil {
+			k.reads = map[string]keptRead{}
+		}
+		k.reads[key] = got
+	}
+	return got.raw, got.err
+}
