@@ -459,7 +459,7 @@ func planCounts(p *engine.Plan) string {
 			unknown++
 		}
 		for c := range eachChange(t) {
-			counts[c.Action]++
+			counts[cmp.Or(c.Action, module.Update)]++ // as symbol has it
 		}
 	}
 	var parts []string
