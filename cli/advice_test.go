@@ -40,16 +40,16 @@ var (
 var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches")
 
 // ofMigrations is advice that is replaced where the HA manager would make the move.
-const ofMigrations = "ignore_options target_storage with_local_disks overcommit"
+const ofMigrations = "ignore_options target_storage with_local_disks"
 
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
 	"vm":          "unprivileged " + ofMigrations,
 	"container":   "cloud_init boot_order " + ofMigrations,
-	"api_object":  "restart " + ofMigrations,
-	"ha_resource": "restart " + ofMigrations,
-	"ha_rule":     "restart " + ofMigrations,
+	"api_object":  "restart overcommit " + ofMigrations,
+	"ha_resource": "restart overcommit " + ofMigrations,
+	"ha_rule":     "restart overcommit " + ofMigrations,
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
@@ -67,9 +67,16 @@ var neverShown = map[string]string{
 	"upgrade":               "ceph_accept allow_quorum_loss",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
-	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart " + ofMigrations,
+	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart overcommit " + ofMigrations,
 	// It replaces the override of a guest that cannot start.
-	"power_off": "allow",
+	"power_off": "allow overcommit", // only a restore judges the full size of disks
+	"move_disk": "overcommit",
+	// The refusal names the guest whose own task has these.
+	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged",
+	// Only the step restore gives this advice, and IDs are numbers.
+	"recover/recovery":          `overcommit except guests except=["X"] guests=["X"]`,
+	"recover_complete/recovery": "overcommit reused_addresses except guests",
+	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"]`,
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.

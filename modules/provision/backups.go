@@ -126,7 +126,7 @@ func withoutKey(b storage.Backup, key string) *module.Refusal {
 	return &module.Refusal{
 		Gate: "restore " + name, Guest: name, Want: "the key of the backup", Look: "proxmox-backup-client key show FILE",
 		Saw: fmt.Sprintf("%s has a backup that is encrypted with the key %s, and storage %s has %s", name, b.Key, storageOf(b), has),
-		Fix: "give the storage's task that key as encryption_key",
+		Fix: "give that key to the storage task as encryption_key",
 	}
 }
 

@@ -23,10 +23,10 @@ type recoveryArgs struct {
 	Step string `hcl:"step" oneof:"check restore start complete choose report" doc:"Which step it is." example:"\"restore\""`
 
 	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all that take backups)."`
-	Before string   `hcl:"before,optional" doc:"Take no backup from after this time, as restore_before of vm does."`
+	Before string   `hcl:"restore_before,optional" doc:"Take no backup from after this time, as in vm."`
 	Newest bool     `hcl:"newest,optional" doc:"Take the newest backup, even if an older one is verified."`
-	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"Choose these guests. Without guests, tags and pools, all are chosen."`
-	Tags   []string `hcl:"tags,optional" doc:"Choose the guests with one of these tags."`
+	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"Choose these guests. Without guests, guest_tags and pools, all are chosen."`
+	Tags   []string `hcl:"guest_tags,optional" doc:"Choose the guests with one of these tags."`
 	Pools  []string `hcl:"pools,optional" doc:"Choose the guests of these pools."`
 	Except []int    `hcl:"except,optional" each_min:"100" doc:"Guests that are left out."`
 
@@ -52,7 +52,7 @@ type recoveryArgs struct {
 // Validate checks what needs no cluster.
 func (a *recoveryArgs) Validate() error {
 	_, err := parseMoment(a.Before)
-	errs := []error{schema.At("before", err)}
+	errs := []error{schema.At("restore_before", err)}
 	for order := range a.Gates {
 		if strings.Trim(order, "0123456789") != "" {
 			errs = append(errs, schema.At("gates", fmt.Errorf("%q is no startup order: write a number, as in { 1 = \"dns\" }", order)))

@@ -122,10 +122,10 @@ runbook "recover" {
   task "recovery" "backups" {
     step             = "check"
     from             = arg.from
-    before           = arg.before
+    restore_before   = arg.before
     newest           = arg.newest
     guests           = arg.guests
-    tags             = arg.tags
+    guest_tags       = arg.tags
     pools            = arg.pools
     except           = arg.except
     gates            = arg.gates
@@ -141,10 +141,10 @@ runbook "recover" {
   task "recovery" "restore" {
     step             = "restore"
     from             = arg.from
-    before           = arg.before
+    restore_before   = arg.before
     newest           = arg.newest
     guests           = arg.guests
-    tags             = arg.tags
+    guest_tags       = arg.tags
     pools            = arg.pools
     except           = arg.except
     storages         = arg.storages

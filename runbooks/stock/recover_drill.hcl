@@ -12,13 +12,13 @@ runbook "recover_drill" {
   }
 
   task "recovery" "chosen" {
-    step   = "choose"
-    from   = arg.from
-    newest = arg.newest
-    guests = arg.guests
-    tags   = arg.tags
-    pools  = arg.pools
-    except = arg.except
+    step       = "choose"
+    from       = arg.from
+    newest     = arg.newest
+    guests     = arg.guests
+    guest_tags = arg.tags
+    pools      = arg.pools
+    except     = arg.except
   }
 
   task "restore_drill" "copy" {
