@@ -63,6 +63,13 @@ func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if u := s.UpgradeOf(args[0]); u != nil {
+				parts, err := u.Plan(ctx, signals)
+				return cmp.Or(err, exitWith(controller.Worst(parts)))
+			}
+			if found[0].Name != args[0] {
+				return invalid("schedule %s has several clusters. Name one: %s", args[0], found[0].Name)
+			}
 			if found[0].Drift {
 				return a.showDrift(ctx, o.network, s.Request(found[0]), found[0].Undeclared, signals)
 			}
@@ -82,11 +89,14 @@ func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
 		Long: long(`Runs a schedule now, in your name, with a window that begins now. It shows the plan and asks, as apply does. The next firing still
 runs.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
+			if u := s.UpgradeOf(args[0]); u != nil && !force {
+				return u.Apply(ctx, signals)
+			}
 			return s.Run(ctx, args[0], force, signals)
 		}),
 	}
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking")
-	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause or an after block")
+	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause, an after block or the waves")
 	return cmd
 }
 
@@ -96,7 +106,9 @@ func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
 		Use: "pause NAME", Short: "Skip the firings of a schedule", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Skips the firings of a schedule, on all controllers, until a time or until "pxrun schedule resume". A run that is under way goes on.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
-			return a.showEdited(s.Pause(ctx, args[0], until, reason))
+			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
+				return s.Pause(ctx, name, until, reason)
+			}))
 		}),
 	}
 	cmd.Flags().StringVar(&until, "until", "", "`WHEN` the pause ends, in the schedule's time zone: 2027-01-06 (at 00:00), '2027-01-06 18:00', 36h or 14d")
@@ -109,7 +121,7 @@ func newScheduleResumeCommand(a *app, o *runOptions) *cobra.Command {
 		Use: "resume NAME", Short: "End the pause of a schedule", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Ends the pause of a schedule. Firings that were skipped do not run.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
-			return a.showEdited(s.Resume(ctx, args[0]))
+			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) { return s.Resume(ctx, name) }))
 		}),
 	}
 }
@@ -121,7 +133,9 @@ func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
 		Long: long(`Answers the request of a schedule with an approval block, in your name. The run starts at its time, or at the next tick if that has
 passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
-			return a.showEdited(s.Approve(ctx, args[0], !reject))
+			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
+				return s.Approve(ctx, name, !reject)
+			}))
 		}),
 	}
 	cmd.Flags().BoolVar(&reject, "reject", false, "skip this firing instead")

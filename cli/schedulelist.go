@@ -63,11 +63,13 @@ type scheduleObject struct {
 	Drift       *drift.State       `json:"drift,omitempty"`
 }
 
-func (a *app) showEdited(s scheduler.Status, err error) error {
-	if err != nil || a.global.quiet {
-		return err
+func (a *app) showEdited(edited []scheduler.Status, err error) error {
+	for _, s := range edited {
+		if !a.global.quiet {
+			err = cmp.Or(err, a.showSchedule(s, false))
+		}
 	}
-	return a.showSchedule(s, false)
+	return err
 }
 
 func (a *app) showSchedule(s scheduler.Status, history bool) error {

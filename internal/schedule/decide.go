@@ -48,6 +48,9 @@ const (
 	askAgain = 10 * time.Minute
 )
 
+// rejectedBy begins the reason of a firing that a person has said no to.
+const rejectedBy = "rejected by "
+
 // Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
 func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	e := b.Entry(s.Name)
@@ -85,7 +88,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	}
 	switch {
 	case q != nil && q.By != "" && !q.Yes:
-		return drop(event.Skipped, "rejected by "+q.By)
+		return drop(event.Skipped, rejectedBy+q.By)
 	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
 		if q.Message != "" && !b.Outbox.Reached(q.Message) {
 			return drop(Missed, "the request for its approval could not be delivered by "+s.Stamp(q.Until))

@@ -73,18 +73,25 @@ func (w *worker) testedVersions(ctx context.Context, first schedule.Schedule, gr
 	if !w.installsExactly(ctx) {
 		return nil, w.sameVersions(ctx, first, versionsOf(states))
 	}
-	tested := &module.TestedPackages{By: "cluster " + first.Cluster, Versions: map[string]string{}}
-	for _, s := range states {
-		tested.Kernels = append(tested.Kernels, s.Boot.Running)
-		for name, version := range s.Versions {
-			if !packages.AtLeast(tested.Versions[name], version) {
-				tested.Versions[name] = version
+	return testedBy("cluster "+first.Cluster, states), nil
+}
+
+// testedBy has the newest version of each package on the nodes of some clusters, and the kernels that these run.
+func testedBy(who string, clusters ...map[string]packages.State) *module.TestedPackages {
+	tested := &module.TestedPackages{By: who, Versions: map[string]string{}}
+	for _, nodes := range clusters {
+		for _, s := range nodes {
+			tested.Kernels = append(tested.Kernels, s.Boot.Running)
+			for name, version := range s.Versions {
+				if !packages.AtLeast(tested.Versions[name], version) {
+					tested.Versions[name] = version
+				}
 			}
 		}
 	}
 	slices.Sort(tested.Kernels)
 	tested.Kernels = slices.Compact(tested.Kernels)
-	return tested, nil
+	return tested
 }
 
 // installsExactly reports whether the schedule's runbook upgrades with a module that keeps to the tested versions.
@@ -132,7 +139,8 @@ func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, test
 
 // fingerprint identifies the packages after a run; "" if no other schedule depends on them.
 func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) string {
-	if !slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
+	leads := len(w.members) > 0 && w.members[0].Wave == w.sch.Wave
+	if !leads && !slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
 		return other.After != nil && other.After.Schedule == w.sch.Name && other.After.SameVersions
 	}) {
 		return ""
@@ -158,13 +166,13 @@ func versionsOf(states map[string]packages.State) schedule.Versions {
 }
 
 // readPackages reads all nodes of a cluster at once, after running some commands on each.
-func (w *worker) readPackages(ctx context.Context, cluster string, before ...transport.Command) (map[string]packages.State, error) {
+func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...transport.Command) (map[string]packages.State, error) {
 	var mu sync.Mutex
 	states := map[string]packages.State{}
 	p := pool.New().WithErrors().WithFirstError().WithMaxGoroutines(maxConnections)
-	for _, h := range w.hosts(cluster) {
+	for _, h := range s.hosts(cluster) {
 		p.Go(func() error {
-			state, err := w.packagesOf(ctx, h, before)
+			state, err := s.packagesOf(ctx, h, before)
 			if err != nil {
 				return fmt.Errorf("read the packages of %s: %w", h.Name, err)
 			}
@@ -177,8 +185,8 @@ func (w *worker) readPackages(ctx context.Context, cluster string, before ...tra
 	return states, p.Wait()
 }
 
-func (w *worker) packagesOf(ctx context.Context, h inventory.Host, before []transport.Command) (packages.State, error) {
-	conn, err := w.net.Open(ctx, h)
+func (s *Scheduler) packagesOf(ctx context.Context, h inventory.Host, before []transport.Command) (packages.State, error) {
+	conn, err := s.net.Open(ctx, h)
 	if err != nil {
 		return packages.State{}, err
 	}

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,6 +26,29 @@ func (s *Scheduler) edit(ctx context.Context, name string, change func(sch sched
 		return err
 	})
 	return status, err
+}
+
+var errNotAsked = errors.New("is not waiting for an approval")
+
+// Each edits a schedule, or all that a block with several clusters makes. A cluster that fails keeps none of the
+// others from it. An answer is for those that have asked.
+func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (edited []Status, err error) {
+	all, err := s.Schedules(name)
+	for _, sch := range all {
+		status, failed := edit(sch.Name)
+		switch {
+		case sch.Name == name && failed != nil:
+			return nil, failed
+		case failed == nil:
+			edited = append(edited, status)
+		case !errors.Is(failed, errNotAsked):
+			err = errors.Join(err, fmt.Errorf("cluster %s: %w", sch.Cluster, failed))
+		}
+	}
+	if edited == nil && err == nil {
+		err = controller.Invalid("schedule %s %w", name, errNotAsked)
+	}
+	return edited, err
 }
 
 // Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
@@ -77,7 +101,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 		case !due.IsZero() && (q == nil || !q.Due.Equal(due)):
 			return refused("schedule %s is not waiting for an approval of %s", name, sch.Stamp(due))
 		case q == nil:
-			return controller.Invalid("schedule %s is not waiting for an approval", name)
+			return controller.Invalid("schedule %s %w", name, errNotAsked)
 		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
 			return refused("the run has started already, approved by %s", q.By)
 		case yes && !q.Covers(sch):
@@ -95,7 +119,8 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 	})
 }
 
-// Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause and an after block.
+// Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause, an
+// after block and the waves.
 func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *controller.Interrupts) error {
 	sch, err := s.find(name)
 	if err != nil {
@@ -106,6 +131,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	}
 	w := s.worker(sch, signals)
 	defer w.board.close()
+	w.forced, w.chosen = force, []string{sch.Cluster}
 	heldBack := func(reason string) error {
 		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
 	}
@@ -138,7 +164,10 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
 		defer w.outbox.Flush(ctx)
 	}
-	return w.perform(ctx, claim)
+	if err = w.perform(ctx, claim); err == nil && w.passed != nil {
+		return heldBack(w.passed.Reason)
+	}
+	return err
 }
 
 func refused(format string, args ...any) error {

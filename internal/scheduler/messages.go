@@ -83,6 +83,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
+		trouble = trouble || w.passed != nil && w.passed.Held // also on the nights after its message
 		if settled.Succeeded() || settled.Status == event.Skipped && !trouble {
 			signal = notify.PingSuccess
 		}
@@ -114,9 +115,13 @@ func (w *worker) postHere(m notify.Message) {
 
 // ask posts the request for an approval.
 func (w *worker) ask(q *schedule.Question, post post) {
-	approve := w.command("schedule approve", w.sch.Name)
+	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
+	if w.sch.Wave != nil {
+		what += ", with the later waves after it,"
+	}
+	approve := w.command("schedule approve", name)
 	body := fmt.Sprintf("%s is due %s. To approve it: %s\nWithout an answer by %s it is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
-		w.sch.Terms(), w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", w.sch.Name), approve)
+		what, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", name), approve)
 	m := notify.Message{
 		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
 		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,

@@ -33,6 +33,7 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	defer release()
 
 	o, moment, failure := w.run(ctx, claim)
+	w.ran = o.Run
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin)
 	defer cancel()
 	if locked, ok := errors.AsType[*lockedOut](failure); ok {
@@ -72,7 +73,11 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 			return err
 		}
 		o.Ended = now
-		if e.Settle(o); report {
+		if w.passed != nil {
+			if news := e.SettleSkip(o); news && w.passed.speaks && claim.StartedBy == "" {
+				post(w.heldMessage(o))
+			}
+		} else if e.Settle(o); report {
 			post(w.outcome(o, moment))
 		}
 		if w.found != nil {
@@ -89,6 +94,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 // request is what a claim asks of the controller.
 func (w *worker) request(claim schedule.Claim) controller.Request {
 	r := w.Request(w.sch)
+	if w.approved != nil && claim.Run == "" {
+		r = *w.approved
+	}
 	r.BeginBy = claim.Deadline.In(w.sch.Location)
 	if claim.StartedBy == "" {
 		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.firingID(claim.Due), claim.AfterFailure
@@ -99,7 +107,7 @@ func (w *worker) request(claim schedule.Claim) controller.Request {
 
 // run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
 func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
-	o.Firing, w.found = claim.Firing, nil
+	o.Firing, w.found, w.passed = claim.Firing, nil, nil
 	r := w.request(claim)
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
@@ -134,6 +142,17 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			o.Status = event.Skipped
 			return o, moment, nil
 		}
+	}
+	if w.sch.Wave != nil && !w.forced {
+		if err := w.awaitTurn(ctx, claim); err != nil {
+			return o, "", err
+		}
+		if w.passed != nil {
+			o.Status, o.Reason = event.Skipped, w.passed.Reason
+			return o, "", nil
+		}
+	}
+	if claim.StartedBy == "" {
 		w.ping(ctx, notify.PingStart, w.sch.Terms())
 	}
 	if w.sch.Drift {

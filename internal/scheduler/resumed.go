@@ -42,18 +42,24 @@ func unchangedSince(t time.Time) transport.Command {
 	}
 }
 
+// resumed is resumedEnd with the versions that the run has left.
+func (w *worker) resumed(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
+	o, ok := resumedEnd(record)
+	if ok && o.Succeeded() {
+		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
+	}
+	return o, ok
+}
+
 // amend brings the board up to date with the record of the schedule's last run.
 func (w *worker) amend(ctx context.Context) error {
 	b, now, err := w.board.read(ctx)
 	if err != nil {
 		return err
 	}
-	o, ok := resumedEnd(w.openRun(ctx, w.sch, b.Entry(w.sch.Name), now))
+	o, ok := w.resumed(ctx, w.openRun(ctx, w.sch, b.Entry(w.sch.Name), now))
 	if !ok {
 		return nil
-	}
-	if o.Succeeded() {
-		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
 	}
 	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
 		b.Entry(w.sch.Name).Amend(o)

@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -53,13 +54,15 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 // Close closes the connections of an opened scheduler.
 func (s *Scheduler) Close() error { return s.net.Close() }
 
-// Schedules returns the named schedules, or all of them, in the order of the files.
+// Schedules returns the named schedules, or all of them, in the order of the files. The name of a block with several
+// clusters stands for all of its schedules.
 func (s *Scheduler) Schedules(names ...string) ([]schedule.Schedule, error) {
 	var chosen []schedule.Schedule
 	var known []string
 	for _, d := range s.doc.Schedules {
-		known = append(known, d.Name)
-		if len(names) == 0 || slices.Contains(names, d.Name) {
+		family := cmp.Or(d.Family, d.Name)
+		known = append(known, d.Name, family)
+		if len(names) == 0 || slices.Contains(names, d.Name) || slices.Contains(names, family) {
 			chosen = append(chosen, d.Schedule)
 		}
 	}
@@ -75,6 +78,9 @@ func (s *Scheduler) find(name string) (schedule.Schedule, error) {
 	found, err := s.Schedules(name)
 	if err != nil {
 		return schedule.Schedule{}, err
+	}
+	if found[0].Name != name {
+		return schedule.Schedule{}, controller.Invalid("schedule %s has several clusters. Name one: %s", name, found[0].Name)
 	}
 	return found[0], nil
 }

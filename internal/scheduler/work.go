@@ -33,12 +33,27 @@ type worker struct {
 	restarting bool
 	// found is the comparison of the claim at hand; nil if there is none.
 	found *drift.Report
+
+	// members are the schedules of an upgrade in waves, this one included; nil without waves. chosen are the clusters
+	// that a person has asked for, and approved the request with the plan that they have seen.
+	members  []schedule.Schedule
+	chosen   []string
+	approved *controller.Request
+	// forced leaves the waves aside. passed is set if it was not the turn of the claim at hand.
+	forced bool
+	passed *passedOver
+	// ran is the run of the last claim.
+	ran string
 }
 
 // worker connects to nothing yet. Its board must be closed.
 func (s *Scheduler) worker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
 	st := s.store(sch.Cluster)
-	return &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
+	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
+	if sch.Wave != nil {
+		w.members, _ = s.Schedules(sch.Family) // Upgrade sets those of waves that have no schedule
+	}
+	return w
 }
 
 const (
@@ -183,6 +198,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	if record != nil && record.State == journal.Running {
 		return nil, nil
 	}
+	versions := w.leftBy(ctx, record)
 	var stuck error
 	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
 		var settled *schedule.Outcome
@@ -193,7 +209,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		}
 		switch reason := cmp.Or(w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
-			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status}
+			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
 			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
 		case reason != "":
 			stopped := dead.Controller
@@ -231,6 +247,14 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		return nil, err
 	}
 	return taken, stuck
+}
+
+// leftBy is the fingerprint of a run that has succeeded, although its controller did not live to say so.
+func (w *worker) leftBy(ctx context.Context, record *journal.Record) string {
+	if record == nil || record.State != journal.Over || !(schedule.Outcome{Status: record.History.Status}).Succeeded() {
+		return ""
+	}
+	return w.fingerprint(ctx, unchangedSince(record.History.Last))
 }
 
 // record is the newest record of a run; nil if the run has changed nothing, and so left none.

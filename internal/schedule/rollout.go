@@ -1,0 +1,259 @@
+package schedule
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// Round is the pass through the waves that a cluster has last entered (ADR 93). Rounds count from 1.
+type Round struct {
+	Number  int
+	Entered time.Time
+	// Token is that of the claim that is about to start its run; "" while the cluster gives way to others.
+	Token string
+}
+
+// roundPrefix cannot begin the name of a schedule.
+const roundPrefix = "round@"
+
+// Round is that of a schedule. It is stored as SetDrift stores its state, and for the same reason.
+func (b *Board) Round(name string) Round {
+	e := b.Schedules[roundPrefix+name]
+	if e == nil || e.Pause == nil {
+		return Round{}
+	}
+	number, _ := strconv.Atoi(e.Pause.Reason) // 0 is no round
+	return Round{number, e.Pause.Until, e.Pause.By}
+}
+
+// Enter stores a schedule's round. What the cluster has passed before does not count for it.
+func (b *Board) Enter(name string, r Round) {
+	b.Entry(roundPrefix + name).Pause = &Pause{Reason: strconv.Itoa(r.Number), Until: r.Entered, By: r.Token}
+	b.Entry(name).Green = nil
+}
+
+// Member is one cluster of a rollout, as it was read.
+type Member struct {
+	Schedule
+	Entry
+	Round Round
+	Now   time.Time
+	// Unread is why its board could not be read.
+	Unread string
+	// Unwell is what is wrong with its health, and Stale why its versions do not count as tested. Only clusters
+	// that others wait for are examined.
+	Unwell, Stale string
+}
+
+// Rollout has the clusters of one upgrade, in the order of their waves.
+type Rollout []Member
+
+// Stage is how far a cluster is in the current round.
+type Stage string
+
+// The stages.
+const (
+	Unknown  Stage = "unknown"
+	Waiting  Stage = "waiting"
+	Running  Stage = "running"
+	Failed   Stage = "failed"
+	Soaking  Stage = "soaking"
+	Upgraded Stage = "upgraded"
+)
+
+// Done reports whether the cluster has had its upgrade.
+func (s Stage) Done() bool { return s == Soaking || s == Upgraded }
+
+// Round is the newest that any cluster has entered.
+func (r Rollout) Round() (round int) {
+	for _, m := range r {
+		round = max(round, m.Round.Number)
+	}
+	return round
+}
+
+// Next is the rollout at the beginning of the next round.
+func (r Rollout) Next() Rollout {
+	next := slices.Clone(r)
+	for i := range next {
+		next[i].Unwell, next[i].Stale = "", ""
+	}
+	next[0].Round, next[0].Green = Round{Number: r.Round() + 1, Entered: r[0].Now}, nil
+	return next
+}
+
+// First reports whether a cluster is of the first wave.
+func (r Rollout) First(m Member) bool { return m.Wave == r[0].Wave }
+
+// Stage is that of a cluster in the current round.
+func (r Rollout) Stage(m Member) Stage { return r.stageIn(r.Round(), m) }
+
+func (r Rollout) stageIn(round int, m Member) Stage {
+	c, entered := m.Claim, round > 0 && m.Round.Number == round
+	began := c != nil && (c.Run != "" || c.Token == m.Round.Token)
+	switch {
+	case m.Unread != "":
+		return Unknown
+	case began && (c.Live(m.Now) || c.StartedBy == "" && !c.Abandoned(m.Now)): // a takeover may still come
+		return Running
+	case !entered:
+		return Waiting
+	case began && c.Run != "":
+		return Failed
+	case m.Green != nil && m.Now.Before(m.Soaked()) && m.Wave != r[len(r)-1].Wave:
+		return Soaking
+	case m.Green != nil:
+		return Upgraded
+	case m.failedInRound():
+		return Failed
+	}
+	return Waiting
+}
+
+// failedInRound reports whether a run has ended badly since the cluster entered its round. One that the window or a
+// person kept from starting has not.
+func (m Member) failedInRound() bool {
+	if !m.failedLast() {
+		return false
+	}
+	last := m.History[m.lastTried()]
+	return !last.Ended.Before(m.Round.Entered) && last.Status != Missed && last.Status != event.Skipped
+}
+
+// Soaked is the end of the soak of a cluster that is done.
+func (m Member) Soaked() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
+
+// rejection is why the last firing did not run, if a person said no to it.
+func (m Member) rejection() string {
+	if n := len(m.History); n > 0 && strings.HasPrefix(m.History[n-1].Reason, rejectedBy) {
+		return m.History[n-1].Reason
+	}
+	return ""
+}
+
+// Before are the clusters of the waves before that of m.
+func (r Rollout) Before(m Member) Rollout {
+	return r[:slices.IndexFunc(r, func(o Member) bool { return o.Wave == m.Wave })]
+}
+
+// hold is what keeps a cluster from its turn until a person acts; "" if nothing does. A failure also holds the
+// clusters of its own wave that have not begun.
+func (r Rollout) hold(round int, m Member) string {
+	for i, o := range r {
+		earlier := i < len(r.Before(m))
+		if o.Cluster == m.Cluster || !earlier && o.Wave != m.Wave {
+			continue
+		}
+		switch stage := r.stageIn(round, o); {
+		case stage == Unknown:
+			return "cluster " + o.Cluster + " cannot be read"
+		case stage == Failed && (earlier || m.Round.Number != round):
+			return "the upgrade of cluster " + o.Cluster + " has not succeeded"
+		case !earlier:
+		case o.rejection() != "":
+			return "the upgrade of cluster " + o.Cluster + " was " + o.rejection()
+		case o.Unwell != "" || o.Stale != "":
+			return cmp.Or(o.Unwell, o.Stale)
+		}
+	}
+	return ""
+}
+
+// Held is what holds the round, and the first cluster that waits for it; both are "" if nothing does.
+func (r Rollout) Held() (reason, cluster string) {
+	round := r.Round()
+	for _, m := range r {
+		if reason := r.hold(round, m); reason != "" && r.stageIn(round, m) == Waiting {
+			return reason, m.Cluster
+		}
+	}
+	return "", ""
+}
+
+// Turn says whether a cluster may start its run.
+type Turn struct {
+	// Reason is why it may not; "" if it may.
+	Reason string
+	// Round is the one that it would enter.
+	Round int
+	// Held says that a person must act. Soon says that runs under way are all it waits for, Until when a soak ends.
+	Held, Soon bool
+	Until      time.Time
+}
+
+// Turn decides for a cluster. chosen are the clusters that a person has asked for; nil for a firing.
+func (r Rollout) Turn(m Member, chosen []string) Turn {
+	t := Turn{Round: r.Round()}
+	if r.First(m) && (t.Round == 0 || r.Stage(m).Done() && r.Over(chosen)) {
+		t.Round++
+	}
+	switch stage, hold := r.stageIn(t.Round, m), r.hold(t.Round, m); {
+	case stage.Done() && r.First(m):
+		t.Reason = "the later waves have yet to get its versions"
+	case stage.Done():
+		t.Reason = "it has the versions of wave " + r[0].Wave.Name
+	case stage == Failed && chosen == nil && !r.First(m):
+		t.Reason = "its upgrade has not succeeded, and is not repeated before the next round"
+	case hold != "":
+		t.Reason, t.Held = hold, true
+	default:
+		r.queue(m, &t)
+	}
+	return t
+}
+
+// queue fills in what a cluster waits for in the normal course.
+func (r Rollout) queue(m Member, t *Turn) {
+	running, earlier := 0, r.Before(m)
+	for _, o := range r {
+		if r.stageIn(t.Round, o) == Running && o.Cluster != m.Cluster && o.Wave == m.Wave {
+			running++
+		}
+	}
+	for _, o := range earlier {
+		switch stage := r.stageIn(t.Round, o); {
+		case !stage.Done():
+			t.Reason, t.Until = "wave "+o.Wave.Name+" comes first", time.Time{}
+			t.Soon = slices.ContainsFunc(earlier, func(o Member) bool { return r.stageIn(t.Round, o) == Running })
+			return
+		case stage == Soaking && o.Soaked().After(t.Until):
+			t.Reason, t.Until = fmt.Sprintf("wave %s soaks until %s", o.Wave.Name, m.Stamp(o.Soaked())), o.Soaked()
+		}
+	}
+	if t.Reason == "" && running >= m.Wave.MaxParallel {
+		t.Reason, t.Soon = "other clusters of wave "+m.Wave.Name+" are running", true
+	}
+}
+
+// Over reports whether the first wave may begin a new round. It does not move on while later waves are on their way
+// to its versions. A firing leaves behind a round that is stuck; a person takes that up again, unless its versions
+// are rejected or gone.
+func (r Rollout) Over(chosen []string) bool {
+	open := slices.DeleteFunc(slices.Clone(r), func(m Member) bool {
+		return r.Stage(m).Done() || chosen != nil && !slices.Contains(chosen, m.Cluster)
+	})
+	void := func(m Member) bool { return r.First(m) && r.Stage(m).Done() && m.rejection()+m.Stale != "" }
+	stuck := func(m Member) bool {
+		stage := r.Stage(m)
+		return stage == Failed || stage == Unknown || m.Pause.Covers(m.Now) || !m.Enabled || r.hold(r.Round(), m) != ""
+	}
+	return len(open) == 0 || slices.ContainsFunc(r, void) || chosen == nil && slices.ContainsFunc(open, stuck)
+}
+
+// SettleSkip is Settle for a firing that is not the cluster's turn. It replaces the skip before it, so that nights of
+// waiting do not push the runs out of the history. It reports whether the reason is new.
+func (e *Entry) SettleSkip(o Outcome) (news bool) {
+	n := len(e.History)
+	var last Outcome
+	if n > 0 && e.History[n-1].Status == event.Skipped && e.History[n-1].Run == "" {
+		last, e.History = e.History[n-1], e.History[:n-1]
+	}
+	e.Settle(o)
+	return last.Reason != e.History[len(e.History)-1].Reason
+}
