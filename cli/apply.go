@@ -19,8 +19,13 @@ changes, reverts what is safe to revert, and stops. The second stops at once. Co
 
 With --detach the approved run continues in the background and survives the terminal: see "pxrun runs follow" and "pxrun runs cancel".
 
+`+clustersHelp+`
+One approval covers all. Each then gets an ordinary run that keeps to its plan: in the order of the site's waves, or else one at
+a time. After a failure or an interrupt no further cluster begins. A cluster that cannot be planned is left out, and holds later waves.
+
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve
+  pxrun apply baseline --cluster 'prod-*'
   pxrun apply rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detach.worker {
@@ -31,18 +36,37 @@ With --detach the approved run continues in the background and survives the term
 				return err
 			}
 			if detach.start {
-				return a.startDetached(cmd, background.Order{Request: r})
+				return a.applyDetached(cmd, o, r)
 			}
 			ctx, signals, stop := twoStage(cmd.Context(), a.Streams)
 			defer stop()
-			_, err = a.controller(o.network).Apply(ctx, r, signals)
-			return a.offerRunbooks(err, o)
+			return a.across(ctx, o, r, func(c *controller.Controller, r controller.Request) error {
+				_, err := c.Apply(ctx, r, signals)
+				return err
+			}, func(c *controller.Controller, parts []*controller.Part) error {
+				return c.ApplyMany(ctx, parts, signals)
+			})
 		},
 	}
 	o.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "apply without asking")
 	detach.flags(cmd.Flags())
 	return cmd
+}
+
+// applyDetached starts one run in the background. Its worker refuses a runbook of several clusters.
+func (a *app) applyDetached(cmd *cobra.Command, o runOptions, r controller.Request) error {
+	if len(o.split.Clusters) > 0 {
+		if o.split.Clusters.One() == "" {
+			return invalid("--detach starts one run: name one cluster with --cluster, or do without --detach")
+		}
+		parts, err := a.controller(o.network).Parts(cmd.Context(), r, o.split)
+		if err != nil {
+			return a.offerRunbooks(err, o)
+		}
+		r = parts[0].Request
+	}
+	return a.startDetached(cmd, background.Order{Request: r})
 }
 
 // applyRequest reads the words of apply: a saved plan, or a runbook and paths.
@@ -57,7 +81,7 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		err = o.arguments(a, args)
 		return o.request(a), err
 	}
-	for _, flag := range []string{"limit", "tags", "skip-tags", "only"} {
+	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only"} {
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)
 		}

@@ -252,7 +252,7 @@ func completions(a *app, root *cobra.Command) {
 	}
 	for _, cmd := range root.Commands() {
 		for flag, list := range map[string]cobra.CompletionFunc{
-			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.words(c.clusters, false),
+			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.separated(c.clusters),
 			"example": c.words(exampleNames, false), "only": c.words(c.tasks, false),
 		} {
 			if cmd.Flags().Lookup(flag) != nil {

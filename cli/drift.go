@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"io"
 
 	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/pxrun/pxrun/internal/drift"
@@ -21,6 +23,8 @@ effect, such as a disabled job or a stopped firewall, is a finding.
 Without RUNBOOK it compares every runbook of the files, except procedures such as upgrades, those that need an
 argument, and those with drift = false. A difference or finding gives exit status 2, even if other parts are unknown.
 
+`+clustersHelp+`
+
   pxrun drift
   pxrun drift site --undeclared`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,7 +33,19 @@ argument, and those with drift = false. A difference or finding gives exit statu
 			}
 			ctx, signals, stop := twoStage(cmd.Context(), a.Streams)
 			defer stop()
-			return a.showDrift(ctx, o.network, o.request(a), undeclared, signals)
+			o.split.Drift, o.split.Undeclared = true, undeclared
+			return a.across(ctx, o, o.request(a), func(c *controller.Controller, r controller.Request) error {
+				found, err := c.DriftOfOne(ctx, r, undeclared, signals)
+				if err != nil {
+					return err
+				}
+				return a.writeDrift(found)
+			}, func(c *controller.Controller, parts []*controller.Part) error {
+				if err := c.DriftMany(ctx, parts, undeclared); err != nil {
+					return err
+				}
+				return cmp.Or((&view{app: a}).drifts(parts), exitWith(controller.Worst(parts)))
+			})
 		},
 	}
 	o.flags(cmd.Flags())
@@ -47,8 +63,14 @@ func (a *app) showDrift(
 	ctx context.Context, n networkOptions, r controller.Request, undeclared bool, signals *controller.Interrupts,
 ) error {
 	found, err := a.controller(n).Drift(ctx, r, undeclared, signals)
+	if err != nil {
+		return err
+	}
+	return a.writeDrift(found)
+}
+
+func (a *app) writeDrift(found *drift.Report) (err error) {
 	switch {
-	case err != nil:
 	case a.global.json:
 		err = report.WriteObject(a.Out, driftObject{"drift", found})
 	case !a.global.quiet || found.ExitCode() != exitOK:
@@ -60,4 +82,21 @@ func (a *app) showDrift(
 		return err
 	}
 	return exitWith(found.ExitCode())
+}
+
+// drifts writes the comparisons of several clusters.
+func (v *view) drifts(parts []*controller.Part) error {
+	var all []report.ClusterDrift
+	for _, p := range parts {
+		all = append(all, report.ClusterDrift{Row: v.row(p), Report: p.Drift})
+		if v.global.json && p.Drift != nil {
+			if err := report.WriteObject(v.cluster(p.Request.Cluster), driftObject{"drift", p.Drift}); err != nil {
+				return err
+			}
+		}
+	}
+	if v.global.quiet && !v.global.json && controller.Worst(parts) == exitOK {
+		return nil
+	}
+	return v.writeClusters(parts, func(w io.Writer, l report.Look) error { return report.Drifts(w, all, l) })
 }

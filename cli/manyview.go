@@ -26,9 +26,27 @@ type clusterView struct {
 	rest  []byte        // of a line; guarded by all.mu
 }
 
-func (v *view) For(cluster string) controller.View {
-	return &clusterView{all: v, name: cmp.Or(cluster, controller.NoCluster)}
+func (v *view) cluster(name string) *clusterView {
+	return &clusterView{all: v, name: cmp.Or(name, controller.NoCluster)}
 }
+
+func (v *view) For(cluster string) controller.View { return v.cluster(cluster) }
+
+// Alone gives the run the live report, below a heading, if a person watches.
+func (v *view) Alone(cluster string) controller.View {
+	if !v.OutTerminal || v.global.json || v.global.quiet {
+		return v.cluster(cluster)
+	}
+	v.Info("\nCluster " + cluster)
+	return aloneView{&view{app: v.app}, v.cluster(cluster)}
+}
+
+type aloneView struct {
+	*view
+	among *clusterView
+}
+
+func (v aloneView) Problems(problems diag.List) error { return v.among.Problems(problems) }
 
 func (v *clusterView) Write(p []byte) (int, error) {
 	v.all.mu.Lock()
@@ -53,9 +71,11 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	o := report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag()}
 	if run != nil {
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
-		v.all.mu.Lock()
-		a.surviveLostOutput(run)
-		v.all.mu.Unlock()
+		if run.Meta().Command != "rehearse" {
+			v.all.mu.Lock()
+			a.surviveLostOutput(run)
+			v.all.mu.Unlock()
+		}
 	}
 	var sink event.Sink
 	switch {
@@ -127,10 +147,14 @@ func (v *view) Plans(parts []*controller.Part) error {
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {
+	if !v.global.json && !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.Plan == nil && !p.Skip || p.Began || p.Ready() }) {
+		return nil // the plan has said it all
+	}
 	var rows []report.Row
 	for _, p := range parts {
 		row := v.row(p)
 		switch {
+		case p.Request.Rehearsal:
 		case p.Ready():
 			row.Result, row.Next = "not begun", "the same command again"
 		case p.Run != "" && (p.Code() == exitPartly || p.Code() == exitInterrupted):

@@ -29,6 +29,8 @@ type networkOptions struct {
 	lab     bool
 	speed   float64
 	release string
+	// cluster is the one that the files were loaded for; "" if none was chosen.
+	cluster string
 	// rehearsal is a lab that is there already, clock its time.
 	rehearsal *labsite.Access
 	clock     engine.Clock
@@ -86,8 +88,9 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 		if err != nil {
 			return nil, err
 		}
+		access = new(*access) // the networks of several clusters may share a lab
 		n.close, n.site, cfg.Site = stop, access.Site, access.Site
-		n.lab = a.expect(ctx, doc, access, stop == nil && a.practice == nil)
+		n.lab = a.expect(ctx, doc, o.cluster, access, stop == nil && a.practice == nil)
 		cfg.DialContext = access.DialContext
 		cfg.LastIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
 	} else {

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"slices"
 
+	"github.com/pxrun/pxrun/internal/controller"
 	"github.com/spf13/cobra"
 )
 
@@ -20,8 +22,12 @@ func newPlanCommand(a *app) *cobra.Command {
 		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
 default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
 
+`+clustersHelp+`
+What is the same on several is shown once.
+
   pxrun plan site.hcl
   pxrun plan site.hcl --out site.plan && pxrun apply site.plan
+  pxrun plan rolling_upgrade --cluster 'prod-*'
   pxrun plan --only 'guests[web]'
   pxrun plan rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,9 +47,23 @@ default is -i, or else the current folder. RUNBOOK is needed if the files have s
 func runPlan(ctx context.Context, a *app, o planOptions) error {
 	ctx, signals, stop := twoStage(ctx, a.Streams)
 	defer stop()
-	plan, err := a.controller(o.network).Plan(ctx, o.request(a), o.out, signals)
-	if err != nil {
-		return a.offerRunbooks(err, o.runOptions)
-	}
-	return exitWith(plan.ExitCode(o.detailed))
+	return a.across(ctx, o.runOptions, o.request(a), func(c *controller.Controller, r controller.Request) error {
+		plan, err := c.Plan(ctx, r, o.out, signals)
+		if err != nil {
+			return err
+		}
+		return exitWith(plan.ExitCode(o.detailed))
+	}, func(c *controller.Controller, parts []*controller.Part) error {
+		if o.out != "" {
+			return invalid("--out saves the plan of one cluster: name it with --cluster")
+		}
+		if err := c.PlanMany(ctx, parts, signals); err != nil {
+			return err
+		}
+		code := controller.Worst(parts)
+		if code == exitOK && o.detailed && slices.ContainsFunc(parts, (*controller.Part).Ready) {
+			code = exitChanges
+		}
+		return exitWith(code)
+	})
 }

@@ -2,13 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
@@ -27,12 +30,17 @@ type rehearseOptions struct {
 	source sourceOptions
 	run    runOptions
 	file   string
-	faults []string
+	faults []askedFault
 	seed   uint64
 	speed  float64
 	// updates are what the repositories have besides what the snapshot knows of.
 	updates []string
 	report  string
+
+	signals *controller.Interrupts
+	// view is nil unless several clusters are rehearsed. announced says that an earlier one has listed the limits.
+	view      controller.View
+	announced bool
 }
 
 // Defaults of rehearsals.
@@ -50,6 +58,7 @@ const (
 
 func newRehearseCommand(a *app) *cobra.Command {
 	var o rehearseOptions
+	var faults []string
 	cmd := &cobra.Command{
 		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Run a runbook on a simulated copy of a cluster", GroupID: groupRun,
 		Long: long(`Builds a lab from a cluster and runs the runbook there, as "pxrun apply --auto-approve" would, with the faults that you choose.
@@ -58,6 +67,9 @@ built-in one or one of the site; the default is rolling_upgrade, and with --only
 
 A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/rehearse.md the
 triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
+
+`+clustersHelp+`
+Each is rehearsed on a copy of its own, one after the other.
 
   pxrun rehearse -i site.hcl
   pxrun rehearse major_upgrade -i site.hcl
@@ -71,15 +83,16 @@ triggers. Rehearsals are recorded apart from real runs. Each begins with a list 
 			if err := o.arguments(args); err != nil {
 				return err
 			}
-			return runRehearse(cmd.Context(), a, o)
+			return runRehearse(cmd.Context(), a, o, faults)
 		},
 	}
 	f := cmd.Flags()
 	o.source.flags(f)
 	o.run.onlyFlag(f)
+	clusterFlag(f, &o.run.split.Clusters)
 	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
 	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
-	f.StringArrayVar(&o.faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
+	f.StringArrayVar(&faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
 	f.Uint64Var(&o.seed, "seed", 1, "the same seed gives the same ids and the same random faults")
 	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal goes (default 60, with more than three nodes 180 divided by their number)")
 	f.StringSliceVar(&o.updates, "updates", nil, "more updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
@@ -128,8 +141,9 @@ func (o *rehearseOptions) speedFor(nodes int) float64 {
 	return rehearsalSpeed * min(1, rehearsalNodes/float64(nodes))
 }
 
-func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
-	ctx, signals, stop := twoStage(ctx, a.Streams)
+func runRehearse(ctx context.Context, a *app, o rehearseOptions, faults []string) (err error) {
+	var stop func()
+	ctx, o.signals, stop = twoStage(ctx, a.Streams)
 	defer stop()
 	form := reportOptions{out: o.report}
 	if o.report != "" {
@@ -137,53 +151,82 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 			return err
 		}
 	}
-	faults, err := a.parseFaults(o.faults)
-	if err != nil {
+	if o.faults, err = a.parseFaults(faults); err != nil {
 		return err
 	}
+	a.readSecretsOnce()
+	o.run.site.vars, o.run.site.varFiles, o.run.site.paths = o.source.site.vars, o.source.site.varFiles, o.source.site.paths
+	r := rehearsal{from: o.file}
+	if len(o.source.site.paths)+len(a.global.inventory) > 0 || o.file == "" && o.source.host == "" {
+		if r.doc, err = a.load(ctx, o.source.site, true); err != nil {
+			return err
+		}
+	}
+	switch parts, err := a.rehearsedParts(ctx, o, r.doc); {
+	case err != nil:
+		return err
+	case len(parts) > 1:
+		return a.rehearseMany(ctx, o, r.doc, parts)
+	case len(parts) == 1:
+		o.run.Runbook, o.run.Cluster, o.source.cluster = parts[0].Request.Runbook, parts[0].Request.Cluster, parts[0].Request.Cluster
+	}
+	if o.file == "" {
+		r.cluster, r.from, err = a.observe(ctx, o.source, r.doc)
+	} else {
+		r.cluster, err = labsite.ReadSnapshot(o.file)
+	}
+	if err == nil {
+		_, err = a.rehearse(ctx, o, r)
+	}
+	return err
+}
+
+// rehearse runs the runbook on a copy of one cluster, and returns the id of the run.
+func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id string, err error) {
+	s, doc := r.cluster, r.doc
 	state, err := a.stateDir()
 	if err != nil {
-		return err
+		return "", err
 	}
-	s, doc, from, err := a.rehearsed(ctx, &o)
-	if err != nil {
-		return err
+	if o.view != nil {
+		defer func(dir string, now func() time.Time) { a.global.stateDir, a.Now = dir, now }(a.global.stateDir, a.Now)
 	}
 	a.global.stateDir = filepath.Join(state, rehearsals)
 	dir, err := os.MkdirTemp("", "pxrun-rehearsal-")
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	o.run.site.vars, o.run.site.varFiles, o.run.site.paths = o.source.site.vars, o.source.site.varFiles, o.source.site.paths
 	lost, err := o.losesCluster(s, doc)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if lost {
 		o.defaultArgument("old_is_off", "true") // the lab has no old cluster
 	}
 	if doc == nil {
 		if o.run.site.paths, err = labsite.WriteInventory(s, dir); err != nil {
-			return err
+			return "", err
 		}
 		a.global.inventory = nil
 	}
-	if doc, err = a.load(ctx, o.run.site, true); err != nil {
-		return err
+	site := o.run.site.request(a)
+	site.Cluster = o.run.Cluster
+	if doc, err = a.controller(networkOptions{}).Load(ctx, site, true); err != nil {
+		return "", err
 	}
 	made, notes, err := o.simulate(ctx, s, doc, lost)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer made.Close()
-	if err := a.announce(s, from, notes, len(faults), lost); err != nil {
-		return err
+	if err := a.announce(o, r, notes, lost); err != nil {
+		return "", err
 	}
 	a.noteStandIns(made.StandIns())
 	access, err := made.Access(filepath.Join(dir, "lab"))
 	if err != nil {
-		return err
+		return "", err
 	}
 	clock := labsite.Clock(made, a.Now)
 	a.Now = clock.Now
@@ -192,20 +235,22 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions) (err error) {
 	}
 	o.run.Rehearsal, o.run.AutoApprove = true, true
 	if startsCluster(doc, o.run.Runbook) {
-		if err := a.stopLab(ctx, made, o.run, clock, signals); err != nil {
-			return err
+		if err := a.stopLab(ctx, made, o.run, clock, o.signals); err != nil {
+			return "", err
 		}
 	}
 	asked := map[int]string{}
-	for i, f := range faults {
-		id, err := made.AddFault(f)
+	for _, f := range o.faults {
+		id, err := made.AddFault(f.Fault)
 		if err != nil {
-			return controller.Fail(exitInvalid, err)
+			return "", controller.Fail(exitInvalid, err)
 		}
-		asked[id] = o.faults[i]
+		asked[id] = f.text
 	}
-	id, failed := a.controller(o.run.network).Apply(ctx, o.run.request(a), signals)
-	return errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
+	c := a.controller(o.run.network)
+	c.View = cmp.Or(o.view, c.View)
+	id, failed := c.Apply(ctx, o.run.request(a), o.signals)
+	return id, errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
 }
 
 // losesCluster reports whether the rehearsal is that of the built-in recover, and refuses one that lacks backups or a site.
@@ -233,7 +278,7 @@ func (o *rehearseOptions) simulate(ctx context.Context, s *snapshot.Snapshot, do
 	if lost {
 		return labsite.Lost(ctx, s, doc, options)
 	}
-	return labsite.Copy(ctx, s, doc.Site, options)
+	return labsite.Copy(ctx, s, labsite.WithOnly(doc.Site, o.run.Cluster), options)
 }
 
 // otherWays follows a refusal that may be due to what a snapshot lacks.
@@ -257,24 +302,6 @@ Do not change your files for it. Instead:
 	return err
 }
 
-// rehearsed reads the cluster, and the site if there is one.
-func (a *app) rehearsed(ctx context.Context, o *rehearseOptions) (s *snapshot.Snapshot, doc *runbooks.Document, from string, err error) {
-	if len(o.source.site.paths)+len(a.global.inventory) > 0 || o.file == "" && o.source.host == "" {
-		if doc, err = a.load(ctx, o.source.site, true); err != nil {
-			return nil, nil, "", err
-		}
-	}
-	if o.file == "" {
-		s, from, err = a.observe(ctx, o.source, doc)
-		return s, doc, from, err
-	}
-	s, err = labsite.ReadSnapshot(o.file)
-	if err != nil {
-		return nil, nil, "", err
-	}
-	return s, doc, o.file, nil
-}
-
 const uncopiedLimit = "your network files, firewall, users, certificates and notifications: check tasks for them with pxrun plan"
 
 // limits are what no simulation shows; it is said before every rehearsal.
@@ -288,10 +315,12 @@ var limits = []string{
 }
 
 // announce says what is about to happen.
-func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults int, lost bool) error {
+func (a *app) announce(o rehearseOptions, r rehearsal, notes []string, lost bool) error {
+	s, from, faults := r.cluster, r.from, len(o.faults)
 	limits := slices.DeleteFunc(slices.Clone(limits), func(text string) bool { return lost && text == uncopiedLimit })
 	if a.global.json {
-		return report.WriteObject(a.Out, struct {
+		out, _ := o.view.(io.Writer)
+		return report.WriteObject(cmp.Or(out, a.Out), struct {
 			Type   string   `json:"type"`
 			From   string   `json:"from"`
 			Taken  string   `json:"taken"`
@@ -310,9 +339,8 @@ func (a *app) announce(s *snapshot.Snapshot, from string, notes []string, faults
 	if faults > 0 {
 		fmt.Fprintf(&b, " %s will go wrong.", count(faults, "thing"))
 	}
-	b.WriteString("\n\nA simulation cannot show\n")
-	for _, text := range limits {
-		b.WriteString("  - " + text + "\n")
+	if b.WriteString("\n"); !o.announced {
+		b.WriteString("\nA simulation cannot show\n  - " + strings.Join(limits, "\n  - ") + "\n")
 	}
 	if len(notes) > 0 {
 		b.WriteString("\nThe simulation of this cluster lacks\n")
@@ -366,8 +394,8 @@ func (a *app) closeRehearsal(id, file string) error {
 }
 
 // parseFaults reads the values of --fault.
-func (a *app) parseFaults(texts []string) ([]lab.Fault, error) {
-	var out []lab.Fault
+func (a *app) parseFaults(texts []string) ([]askedFault, error) {
+	var out []askedFault
 	for _, text := range texts {
 		f, err := labsite.ParseFault(text)
 		if err != nil {
@@ -376,7 +404,7 @@ func (a *app) parseFaults(texts []string) ([]lab.Fault, error) {
 		if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
 			return nil, err
 		}
-		out = append(out, f)
+		out = append(out, askedFault{f, text})
 	}
 	return out, nil
 }

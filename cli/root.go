@@ -34,8 +34,9 @@ type app struct {
 	still   bool             // the report has no live part: the terminal is a prompt's
 	typed   <-chan typedLine // a read of the terminal that is under way; those who ask take turns
 	console console
-	logins  sshx.Logins // of all networks, if a person can be asked
-	helpErr error       // why no help was shown: cobra takes no error from there
+	logins  sshx.Logins       // of all networks, if a person can be asked
+	helpErr error             // why no help was shown: cobra takes no error from there
+	loads   *controller.Loads // see readSecretsOnce
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
 }

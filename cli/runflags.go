@@ -16,6 +16,7 @@ type runOptions struct {
 	controller.Request
 	site    siteOptions
 	network networkOptions
+	split   controller.Split
 }
 
 // request completes the request with the flags that all commands share.
@@ -29,6 +30,7 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
 	o.argFlag(f)
+	clusterFlag(f, &o.split.Clusters)
 	o.limitFlag(f)
 	o.onlyFlag(f)
 	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
@@ -93,6 +95,9 @@ func (a *app) commandsWith(names []string, o runOptions) string {
 	files := ""
 	for _, p := range append(slices.Clone(o.site.paths), a.global.inventory...) {
 		files += " -i " + shellescape.Quote(p)
+	}
+	if len(o.split.Clusters) > 0 {
+		files += " --cluster " + shellescape.Quote(strings.Join(o.split.Clusters, ","))
 	}
 	if len(o.Limit) > 0 {
 		files += " --limit " + shellescape.Quote(strings.Join(o.Limit, ","))

@@ -25,6 +25,8 @@ type sourceOptions struct {
 	host     string
 	identity string
 	hostKeys string
+	// cluster chooses among those of the site.
+	cluster string
 	// minor leaves out what only a major upgrade needs.
 	minor bool
 	// backups reads the backups too, which is slow.
@@ -155,10 +157,12 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 			return nil, "", err
 		}
 	}
-	switch len(doc.Site.Clusters) {
-	case 0:
+	switch chosen, ok := doc.Site.Cluster(o.cluster); {
+	case ok:
+		names, o.network.cluster = chosen.Nodes, chosen.Name
+	case len(doc.Site.Clusters) == 0:
 		return nil, "", invalid("the site has no cluster: name a node of one: pxrun %s USER@HOST", a.command)
-	case 1:
+	case len(doc.Site.Clusters) == 1:
 		names = doc.Site.Clusters[0].Nodes
 	default:
 		return nil, "", invalid("the site has %d clusters: name a node of one: pxrun %s USER@HOST", len(doc.Site.Clusters), a.command)

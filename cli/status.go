@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -23,7 +24,7 @@ const overviewTimeout = 30 * time.Second
 type statusOptions struct {
 	site    siteOptions
 	network networkOptions
-	cluster string
+	cluster controller.ClusterChoice
 
 	watch, prometheus bool
 	every, timeout    time.Duration
@@ -38,7 +39,8 @@ Ceph, storages, guests, and what runs left in place. Each problem comes with a c
 changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 
 It also shows upkeep: pending and security updates, reboots that are due, certificates and subscriptions that end, and missing backups.
-A site with several clusters, or a folder whose subfolders are sites, gives one line for each cluster.
+A site with several clusters, or a folder whose subfolders are sites, gives one line for each cluster. --cluster takes
+names and patterns, such as 'prod-*' or '*,!test'.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
 run has temporary changes in place. Other warnings and upkeep do not affect it, nor does the list of what is declared
@@ -63,7 +65,7 @@ and not in effect, which is that of the last plan, apply or drift. Of several cl
 	f.BoolVarP(&o.watch, "watch", "w", false, "refresh until interrupted")
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
-	f.StringVar(&o.cluster, "cluster", "", "show only this cluster")
+	clusterFlag(f, &o.cluster)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")
 	return cmd
 }
@@ -72,16 +74,19 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
 	r := o.site.request(a)
-	r.Cluster, r.Lab = o.cluster, o.network.lab
+	r.Cluster, r.Lab = o.cluster.One(), o.network.lab
 	sites := controller.FindSites(r)
-	s := statusReader{Monitor: a.controller(o.network).Monitor(sites...), cluster: o.cluster, several: sites[0].Name != ""}
+	s := statusReader{Monitor: a.controller(o.network).Monitor(sites...), cluster: strings.Join(o.cluster, ","), several: sites[0].Name != ""}
+	if r.Cluster == "" {
+		s.Clusters = o.cluster
+	}
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	if !s.several {
 		clusters, err := s.Open(ctx)
 		if err != nil {
 			return err
 		}
-		s.several = clusters > 1
+		s.several = clusters > 1 || len(s.Clusters) > 0
 	}
 	if s.Timeout = o.timeout; s.several {
 		s.Timeout = cmp.Or(o.timeout, overviewTimeout)

@@ -17,13 +17,17 @@ type Expected struct {
 	Wanted   map[string]Wanted            `json:"wanted,omitempty"`
 	Loose    bool                         `json:"loose,omitempty"`
 	Objects  []pvetool.Declared           `json:"objects,omitempty"`
+	// Others are hosts that keep what they expect.
+	Others []string `json:"others,omitempty"`
 }
 
 // Expect replaces what the lab expects.
 func (l *Lab) Expect(e Expected) (err error) {
 	l.expected.Store(&e)
 	for _, h := range l.all() {
-		err = errors.Join(err, h.expect(e))
+		if !slices.Contains(e.Others, h.spec.Name) {
+			err = errors.Join(err, h.expect(e))
+		}
 	}
 	return err
 }

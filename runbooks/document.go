@@ -38,10 +38,11 @@ type Document struct {
 	ModuleDecls []ModuleDecl
 	Modules     module.Registry
 
-	built  []*engine.Runbook
-	reads  map[string][32]byte
-	inputs map[string][32]byte // see Inputs
-	base   string              // the folder that relative paths start at
+	built   []*engine.Runbook
+	further map[string][]*engine.Runbook // see Builds
+	reads   map[string][32]byte
+	inputs  map[string][32]byte // see Inputs
+	base    string              // the folder that relative paths start at
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
@@ -76,7 +77,7 @@ func (l *loader) document() *Document {
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
-		Waves: l.waves,
+		Waves: l.waves, further: l.further,
 	}
 }
 
@@ -113,6 +114,16 @@ func (d *Document) DefaultRunbook() string {
 		return ""
 	}
 	return d.Runbooks[0].Name
+}
+
+// Builds are the runbooks that are ready to run. Unless a cluster was chosen, one of several clusters comes once for each.
+func (d *Document) Builds() (all []*engine.Runbook) {
+	for _, name := range d.RunbookNames() {
+		if rb, problems := d.Runbook(name); !problems.HasErrors() {
+			all = append(append(all, rb), d.further[name]...)
+		}
+	}
+	return all
 }
 
 // Runbook returns the runbook of a name, ready to run.

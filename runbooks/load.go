@@ -97,6 +97,7 @@ type loader struct {
 	runbooks  []*engine.Runbook
 	infos     []RunbookInfo
 	waves     []schedule.Wave
+	further   map[string][]*engine.Runbook // the builds of a runbook for its other clusters
 	schedules []Schedule
 	notifies  []Notify
 }
@@ -108,6 +109,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
 		many:        map[*hcl.Block][]string{},
+		further:     map[string][]*engine.Runbook{},
 		usedOnce:    map[*hcl.Block]bool{},
 		argumentsOf: map[*engine.Task]*arguments{},
 		secretBy:    map[string]*secretDecl{},

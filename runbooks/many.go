@@ -182,6 +182,7 @@ func (l *loader) loadForEach(b *hcl.Block, clusters []string) {
 		l.taskCount, l.usedOnce = tasks, maps.Clone(used) // the limit is that of one run
 		l.loadRunbook(b, c)
 		l.infos[kept].Tags = appendNew(l.infos[kept].Tags, l.infos[len(l.infos)-1].Tags...)
+		l.further[name] = append(l.further[name], l.runbooks[kept+1:]...)
 		l.runbooks, l.infos = l.runbooks[:kept+1], l.infos[:kept+1]
 	})
 }

@@ -66,9 +66,8 @@ type Controller struct {
 	Clock engine.Clock
 	Jobs  detach.Runner
 
-	// See ReadSecretsOnce.
-	kept     *runbooks.KeptSecrets
-	loadTime time.Time
+	// Loads is nil unless the site is loaded for each of several clusters.
+	Loads *Loads
 }
 
 // Network reaches the hosts of a site.

@@ -21,7 +21,33 @@ import (
 
 // Drift compares the hosts with a runbook or, if none is named, with all that declare a state. undeclared adds the objects
 // that no task declares. It takes no lease and writes nothing.
-func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, signals *Interrupts) (_ *drift.Report, err error) {
+func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, signals *Interrupts) (*drift.Report, error) {
+	report, err := c.DriftOfOne(ctx, r, undeclared, signals)
+	several, ok := errors.AsType[*SeveralError](err)
+	if !ok {
+		return report, err
+	}
+	own := *c // for its Loads
+	parts, err := own.Parts(ctx, r, Split{Drift: true, Undeclared: undeclared, After: several})
+	if err == nil {
+		err = own.DriftMany(ctx, parts, undeclared)
+	}
+	if err != nil {
+		return nil, err
+	}
+	report = &drift.Report{Time: c.Now()}
+	for _, p := range parts {
+		if p.Err != nil {
+			report.AddUnknown(drift.Place{Cluster: p.Request.Cluster}, p.Err, c.Secrets.Redact)
+		} else if p.Drift != nil {
+			report.Join(p.Drift)
+		}
+	}
+	return report, nil
+}
+
+// DriftOfOne is Drift, but returns a *SeveralError where a runbook has to be loaded for each of its clusters.
+func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool, signals *Interrupts) (_ *drift.Report, err error) {
 	if len(r.Arguments) > 0 && r.Runbook == "" {
 		return nil, Invalid("--arg is for a runbook that is named: pxrun drift RUNBOOK --arg NAME=VALUE")
 	}
@@ -73,10 +99,13 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 	if problems.HasErrors() {
 		return nil, nil, c.check(problems)
 	}
-	names, cluster := []string{}, ""
+	names, cluster := []string{}, r.Cluster
 	if r.Runbook != "" || len(r.Only) > 0 {
 		book, err := c.chooseRunbook(doc, r.Runbook)
 		if err != nil {
+			return nil, nil, err
+		}
+		if err := needsChoice(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
 		}
 		if names = append(names, book.Name); !undeclared || book.Cluster == nil {
@@ -85,10 +114,15 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
 	}
 	for _, info := range doc.Runbooks {
-		if info.BuiltIn || info.Name == r.Runbook || r.Runbook != "" && info.Cluster != cluster || isPart(doc, info) {
+		whole := r.Runbook == "" && !r.apart // all of the site
+		elsewhere := !whole && !slices.Contains(worksOn(info), cluster)
+		if info.BuiltIn || info.Name == r.Runbook || elsewhere || isPart(doc, info) {
 			continue
 		}
 		if why := notDeclaring(doc, info); why == "" {
+			if len(info.Clusters) > 1 && (whole || info.Cluster != cluster) {
+				return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
+			}
 			names = append(names, info.Name)
 		} else if r.Runbook == "" {
 			leftOut = append(leftOut, fmt.Sprintf("runbook %s: %s", info.Name, why))
@@ -175,6 +209,8 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 	clusters := s.doc.Site.Clusters
 	if book, _ := s.doc.Runbook(s.req.Runbook); book != nil && book.Cluster != nil {
 		clusters = []*inventory.Cluster{book.Cluster}
+	} else if s.req.apart {
+		clusters = slices.DeleteFunc(slices.Clone(clusters), func(c *inventory.Cluster) bool { return c.Name != s.req.Cluster })
 	}
 	for _, cluster := range clusters {
 		names := slices.DeleteFunc(slices.Clone(cluster.Nodes), func(name string) bool {

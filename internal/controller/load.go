@@ -45,10 +45,10 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
-		WithoutGates: r.withoutGates, Kept: c.kept,
+		WithoutGates: r.withoutGates,
 	}
-	if c.kept != nil {
-		opts.Now = func() time.Time { return c.loadTime }
+	if c.Loads != nil {
+		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }
 	}
 	for _, text := range r.Vars {
 		v, err := runbooks.ParseAssignment(text)
@@ -146,20 +146,26 @@ func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 	return nil
 }
 
-// chooseRunbook returns the named runbook, or the only one, or the one named site.
+// runbookName is name, or else that of the only runbook, or site.
+func runbookName(doc *runbooks.Document, name string) (string, error) {
+	switch names := doc.RunbookNames(); {
+	case name != "":
+		return name, nil
+	case len(names) == 0 && len(doc.Site.Clusters) == 0:
+		return "", Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
+	case len(names) == 0:
+		return "", Fail(engine.ExitInvalid, ErrNoRunbook)
+	case len(names) > 1 && doc.DefaultRunbook() != runbooks.SiteRunbook:
+		return "", Fail(engine.ExitInvalid, &AmbiguousError{names})
+	}
+	return doc.DefaultRunbook(), nil
+}
+
+// chooseRunbook returns the runbook of runbookName.
 func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine.Runbook, error) {
-	if name == "" {
-		switch names := doc.RunbookNames(); len(names) {
-		case 0:
-			if len(doc.Site.Clusters) == 0 {
-				return nil, Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
-			}
-			return nil, Fail(engine.ExitInvalid, ErrNoRunbook)
-		default:
-			if name = doc.DefaultRunbook(); len(names) > 1 && name != runbooks.SiteRunbook {
-				return nil, Fail(engine.ExitInvalid, &AmbiguousError{names})
-			}
-		}
+	name, err := runbookName(doc, name)
+	if err != nil {
+		return nil, err
 	}
 	book, problems := doc.Runbook(name)
 	if !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name) && len(problems) == 1 {

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/drift"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/pool"
 )
 
 // Part is one cluster's share of a command on several. Request.Cluster names the cluster.
@@ -44,24 +47,37 @@ const NoCluster = "other hosts"
 type ManyView interface {
 	// For gives a View that is safe beside others, and says which cluster a line is about.
 	For(cluster string) View
+	// Alone is For, for a run beside which there is no other.
+	Alone(cluster string) View
 	// Plans shows the one plan, and Outcome what became of each cluster.
 	Plans(parts []*Part) error
 	Outcome(parts []*Part) error
 }
 
-// ReadSecretsOnce makes all later loads share the secrets that they read, so that none is asked for twice. They also share the
-// value of timestamp(), which would make each plan stale. Call it before the controller is used by several goroutines.
+// Loads is what the loads of one command share: the secrets that they read, so that none is asked for twice, and the value of
+// timestamp(), which would make each plan stale.
+type Loads struct {
+	Time    time.Time
+	secrets runbooks.KeptSecrets
+}
+
+// ReadSecretsOnce sets Loads. Call it before the controller is used by several goroutines.
 func (c *Controller) ReadSecretsOnce() {
-	if c.kept == nil {
-		c.kept, c.loadTime = &runbooks.KeptSecrets{}, c.Now()
+	if c.Loads == nil {
+		c.Loads = &Loads{Time: c.Now()}
 	}
 }
 
 // For gives a controller for one cluster, which may work beside those of others.
-func (c *Controller) For(cluster string) *Controller {
+func (c *Controller) For(cluster string) *Controller { return c.viewed(ManyView.For, cluster) }
+
+// Alone gives a controller for one cluster, while no other is worked on.
+func (c *Controller) Alone(cluster string) *Controller { return c.viewed(ManyView.Alone, cluster) }
+
+func (c *Controller) viewed(choose func(ManyView, string) View, cluster string) *Controller {
 	one := *c
 	if v, ok := c.View.(ManyView); ok {
-		one.View = v.For(cluster)
+		one.View = choose(v, cluster)
 	}
 	return &one
 }
@@ -182,4 +198,54 @@ func (c *Controller) Outcome(parts []*Part) error {
 		code = engine.ExitPartly // those say that nothing was changed
 	}
 	return Exit(code)
+}
+
+// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure or an
+// interrupt no further cluster begins.
+func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
+	if !parts[0].Request.AutoApprove && c.Prompter == nil {
+		return errNoApproval
+	}
+	if err := c.PlanMany(ctx, parts, signals); err != nil {
+		return err
+	}
+	if err := c.AgreeMany(ctx, parts); err != nil {
+		return err
+	}
+	fan := signals.Fan()
+	defer fan.Close()
+	var failed atomic.Bool
+	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.Ready() }); len(todo) > 0; {
+		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
+		todo = todo[len(wave):]
+		atOnce, viewed := min(max(wave[0].AtOnce, 1), len(wave)), c.For
+		if atOnce == 1 {
+			viewed = c.Alone
+		}
+		running := pool.New().WithMaxGoroutines(atOnce)
+		for _, p := range wave {
+			running.Go(func() {
+				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
+					return
+				}
+				p.Began, p.Err = true, fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
+					p.Run, err = viewed(p.Request.Cluster).Apply(ctx, p.Request, own)
+					return err
+				})
+				if p.Err != nil {
+					failed.Store(true)
+				}
+			})
+		}
+		running.Wait()
+	}
+	return c.Outcome(parts)
+}
+
+// DriftMany compares the clusters at once, and leaves each report in its part.
+func (c *Controller) DriftMany(ctx context.Context, parts []*Part, undeclared bool) error {
+	return c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
+		p.Drift, err = one.DriftOfOne(ctx, p.Request, undeclared, NewInterrupts())
+		return err
+	})
 }

@@ -47,6 +47,8 @@ type Request struct {
 	Script Script
 	// amongOthers says that the plan is shown with those of other clusters, and agreed that it was approved with them.
 	amongOthers, agreed bool
+	// apart says that Parts has made the request, so that it is for Cluster and nothing else.
+	apart bool
 
 	// Cluster is the cluster to run the runbook on; "" for its own.
 	Cluster string

@@ -43,6 +43,7 @@ func (p SavedPlan) describe() string {
 			words = append(words, flag, strings.Join(names, ","))
 		}
 	}
+	selection("--cluster", strings.Fields(p.Cluster))
 	selection("--limit", p.Limit)
 	selection("--tags", p.Tags)
 	selection("--skip-tags", p.SkipTags)

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -26,6 +27,7 @@ type SavedPlan struct {
 	Paths       []string `json:"paths"`
 	VarFiles    []string `json:"var_files,omitempty"`
 	Vars        []string `json:"vars,omitempty"`
+	Cluster     string   `json:"cluster,omitempty"` // of --cluster
 	Limit       []string `json:"limit,omitempty"`
 	Tags        []string `json:"tags,omitempty"`
 	SkipTags    []string `json:"skip_tags,omitempty"`
@@ -43,6 +45,7 @@ type SavedPlan struct {
 // Request applies the plan, with the variables and arguments of r on top of its own.
 func (p *SavedPlan) Request(r Request) Request {
 	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
+	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
 	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
 	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
 	return r
@@ -81,7 +84,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 		return nil, err
 	}
 	saved := &SavedPlan{
-		Type: savedPlanType, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
+		Type: savedPlanType, Cluster: s.req.Cluster, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
 	}
 	for _, v := range s.req.Vars {

@@ -34,6 +34,9 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 		return nil, err
 	}
 	if !problems.HasErrors() {
+		if err := needsChoice(doc, name, r.Cluster); err != nil {
+			return nil, err
+		}
 		book, more := doc.Runbook(name)
 		if problems = more; !problems.HasErrors() {
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")

@@ -20,10 +20,7 @@ const addCluster = "Add a cluster block, or take it from a node: pxrun import ro
 
 // ChooseCluster returns the named cluster, or the only one.
 func ChooseCluster(doc *runbooks.Document, name string) (*inventory.Cluster, error) {
-	var names []string
-	for _, c := range doc.Site.Clusters {
-		names = append(names, c.Name)
-	}
+	names := clusterNames(doc.Site)
 	switch {
 	case len(names) == 0:
 		return nil, Invalid("the files declare no cluster.\n" + addCluster)

@@ -63,6 +63,8 @@ func StatusCode(all []ClusterStatus) int {
 type Monitor struct {
 	// Timeout limits the wait for the nodes of a cluster; 0 leaves that to the limits of SSH and of the commands.
 	Timeout time.Duration
+	// Clusters are those to read, of each site.
+	Clusters ClusterChoice
 	// Pending replaces the store's Pending, which reads every run. Its giver keeps the store up to date. May be nil.
 	Pending func() ([]event.Pending, error)
 
@@ -111,10 +113,17 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	if err := check(problems); err != nil {
 		return err
 	}
-	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool { return name != "" && c.Name != name })
+	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool {
+		return name != "" && c.Name != name || !m.Clusters.Has(c.Name)
+	})
+	if s.Name == "" && len(doc.Site.Clusters) > 0 {
+		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
+			return err
+		}
+	}
 	if len(s.clusters) > 0 {
 		s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn)
-	} else if name == "" || s.Name == "" { // otherwise another site may have it
+	} else if name == "" && len(m.Clusters) == 0 || s.Name == "" { // otherwise another site may have it
 		_, err = ChooseCluster(doc, name)
 	}
 	if err == nil {

@@ -27,7 +27,7 @@ func (s *session) wayAround(plan *engine.Plan) string {
 	answers := func(host string) bool { return !slices.Contains(away, host) }
 	names := strings.Join(away, ", ")
 	switch {
-	case len(away) == 0, s.req.Cluster != "",
+	case len(away) == 0, s.req.Cluster != "" && !s.req.apart,
 		slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" }), // its gates say how
 		!slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, answers) }):
 		return ""

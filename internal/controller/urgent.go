@@ -89,6 +89,12 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 			r.withoutGates = true
 		}
 	}
+	if !problems.HasErrors() { // the warnings are shown by the loads for each cluster
+		name, _ := runbookName(doc, r.Runbook) // prepare reports that there is none
+		if err := needsChoice(doc, name, r.Cluster); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.check(problems); err != nil {
 		return nil, err
 	}

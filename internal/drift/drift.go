@@ -35,6 +35,17 @@ type Report struct {
 	Partial *event.Partial `json:"partial,omitempty"`
 }
 
+// Join adds the report of another cluster.
+func (r *Report) Join(other *Report) {
+	fresh := func(known, more []string) []string {
+		return append(known, slices.DeleteFunc(slices.Clone(more), func(s string) bool { return slices.Contains(known, s) })...)
+	}
+	r.Runbooks, r.LeftOut, r.Caveats = fresh(r.Runbooks, other.Runbooks), fresh(r.LeftOut, other.LeftOut), fresh(r.Caveats, other.Caveats)
+	r.Tasks, r.Partial = r.Tasks+other.Tasks, cmp.Or(r.Partial, other.Partial)
+	r.Differences = append(r.Differences, other.Differences...)
+	r.Findings, r.Unknown = append(r.Findings, other.Findings...), append(r.Unknown, other.Unknown...)
+}
+
 // Kind is the way in which something differs.
 type Kind string
 

@@ -45,11 +45,7 @@ func addBackend(h *lab.HostSpec, b storage.Backend) {
 // backends lists what the storage tasks of all runbooks need, as far as their arguments are known without a run.
 func backends(doc *runbooks.Document) []storage.Backend {
 	var out []storage.Backend
-	for _, name := range doc.RunbookNames() {
-		rb, problems := doc.Runbook(name)
-		if problems.HasErrors() {
-			continue
-		}
+	for _, rb := range doc.Builds() {
 		for _, task := range tasksOf("storage", rb.Steps) {
 			for _, scope := range scopesOf(task) {
 				args, unknown, problems := task.Args(scope)

@@ -24,11 +24,7 @@ func (d declared) get(path string) string { return cmp.Or(d.values[path]...) }
 
 // declarations evaluates the tasks of some modules, as far as that is possible without a run.
 func declarations(doc *runbooks.Document, modules ...string) (all []declared) {
-	for _, name := range doc.RunbookNames() {
-		rb, problems := doc.Runbook(name)
-		if problems.HasErrors() {
-			continue
-		}
+	for _, rb := range doc.Builds() {
 		for _, kind := range modules {
 			for _, task := range tasksOf(kind, rb.Steps) {
 				hosts, scopes := hostsOf(task, rb), scopesOf(task)

@@ -64,8 +64,14 @@ func (d declared) keys(argument string) (keys []string) {
 }
 
 // Expect tells the lab the site that is about to run. loose says that a script adds commands of its own.
-func (l *Access) Expect(ctx context.Context, doc *runbooks.Document, loose bool) error {
+// With a cluster, the nodes of the others keep what they expect: they may have runs too.
+func (l *Access) Expect(ctx context.Context, doc *runbooks.Document, cluster string, loose bool) error {
 	e := expected(doc)
+	for _, c := range doc.Site.Clusters {
+		if cluster != "" && c.Name != cluster {
+			e.Others = append(e.Others, c.Nodes...)
+		}
+	}
 	e.Loose = e.Loose || loose
 	answer, err := l.lab.Ask(ctx, lab.Request{Op: "expect", Expected: e})
 	l.mark, l.expected = answer.Mark, e
@@ -79,7 +85,7 @@ func (l *Access) NotTried(ctx context.Context) []string {
 		return []string{"the lab cannot tell what it has not tried: " + err.Error()}
 	}
 	l.mark = answer.Mark
-	lines := NotTriedNotes(answer.NotTried)
+	lines := NotTriedNotes(slices.DeleteFunc(answer.NotTried, func(u lab.Untried) bool { return slices.Contains(l.expected.Others, u.Host) }))
 	if left := l.follower.leftOut(); len(left) > 0 {
 		lines = append(lines, "not tried in the lab: "+strings.Join(left, "; "))
 	}

@@ -27,6 +27,17 @@ func ReadSnapshot(file string) (*snapshot.Snapshot, error) {
 	return s, nil
 }
 
+// WithOnly is a site without its other clusters and their nodes; for "" the site itself.
+func WithOnly(site *inventory.Site, cluster string) *inventory.Site {
+	if cluster == "" {
+		return site
+	}
+	return &inventory.Site{
+		Clusters: slices.DeleteFunc(slices.Clone(site.Clusters), func(c *inventory.Cluster) bool { return c.Name != cluster }),
+		Hosts:    slices.DeleteFunc(slices.Clone(site.Hosts), func(h inventory.Host) bool { return h.Cluster != "" && h.Cluster != cluster }),
+	}
+}
+
 // sameNodes refuses a site whose cluster is not the one of the snapshot.
 func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
 	for _, c := range site.Clusters {

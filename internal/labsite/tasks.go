@@ -27,11 +27,7 @@ func onNodes[A any](doc *runbooks.Document, module string) []onNode[A] {
 
 // onHosts is onNodes for all hosts, and also for tasks of which only some arguments are known.
 func onHosts[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
-	for _, name := range doc.RunbookNames() {
-		rb, problems := doc.Runbook(name)
-		if problems.HasErrors() {
-			continue
-		}
+	for _, rb := range doc.Builds() {
 		for _, task := range tasksOf(module, rb.Steps) {
 			for _, host := range hostsOf(task, rb) {
 				for _, scope := range scopesOf(task) {

@@ -12,18 +12,8 @@ import (
 // Drift writes a comparison: the differences by task, what is undeclared, the findings, what is unknown, and the verdict.
 func Drift(w io.Writer, r *drift.Report, l Look) error {
 	v := &driftView{Look: l}
-	var last drift.Difference
-	for _, d := range r.Differences {
-		v.difference(d, last)
-		last = d
-	}
-	v.list("These may declare some of the undeclared objects:", r.Caveats)
-	if found := l.notInEffect(r.Findings, ""); len(found) > 0 {
-		v.heading(found[1])
-		v.lines = append(v.lines, found[2:]...)
-	}
-	v.unknown(r.Unknown)
-	v.list("Not compared:", r.LeftOut)
+	v.differences(r.Differences)
+	v.remarks(r)
 	switch {
 	case len(r.Differences)+len(r.Findings) > 0:
 		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "Drift: "+r.Summary()+"."))
@@ -42,6 +32,61 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 	return err
 }
 
+// ClusterDrift is the comparison of one cluster among several. Report is nil if there is none.
+type ClusterDrift struct {
+	Row
+	Report *drift.Report
+}
+
+// Drifts writes a line for each cluster, and then once each difference that several have.
+func Drifts(w io.Writer, all []ClusterDrift, l Look) error {
+	type entry struct {
+		drift.Difference // without its cluster and host
+		text             string
+	}
+	var entries folded[entry]
+	var rows []Row
+	hosts := map[entry][]string{}
+	for _, c := range all {
+		if rows = append(rows, c.Row); c.Report == nil {
+			continue
+		}
+		for _, d := range c.Report.Differences {
+			e := entry{Difference: d}
+			if e.Cluster, e.Host = "", ""; d.Host != "" {
+				hosts[e] = appendNew(hosts[e], d.Host)
+			}
+			entries.add(e, c.Cluster)
+		}
+		one := &driftView{Look: l}
+		if one.remarks(c.Report); len(one.lines) > 0 || c.Report.Partial != nil {
+			entries.add(entry{text: strings.Join(append(one.lines, l.partial(c.Report.Partial)...), "\n")}, c.Cluster)
+		}
+	}
+	v := &driftView{Look: l}
+	for _, s := range entries.sections(len(all)) {
+		var differences []drift.Difference
+		var texts []string
+		for _, e := range s.keys {
+			if d := e.Difference; e.text == "" {
+				d.Host = l.hosts(hosts[e], 3)
+				differences = append(differences, d)
+			} else {
+				texts = append(texts, "", e.text)
+			}
+		}
+		v.heading(l.paint(accent, l.Fold("On "+s.names)))
+		v.differences(differences)
+		v.lines = append(v.lines, texts...)
+	}
+	v.heading("Nothing was changed.")
+	if err := Clusters(w, "Drift of "+Count(len(all), "cluster"), rows, l); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, "\n"+strings.Join(v.lines, "\n")+"\n")
+	return err
+}
+
 // DriftResult sums a comparison up for the line of its cluster.
 func DriftResult(r *drift.Report) string {
 	if len(r.Differences)+len(r.Findings) == 0 && len(r.Unknown) > 0 {
@@ -53,6 +98,25 @@ func DriftResult(r *drift.Report) string {
 type driftView struct {
 	Look
 	lines []string
+}
+
+func (v *driftView) differences(all []drift.Difference) {
+	var last drift.Difference
+	for _, d := range all {
+		v.difference(d, last)
+		last = d
+	}
+}
+
+// remarks are what follows the differences.
+func (v *driftView) remarks(r *drift.Report) {
+	v.list("These may declare some of the undeclared objects:", r.Caveats)
+	if found := v.notInEffect(r.Findings, ""); len(found) > 0 {
+		v.heading(found[1])
+		v.lines = append(v.lines, found[2:]...)
+	}
+	v.unknown(r.Unknown)
+	v.list("Not compared:", r.LeftOut)
 }
 
 func (v *driftView) heading(text string) {
@@ -81,7 +145,7 @@ func (v *driftView) list(title string, items []string) {
 func (v *driftView) difference(d, last drift.Difference) {
 	if d.Kind == drift.Undeclared {
 		if last.Kind != d.Kind || last.Cluster != d.Cluster {
-			v.heading(v.paint(strong, "Undeclared in cluster "+d.Cluster))
+			v.heading(v.paint(strong, strings.TrimSuffix("Undeclared in cluster "+d.Cluster, " in cluster ")))
 		}
 		v.text(2, plain, d.Object)
 		return
