@@ -14,9 +14,19 @@ func (s site) pxrun(words ...string) [][]string {
 	return [][]string{append([]string{s.program, "--state-dir", s.state}, words...)}
 }
 
-// inLab applies a site in a lab that another process serves, does something with it, and takes the lab down.
-func (s site) inLab(ctx context.Context, do func() error) (err error) {
-	if _, err := run(ctx, s.pxrun("lab", "up", "--detach", s.path)); err != nil {
+// inLab is withLab for a site that is applied first.
+func (s site) inLab(ctx context.Context, do func() error) error {
+	return s.withLab(ctx, nil, func() error {
+		if _, err := run(ctx, s.pxrun("apply", s.path, "--lab", "--auto-approve")); err != nil {
+			return err
+		}
+		return do()
+	})
+}
+
+// withLab starts a lab that another process serves, does something with it, and takes the lab down.
+func (s site) withLab(ctx context.Context, flags []string, do func() error) (err error) {
+	if _, err := run(ctx, s.pxrun(append([]string{"lab", "up", "--detach", s.path}, flags...)...)); err != nil {
 		return err
 	}
 	defer func() {
@@ -25,8 +35,5 @@ func (s site) inLab(ctx context.Context, do func() error) (err error) {
 		_, down := run(within, s.pxrun("lab", "down", "-i", s.path))
 		err = errors.Join(err, down)
 	}()
-	if _, err := run(ctx, s.pxrun("apply", s.path, "--lab", "--auto-approve")); err != nil {
-		return err
-	}
 	return do()
 }

@@ -16,8 +16,8 @@ type measure struct {
 	private   int64 // KiB of it that are not pages of files; sampled
 }
 
-// run measures command lines that run one after the other.
-func run(ctx context.Context, lines [][]string) (measure, error) {
+// run measures command lines that run one after the other. They may also end with one of codes.
+func run(ctx context.Context, lines [][]string, codes ...int) (measure, error) {
 	var m measure
 	began := time.Now()
 	for _, argv := range lines {
@@ -25,7 +25,7 @@ func run(ctx context.Context, lines [][]string) (measure, error) {
 		out := &strings.Builder{}
 		cmd.Stdout, cmd.Stderr = out, out
 		private, err := runSampled(cmd)
-		if err != nil {
+		if err != nil && !slices.Contains(codes, cmd.ProcessState.ExitCode()) {
 			return m, fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, tail(out.String()))
 		}
 		m.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()

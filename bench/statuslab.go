@@ -15,16 +15,9 @@ import (
 	"time"
 )
 
-// addGuests puts the guests into the lab over its control socket, as `pxrun lab guest add` does: the same number on each
-// node, some of them containers, most of them running.
+// addGuests puts the same number of guests on each node, some of them containers, most of them running.
 func (l *bigLab) addGuests(ctx context.Context) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", l.Control)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	ask, answers := json.NewEncoder(conn), json.NewDecoder(conn)
-	for i := range statusGuests {
+	return l.add(ctx, statusGuests, func(i int) (string, map[string]any) {
 		guest := map[string]any{
 			"id": 100 + i, "name": fmt.Sprintf("guest%d", i), "memory_mib": 256, "running": i%5 != 0,
 			"disks": []map[string]any{{"storage": "vm", "size_gib": 8}},
@@ -32,7 +25,21 @@ func (l *bigLab) addGuests(ctx context.Context) error {
 		if i%4 == 0 {
 			guest["type"] = "lxc"
 		}
-		if err := ask.Encode(map[string]any{"op": "guest-add", "node": fmt.Sprintf("pve%d", 1+i%statusNodes), "guest": guest}); err != nil {
+		return fmt.Sprintf("pve%d", 1+i%statusNodes), guest
+	})
+}
+
+// add puts guests into the lab over its control socket, as `pxrun lab guest add` does.
+func (l *bigLab) add(ctx context.Context, guests int, made func(i int) (node string, guest map[string]any)) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", l.Control)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ask, answers := json.NewEncoder(conn), json.NewDecoder(conn)
+	for i := range guests {
+		node, guest := made(i)
+		if err := ask.Encode(map[string]any{"op": "guest-add", "node": node, "guest": guest}); err != nil {
 			return err
 		}
 		var answer struct{ Error string }
