@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -115,30 +116,13 @@ func (n *night) playCut(runbook int, c cut) (result, []string) {
 	ann, bob, dee := n.server("ann"), n.server("bob"), n.laptop("dee")
 	bob.timer = false
 
-	var events []string
-	var cutAt time.Time
-	ann.flags = []string{"--json"}
-	ann.onLine = func(line string) {
-		var e struct {
-			Seq  int
-			Type string
-		}
-		if json.Unmarshal([]byte(line), &e) != nil || e.Seq == 0 || e.Type == "command_ran" || e.Type == "output" {
-			return
-		}
-		if events = append(events, e.Type); len(events) != c.after {
-			return
-		}
-		if cutAt = time.Now(); c.orderly {
-			ann.signal(syscall.SIGTERM)
-		} else {
-			ann.stop()
-		}
-	}
+	var seen cutter
+	ann.flags, ann.onLine = []string{"--json"}, seen.after(c, ann)
 	w := &witness{n: n, person: dee, out: map[string]bool{}}
 	for end := time.Now().Add(2 * time.Hour); len(n.entry("nightly").History) == 0; w.look() {
 		require.True(n.t, time.Now().Before(end), "the run does not end: %v", w.course)
 		n.step()
+		cutAt := seen.at()
 		if !cutAt.IsZero() && !bob.timer {
 			ann.timer, bob.timer = false, true
 			n.meanwhile(c, bob, rb.arguments)
@@ -149,7 +133,48 @@ func (n *night) playCut(runbook int, c cut) (result, []string) {
 	}
 	n.pass(2 * time.Minute) // for the messages that a dead controller owed
 	require.True(n.t, n.entry("nightly").History[0].Succeeded(), n.entry("nightly").History[0])
-	return result{w.course, n.versions(), n.subjects("pager")}, events
+	return result{w.course, n.versions(), n.subjects("pager")}, seen.events
+}
+
+// cutter counts the events of a controller's runs.
+type cutter struct {
+	mu     sync.Mutex
+	events []string
+	cutAt  time.Time
+}
+
+// after gives an onLine that ends the controller at the event of a cut.
+func (k *cutter) after(c cut, victim *controller) func(string) {
+	return func(line string) {
+		var e struct {
+			Seq  int
+			Type string
+		}
+		var wrapped struct{ Object json.RawMessage } // of a command on several clusters
+		if json.Unmarshal([]byte(line), &wrapped) == nil && wrapped.Object != nil {
+			line = string(wrapped.Object)
+		}
+		if json.Unmarshal([]byte(line), &e) != nil || e.Seq == 0 || e.Type == "command_ran" || e.Type == "output" {
+			return
+		}
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.events = append(k.events, e.Type); len(k.events) != c.after {
+			return
+		}
+		if k.cutAt = time.Now(); c.orderly {
+			victim.signal(syscall.SIGTERM)
+		} else {
+			victim.stop()
+		}
+	}
+}
+
+// at is the time of the cut; zero before it.
+func (k *cutter) at() time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.cutAt
 }
 
 // meanwhile changes what must not matter to a run that is under way.
