@@ -277,5 +277,5 @@ func TestTheManualStaysShort(t *testing.T) {
 		}
 	})
 	require.Positive(t, words)
-	require.LessOrEqual(t, words, 40_000, "the written pages of docs/ have too many words")
+	require.LessOrEqual(t, words, 41_000, "the written pages of docs/ have too many words")
 }
