@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/pxrun/pxrun/internal/background"
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/scheduler"
 	"github.com/spf13/cobra"
 )
 
@@ -44,7 +45,8 @@ a time. After a failure or an interrupt no further cluster begins. A cluster tha
 				_, err := c.Apply(ctx, r, signals)
 				return err
 			}, func(c *controller.Controller, parts []*controller.Part) error {
-				return c.ApplyMany(ctx, parts, signals)
+				return a.inWaves(ctx, c, parts, func(u *scheduler.Upgrade) error { return u.Apply(ctx, signals) },
+					func() error { return c.ApplyMany(ctx, parts, signals) })
 			})
 		},
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/scheduler"
 	"github.com/spf13/cobra"
 )
 
@@ -57,7 +58,11 @@ func runPlan(ctx context.Context, a *app, o planOptions) error {
 		if o.out != "" {
 			return invalid("--out saves the plan of one cluster: name it with --cluster")
 		}
-		if err := c.PlanMany(ctx, parts, signals); err != nil {
+		err := a.inWaves(ctx, c, parts, func(u *scheduler.Upgrade) (err error) {
+			parts, err = u.Plan(ctx, signals)
+			return err
+		}, func() error { return c.PlanMany(ctx, parts, signals) })
+		if err != nil {
 			return err
 		}
 		code := controller.Worst(parts)

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// inWaves calls upgrade if the runbook of the parts installs updates and the site has waves for that, and else plain.
+// A temporary lab keeps nothing for the next command, so it has no soaks.
+func (a *app) inWaves(
+	ctx context.Context, c *controller.Controller, parts []*controller.Part,
+	upgrade func(*scheduler.Upgrade) error, plain func() error,
+) error {
+	if !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.AtOnce > 0 }) { // none is in a wave
+		return plain()
+	}
+	r := parts[0].Request
+	doc, problems, err := c.Read(ctx, r, false)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == r.Runbook })
+	if i < 0 && problems.HasErrors() {
+		return controller.Check(c.View, problems)
+	}
+	if i < 0 || !doc.Runbooks[i].InWaves {
+		return plain()
+	}
+	if _, none := a.labIn(ctx, r.Paths()[0]); r.Lab && none != nil {
+		a.note("a temporary lab has no soaks and no rounds. To try them, start one that stays: pxrun lab up --detach")
+		return plain()
+	}
+	var clusters []string
+	for _, p := range parts {
+		clusters = append(clusters, p.Request.Cluster)
+	}
+	s, err := scheduler.Open(ctx, c, r)
+	if err != nil {
+		return err
+	}
+	u, err := s.Upgrade(r.Runbook, clusters, doc.Runbooks[i].Clusters)
+	if err == nil {
+		err = upgrade(u)
+	}
+	return cmp.Or(err, s.Close())
+}
