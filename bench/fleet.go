@@ -18,10 +18,12 @@ const (
 	fleetRTT      = 50 * time.Millisecond
 )
 
+func fleetBase(cluster int) int { return 10_000 + 1000*cluster }
+
 func fleetSite() string {
 	var b strings.Builder
 	for c := range fleetClusters {
-		fmt.Fprintf(&b, "cluster \"c%d\" {\n", c)
+		fmt.Fprintf(&b, "cluster \"c%d\" {\n  vars = { first = %d }\n", c, fleetBase(c))
 		for n := range fleetNodes {
 			fmt.Fprintf(&b, "  node \"c%d-%d\" { address = \"10.77.%d.%d\" }\n", c, n, c, 10+n)
 		}
@@ -36,7 +38,7 @@ func fleetSite() string {
   }
   task "vm" "guests" {
     for_each = { for i in range(%d) : "guest${i}" => i }
-    id       = 1000 + each.value
+    id       = cluster.vars.first + each.value
     name     = each.key
     node     = "${cluster.name}-${each.value %% %d}"
   }
@@ -62,7 +64,7 @@ func (r *report) fleet(ctx context.Context, dir string) error {
 		}
 		if err := l.add(ctx, fleetClusters*fleetGuests, func(i int) (string, map[string]any) {
 			c, i := i/fleetGuests, i%fleetGuests
-			return fmt.Sprintf("c%d-%d", c, i%fleetNodes), map[string]any{"id": 1000 + i, "name": fmt.Sprint("guest", i), "memory_mib": 128}
+			return fmt.Sprintf("c%d-%d", c, i%fleetNodes), map[string]any{"id": fleetBase(c) + i, "name": fmt.Sprint("guest", i), "memory_mib": 128}
 		}); err != nil {
 			return err
 		}

@@ -167,7 +167,7 @@ func (v *view) Outcome(parts []*controller.Part) error {
 	if v.global.quiet && !v.global.json && !slices.ContainsFunc(rows, func(r report.Row) bool { return r.Next != "" }) {
 		return nil
 	}
-	title := fmt.Sprintf("%s on %s", parts[0].Request.Runbook, report.Count(len(parts), "cluster"))
+	title := fmt.Sprintf("Result of %s on %s", parts[0].Request.Runbook, report.Count(len(parts), "cluster"))
 	return v.writeClusters(parts, func(w io.Writer, l report.Look) error {
 		_, err := fmt.Fprintln(w)
 		return errors.Join(err, report.Clusters(w, title, rows, l))

@@ -151,6 +151,9 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 		return err
 	}
 	for _, p := range parts {
+		if p.Plan != nil && p.Plan.Empty() {
+			continue
+		}
 		if i := slices.IndexFunc(parts, func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }); i >= 0 {
 			p.Held = fmt.Sprintf("held by %s, of an earlier wave", parts[i].Request.Cluster)
 		}

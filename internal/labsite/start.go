@@ -190,6 +190,10 @@ func start(ctx context.Context, source string, spec lab.Spec, wirings []wiring, 
 			return nil, controller.Invalid("the network of %s cannot be simulated: %w", w.node, err)
 		}
 	}
+	if len(clusters) > 1 && spec.Speed > 0 && spec.Speed < DefaultSpeed { // each waits for its daemons, one after the other
+		made.SetSpeed(2 * DefaultSpeed)
+		defer made.SetSpeed(spec.Speed)
+	}
 	for _, c := range clusters {
 		if err := made.Form(ctx, c); err != nil {
 			made.Close()

@@ -90,7 +90,8 @@ func Drifts(w io.Writer, all []ClusterDrift, l Look) error {
 // DriftResult sums a comparison up for the line of its cluster.
 func DriftResult(r *drift.Report) string {
 	if len(r.Differences)+len(r.Findings) == 0 && len(r.Unknown) > 0 {
-		return "not known: " + r.Unknown[0].Reason
+		reason, _, _ := strings.Cut(r.Unknown[0].Reason, "\n")
+		return "not known: " + reason
 	}
 	return r.Summary()
 }
