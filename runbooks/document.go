@@ -82,7 +82,7 @@ func (l *loader) document() *Document {
 }
 
 // KnownArguments are those of a task's arguments that need no run; the others are zero. They are not checked: a plan
-// uses Task.Args. A task of another document has nil.
+// uses Task.Args. A task that no files declare has nil.
 func (d *Document) KnownArguments(t *engine.Task, s engine.Scope) any {
 	if t.KnownArgs == nil {
 		return nil
