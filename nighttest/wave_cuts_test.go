@@ -60,7 +60,7 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 		ann.startTimer()
 		bob.must("schedule", "tick")
 	}
-	w := &waveWitness{n: n, out: map[string]bool{}}
+	w := &waveWitness{n: n, out: map[string]bool{}, rebooted: map[string]bool{}}
 	for end, second := time.Now().Add(3*time.Hour), false; !w.over() || byHand && second && len(exit) == 0; w.look() {
 		require.True(n.t, time.Now().Before(end), "the waves do not end: %v", w.course)
 		n.step()
@@ -70,7 +70,7 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 				n.publish("pve-manager=9.1.10")
 			}
 			if bob.timer = !byHand; byHand {
-				bob.processes.Go(func() { code, _ := bob.run(command...); exit <- code })
+				bob.processes.Go(func() { exit <- bob.insist(command) })
 			}
 		}
 	}
@@ -84,12 +84,23 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 	return result{Course: w.course, Versions: n.versions()}, seen.events
 }
 
-// waveWitness notes when nodes leave and return, by their waves.
+// insist types a command once more if the only node of a cluster was just rebooting.
+func (c *controller) insist(command []string) int {
+	code, out := c.run(command...)
+	if code != 0 && strings.Contains(out, "left out: cannot reach") {
+		<-time.After(5 * time.Minute)
+		code, _ = c.run(command...)
+	}
+	return code
+}
+
+// waveWitness notes when nodes leave and return, by their waves. A drain that an interrupt has taken back before the
+// reboot does not count.
 type waveWitness struct {
-	n      *night
-	course []string
-	out    map[string]bool
-	back   time.Time
+	n             *night
+	course        []string
+	out, rebooted map[string]bool
+	back          time.Time
 }
 
 func (w *waveWitness) over() bool { return slices.Contains(w.course, "third back") }
@@ -97,6 +108,7 @@ func (w *waveWitness) over() bool { return slices.Contains(w.course, "third back
 func (w *waveWitness) look() {
 	for i, host := range w.n.hosts {
 		wave := strings.Fields("first second second third")[i]
+		w.rebooted[host] = w.rebooted[host] || !w.n.labOf(host).Machine(host).Up()
 		switch out := w.n.drained(host); {
 		case out == w.out[host]:
 		case out:
@@ -104,7 +116,10 @@ func (w *waveWitness) look() {
 				w.course = append(w.course, "soaked")
 			}
 			w.out[host], w.course = true, append(w.course, wave+" out")
+		case !w.rebooted[host]:
+			w.out[host], w.course = false, w.course[:len(w.course)-1]
 		default:
+			w.rebooted[host] = false
 			w.out[host], w.back, w.course = false, time.Now(), append(w.course, wave+" back")
 		}
 	}
