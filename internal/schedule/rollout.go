@@ -129,10 +129,15 @@ func (m Member) failedInRound() bool {
 // Soaked is the end of the soak of a cluster that is done.
 func (m Member) Soaked() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
 
-// rejection is why the last firing did not run, if a person said no to it.
-func (m Member) rejection() string {
-	if n := len(m.History); n > 0 && strings.HasPrefix(m.History[n-1].Reason, rejectedBy) {
-		return m.History[n-1].Reason
+// rejection says who has said no to a firing, unless a later one has run.
+func (e *Entry) rejection() string {
+	for _, o := range slices.Backward(e.History) {
+		if strings.HasPrefix(o.Reason, rejectedBy) {
+			return o.Reason
+		}
+		if o.Run != "" || o.Succeeded() {
+			break
+		}
 	}
 	return ""
 }
@@ -251,7 +256,8 @@ func (r Rollout) Over(chosen []string) bool {
 func (e *Entry) SettleSkip(o Outcome) (news bool) {
 	n := len(e.History)
 	var last Outcome
-	if n > 0 && e.History[n-1].Status == event.Skipped && e.History[n-1].Run == "" {
+	if n > 0 && e.History[n-1].Status == event.Skipped && e.History[n-1].Run == "" &&
+		!strings.HasPrefix(e.History[n-1].Reason, rejectedBy) {
 		last, e.History = e.History[n-1], e.History[:n-1]
 	}
 	e.Settle(o)
