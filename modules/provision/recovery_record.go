@@ -164,6 +164,34 @@ func put(ctx context.Context, t module.Target, node string, s held.Setting) erro
 	return members.Call(ctx, t, node, api.Call{Method: http.MethodPut, Path: s.Path, Params: params}, nil)
 }
 
+// takenBack are the settings that end a recovery. In the lists of a job it reverts only its own guests, since people may
+// have edited the job meanwhile.
+func takenBack(record *held.Recovery, jobs []map[string]plain) (back []held.Setting) {
+	own := func(id string) bool { n, _ := strconv.Atoi(id); return slices.Contains(record.Guests, n) }
+	for _, s := range record.Back {
+		if s.Option == "vmid" || s.Option == "exclude" {
+			i := slices.IndexFunc(jobs, func(job map[string]plain) bool {
+				return api.Join("/cluster/backup", string(job["id"])) == s.Path
+			})
+			if i < 0 || jobs[i][s.Option] == "" { // the job is gone, or chooses its guests in another way now
+				continue
+			}
+			ids := config.SplitList(string(jobs[i][s.Option]))
+			if s.Option == "exclude" {
+				ids = slices.DeleteFunc(ids, own)
+			}
+			for _, id := range config.SplitList(s.Value) {
+				if own(id) {
+					ids = addOnce(ids, id)
+				}
+			}
+			s.Value = strings.Join(ids, ",")
+		}
+		back = append(back, s)
+	}
+	return back
+}
+
 // removedSince matches the answer about a job or a storage that is gone.
 var removedSince = lazy.Compile(`(?i)no such|does not exist|not found`)
 
@@ -194,14 +222,19 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 		r.t.Warn("", "these guests have a backup and were not recovered: "+strings.Join(abandoned, ", "))
 	}
 	node, shown, storages := r.guests.From, map[string]string{}, strings.Join(record.Storages, ", ")
-	for _, s := range record.Back {
+	jobs, err := fetchList[map[string]plain](r.ctx, r.t, []string{node}, api.Get("/cluster/backup", nil))
+	if err != nil {
+		return nil, err
+	}
+	back := takenBack(record, jobs)
+	for _, s := range back {
 		shown[s.Path+" "+s.Option] = cmp.Or(s.Value, "removed")
 	}
 	return []module.Change{{
 		ID: held.RecoveryChange + "/complete", Host: node, Action: module.Delete, After: shown, Facts: []any{storages},
 		Summary: "end the recovery: backup jobs, pruning and replication may change the backups on " + storages,
 		Apply: func(ctx context.Context, t module.Target) error {
-			for _, s := range record.Back {
+			for _, s := range back {
 				if err := put(ctx, t, node, s); err != nil && !removedSince.MatchString(err.Error()) {
 					return err
 				}
