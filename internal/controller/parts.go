@@ -119,7 +119,7 @@ func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part
 // outline reads a site for its clusters and the names of its runbooks.
 func (c *Controller) outline(ctx context.Context, r Request, known *SeveralError) (*runbooks.Document, diag.List, error) {
 	if known != nil {
-		return known.doc, nil, nil
+		return known.doc, nil, nil //nolint:nilerr // that error only carries the document
 	}
 	r.Runbook, r.Cluster, r.Arguments = "", "", nil
 	return c.Read(ctx, r, false)

@@ -59,14 +59,25 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 	return all, nil
 }
 
-// notLost are the resources without the guests that an open recovery has yet to bring back.
-func (w *world) notLost(ctx context.Context, t module.Target, change string, sids []string) (others []string, err error) {
+// notLost are the resources without the guests that an open recovery has yet to bring back. If the change
+// would have HA start them, it also leaves out those that the recovery keeps stopped.
+func (w *world) notLost(
+	ctx context.Context, t module.Target, change string, sids []string, starts bool,
+) (others []string, err error) {
 	for _, sid := range sids {
 		lost := false
 		if _, there := w.Guest(sid); !there {
-			if lost, err = held.StillLost(ctx, t, change+" of "+sid, guestID(sid)); err != nil {
-				return nil, err
-			}
+			lost, err = held.StillLost(ctx, t, change+" of "+sid, guestID(sid))
+		}
+		if _, managed := w.Resource(sid); err == nil && !lost && starts && !managed {
+			lost, err = held.LeftStopped(ctx, t, change+" of "+sid, guestID(sid), func() bool {
+				w.ask(ctx, t, []string{sid}, "started")
+				g, _ := w.Guest(sid)
+				return g.Running == "running"
+			})
+		}
+		if err != nil {
+			return nil, err
 		}
 		if !lost {
 			others = append(others, sid)

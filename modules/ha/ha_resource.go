@@ -69,7 +69,8 @@ func haResource() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			if args.Resources, err = w.notLost(ctx, t, "the HA resource", args.Resources); err != nil {
+			starts := args.Ensure != "absent" && (args.State == "started" || args.State == "")
+			if args.Resources, err = w.notLost(ctx, t, "the HA resource", args.Resources, starts); err != nil {
 				return nil, err
 			}
 			back := w.handBack(ctx, t, args)

@@ -86,7 +86,7 @@ func haRule() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			if there, err := w.notLost(ctx, t, "the HA rule "+args.Name, args.Resources); len(there) < len(args.Resources) {
+			if there, err := w.notLost(ctx, t, "the HA rule "+args.Name, args.Resources, true); len(there) < len(args.Resources) {
 				return nil, err
 			}
 			steps, refusal := w.rule(args, w.unmanaged(args.Resources))

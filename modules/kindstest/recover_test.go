@@ -360,6 +360,47 @@ func TestADrillReportsTheDataLostAndTheTimeTaken(t *testing.T) {
 	})
 }
 
+func TestWhatARecoveryLeavesStoppedStaysStopped(t *testing.T) {
+	recoverySite(t, func(s *site) {
+		s.backUp(storage.Backup{Kind: "vm", ID: 404, Config: "onboot: 1\nhostpci0: 0000:05:00.0\n"}, 24)
+		require.Contains(t, s.do(0, "apply recover", "old_is_off=true", "stay_stopped=[210]"), "it cannot start")
+		s.shell("sleep 60") // for the HA manager
+		require.Equal(t, []string{"300"}, strings.Fields(s.running()))
+	})
+}
+
+func TestTheEndOfARecoveryKeepsWhatPeopleChangedInJobs(t *testing.T) {
+	recoverySite(t, func(s *site) {
+		s.lost(attachServer)
+		s.do(0, "apply site")
+		s.shell("pvesh create /cluster/backup --id all --all 1 --storage pbs --schedule 01:00")
+		s.shell("pvesh create /cluster/backup --id some --vmid 100,300 --storage pbs --schedule 02:00")
+		s.do(0, "apply recover", "old_is_off=true", "guests=[300]")
+		s.shell("pvesh set /cluster/backup/all --exclude 300,101; pvesh set /cluster/backup/some --vmid 100,101")
+		s.do(0, "apply recover_complete")
+		jobs := s.shell("cat /etc/pve/jobs.cfg")
+		require.Contains(t, jobs, "exclude 101\n")
+		require.Contains(t, jobs, "vmid 100,101,300\n")
+	})
+}
+
+func TestNoJobReachesTheOldBackupsThroughAnotherStorage(t *testing.T) {
+	recoverySite(t, func(s *site) {
+		s.do(0, "apply recover", "old_is_off=true")
+		again := strings.NewReplacer(`"storage" "pbs"`, `"storage" "again"`, "KEY", "").Replace(attachServer)
+		s.lost(lostSite + again + `task "backup_job" "second" {
+			schedule = "02:00"
+			storage  = "again"
+			all      = true
+		}`)
+		s.do(0, "apply site")
+		require.NotContains(t, s.shell("cat /etc/pve/jobs.cfg || true"), "storage again")
+		s.do(0, "apply recover_complete")
+		s.do(0, "apply site")
+		require.Contains(t, s.shell("cat /etc/pve/jobs.cfg"), "storage again")
+	})
+}
+
 func TestScenarioTheWholeSiteIsLostAndRecovered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -56,7 +56,7 @@ func (r *recovery) preview(s storage.BackupServer) (refusals module.Refusals) {
 		r.t.Warn(node, fmt.Sprintf("the backups on %s cannot be read yet, so only the second plan shows and checks them: %v", s.ID, err))
 	}
 	if err != nil || attached {
-		return nil
+		return nil //nolint:nilerr // it was shown as a warning
 	}
 	byGuest := map[int][]storage.Backup{}
 	for id := range r.declared {

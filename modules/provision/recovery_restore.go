@@ -132,7 +132,7 @@ func (r *recovery) refusalsOf(c *candidate, err error) module.Refusals {
 				refusal.Fix = fmt.Sprintf("declare it in the site, or lead it to another one: %s = { %q = \"OTHER\" }", name, missing)
 			}
 		}
-		r.skippable(refusal, c.ID)
+		_ = r.skippable(refusal, c.ID) // it returns its argument
 	}
 	return all
 }
@@ -187,7 +187,9 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time
 		return "as asked"
 	case restored.stuck != "":
 		c.warnOnce(fmt.Sprintf("%s is restored, but cannot start: %s", g, restored.stuck))
-		return "it cannot start"
+		return stuckGuest
+	case plannedAsStuck(c.approved()): // a run keeps to the approved node, and does not ask again who has the device
+		return stuckGuest
 	case r.Start == "all", r.declared[g.ID] != nil, slices.Contains(r.recoveryArgs.Guests, g.ID):
 	case behind > abandonedAfter:
 		return "its backups ended long before the others, so it may have been removed on purpose"
@@ -197,6 +199,13 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time
 	g.Status = stateRunning
 	c.warnOfMemory(g)
 	return ""
+}
+
+const stuckGuest = "it cannot start"
+
+// plannedAsStuck reports whether an approved restore, which may be nil, has said that its guest cannot start.
+func plannedAsStuck(approved *module.Change) bool {
+	return approved != nil && strings.Contains(fmt.Sprint(approved.After), "stays stopped:"+stuckGuest)
 }
 
 // unmatched refuses choices that lead to nothing, and warns of the declared guests that do not come back.

@@ -145,7 +145,8 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 		if len(changes) == 0 || a.Ensure == "absent" {
 			return changes, nil
 		}
-		if yes, err := held.Back(ctx, s.Target, "backup job "+cmp.Or(a.ID, s.Target.Task()), held.Backups(a.Storage)); yes || err != nil {
+		job := "backup job " + cmp.Or(a.ID, s.Target.Task())
+		if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
 			return nil, err
 		}
 		return changes, nil

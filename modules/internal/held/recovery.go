@@ -44,18 +44,34 @@ func Recovered(id int) Thing { return Thing{"recovered", strconv.Itoa(id)} }
 // Backups is a storage with the backups of an open recovery.
 func Backups(storage string) Thing { return Thing{"backups", storage} }
 
+// BackupJob is what holds a job for some guests, or for any if it names none. Its storage alone does not say enough:
+// another one may lead to the same datastore.
+func BackupJob(storage string, guests []int) []Thing {
+	things := []Thing{Backups(storage)}
+	for _, id := range guests {
+		things = append(things, Recovered(id))
+	}
+	if len(guests) == 0 {
+		things = append(things, anyRecovered)
+	}
+	return things
+}
+
+var anyRecovered = Thing{"recovered", "any"}
+
 const byRecovery = "a recovery is open, until pxrun apply recover_complete"
 
 func (r Recovery) holds(thing Thing) bool {
 	id, _ := strconv.Atoi(thing.name) // no guest has the ID 0
-	return thing == Recovered(id) && slices.Contains(r.Guests, id) || thing == Backups(thing.name) && slices.Contains(r.Storages, thing.name)
+	return thing == anyRecovered && len(r.Guests) > 0 || thing == Recovered(id) && slices.Contains(r.Guests, id) ||
+		thing == Backups(thing.name) && slices.Contains(r.Storages, thing.name)
 }
 
 func (h holders) addRecovery(content string) error {
 	var r Recovery
 	err := json.Unmarshal([]byte(content), &r)
 	for _, id := range r.Guests {
-		h[Recovered(id)] = byRecovery
+		h[Recovered(id)], h[anyRecovered] = byRecovery, byRecovery
 	}
 	for _, storage := range r.Storages {
 		h[Backups(storage)] = byRecovery
@@ -73,6 +89,19 @@ func opens(t module.Target, things []Thing) bool {
 // It then reports that a change is left out.
 func StillLost(ctx context.Context, t module.Target, change string, id int) (bool, error) {
 	if forecast.LastOf(t, "guest/"+strconv.Itoa(id)) != nil {
+		return false, nil
+	}
+	return Back(ctx, t, change, Recovered(id))
+}
+
+// LeftStopped reports whether a guest belongs to an open recovery that does not start it. It then reports that a change
+// is left out. runs is asked only about such a guest.
+func LeftStopped(ctx context.Context, t module.Target, change string, id int, runs func() bool) (bool, error) {
+	if by, err := By(ctx, t, Recovered(id)); by == "" {
+		return false, err
+	}
+	guest, earlier := "guest/"+strconv.Itoa(id), forecast.Of(t)
+	if earlier.Changes(guest+"/start") || !earlier.Changes(guest+"/finish") && runs() {
 		return false, nil
 	}
 	return Back(ctx, t, change, Recovered(id))
