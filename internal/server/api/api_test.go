@@ -90,6 +90,7 @@ func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 		require.NoError(t, c.audit.Record(access.Entry{Act: "run.cancel", Outcome: access.Done, Person: access.Person{Name: "ada", Role: access.Operate}}))
 		assert.Len(t, c.get("/audit")["entries"], 1)
 		assert.Contains(t, c.get("/sites/north/clusters/prod"), "report")
+		assert.Empty(t, c.get("/rollouts")["rollouts"])
 		for _, path := range []string{"/openapi.json", "/me", "/sites", "/sites/north", "/clusters", "/plans", "/schedules", "/runs", "/webhooks"} {
 			c.get(path)
 		}

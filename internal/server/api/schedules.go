@@ -13,11 +13,17 @@ type scheduleList struct {
 	Schedules []fleet.Schedule `json:"schedules"`
 }
 
+type rolloutList struct {
+	Rollouts []fleet.Rollout `json:"rollouts"`
+}
+
 func (h handlers) scheduleOperations() []operation {
 	const one = "/sites/{site}/schedules/{schedule}"
 	return []operation{
 		typed(get("/schedules", "listSchedules", "All schedules with their next and past firings."),
 			func(*http.Request, none) (scheduleList, error) { return scheduleList{h.Fleet.Schedules()}, nil }),
+		typed(get("/rollouts", "listRollouts", "The upgrades in waves: versions, stages, what is next and what holds them."),
+			func(*http.Request, none) (rolloutList, error) { return rolloutList{h.Fleet.Rollouts()}, nil }),
 		typed(get(one, "getSchedule", "One schedule."),
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
 				return h.Fleet.Schedule(r.PathValue("site"), r.PathValue("schedule"))

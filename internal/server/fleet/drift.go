@@ -87,12 +87,18 @@ func (c comparison) after(site Site, found *drift.Report, failure string, now ti
 		if !slices.Contains(found.Runbooks, book.Name) {
 			continue
 		}
-		own := drift.Report{
-			Differences: slices.DeleteFunc(slices.Clone(found.Differences), func(d drift.Difference) bool { return d.Cluster != book.Cluster }),
-			Findings:    slices.DeleteFunc(slices.Clone(found.Findings), func(f finding.Finding) bool { return f.Cluster != book.Cluster }),
-			Unknown:     slices.DeleteFunc(slices.Clone(found.Unknown), func(u drift.Unknown) bool { return u.Cluster != book.Cluster }),
+		clusters := book.Clusters
+		if clusters == nil {
+			clusters = []string{book.Cluster}
 		}
-		next.states[book.Cluster], _ = c.states[book.Cluster].After(&own, now)
+		for _, name := range clusters {
+			own := drift.Report{
+				Differences: slices.DeleteFunc(slices.Clone(found.Differences), func(d drift.Difference) bool { return d.Cluster != name }),
+				Findings:    slices.DeleteFunc(slices.Clone(found.Findings), func(f finding.Finding) bool { return f.Cluster != name }),
+				Unknown:     slices.DeleteFunc(slices.Clone(found.Unknown), func(u drift.Unknown) bool { return u.Cluster != name }),
+			}
+			next.states[name], _ = c.states[name].After(&own, now)
+		}
 	}
 	return next
 }

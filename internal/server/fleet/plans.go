@@ -59,6 +59,9 @@ func (f *Fleet) StartPlan(person string, wanted PlanRequest) (Plan, error) {
 	p.Values = f.publicArguments(wanted)
 	if wanted.Schedule != "" {
 		p.Warnings = []string{"Applying this plan ignores the schedule's window, blackouts and pause. To heed them, start the schedule."}
+		if s, _ := f.Schedule(wanted.Site, wanted.Schedule); s.Rollout != "" { // planRequest has found it
+			p.Warnings = append(p.Warnings, "It also ignores the waves, and installs the newest versions, tested or not.")
+		}
 	}
 	f.plans.mu.Lock()
 	defer f.plans.mu.Unlock()
@@ -87,6 +90,7 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 	}
 	r = s.request
 	r.Runbook, r.Cluster, r.Arguments = wanted.Runbook, wanted.Cluster, slices.Clone(wanted.Arguments)
+	book, _ := s.info.Runbook(r.Runbook) // an unknown one is refused below
 	switch {
 	case wanted.Schedule != "" && (r.Runbook != "" || r.Cluster != "" || len(r.Arguments) > 0):
 		return r, fail(ErrInvalid, "a schedule has its own runbook, cluster and arguments")
@@ -96,10 +100,12 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 		return r, err
 	case r.Runbook == "" && r.Cluster != "":
 		return r, fail(ErrInvalid, "name the runbook to plan on cluster %q", r.Cluster)
-	case r.Runbook != "" && !slices.ContainsFunc(s.info.Runbooks, func(b Runbook) bool { return b.Name == r.Runbook }):
+	case r.Runbook != "" && book.Name == "":
 		return r, fail(ErrInvalid, "site %s has no runbook %q", wanted.Site, r.Runbook)
 	case r.Cluster != "" && !slices.Contains(s.info.Clusters, r.Cluster):
 		return r, fail(ErrInvalid, "site %s has no cluster %q", wanted.Site, r.Cluster)
+	case book.Clusters != nil && !slices.Contains(book.Clusters, r.Cluster):
+		return r, fail(ErrInvalid, "choose a cluster of runbook %s: %s", r.Runbook, strings.Join(book.Clusters, ", "))
 	case slices.ContainsFunc(r.Arguments, func(a string) bool { return !strings.Contains(a, "=") }):
 		return r, fail(ErrInvalid, "write each argument as NAME=VALUE")
 	}

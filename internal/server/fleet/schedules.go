@@ -61,6 +61,9 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 		Read: state.read, ResumedBy: state.ResumedBy, Question: state.Question, History: slices.Clone(state.History),
 		Conflict: state.Conflict, Drift: state.Drift,
 	}
+	if state.Wave != nil {
+		v.Rollout = state.Family
+	}
 	slices.Reverse(v.History)
 	for _, item := range state.Undelivered {
 		v.Undelivered = append(v.Undelivered, f.redact(item.Describe()))
@@ -123,6 +126,9 @@ func (f *Fleet) watchSchedules(ctx context.Context, s *site) {
 			s.setSchedule(scheduleState{status, began})
 		}
 		f.changes.notify()
+		if open != nil {
+			f.readRollouts(ctx, s, open)
+		}
 	})
 	if open != nil {
 		_ = open.Close() // it has only read

@@ -142,6 +142,9 @@ func (f *Fleet) builtIn(ctx context.Context, s *site, name string) Runbook {
 
 func (f *Fleet) runbookOf(r runbooks.RunbookInfo) Runbook {
 	book := Runbook{Name: r.Name, Description: f.redact(r.Description), Cluster: r.Cluster, BuiltIn: r.BuiltIn}
+	if len(r.Clusters) > 1 {
+		book.Cluster, book.Clusters = "", r.Clusters
+	}
 	for _, a := range r.Arguments {
 		book.Arguments = append(book.Arguments, redacted(f, argumentOf(a)))
 	}

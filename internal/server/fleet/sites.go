@@ -39,6 +39,7 @@ type site struct {
 	mu           sync.Mutex
 	clusters     []Cluster
 	schedules    []scheduleState
+	rollouts     []rolloutState
 	compared     comparison
 	recordsError string
 	tickError    string
@@ -152,6 +153,7 @@ func (s *site) inherit(old *site) *site {
 	}
 	if s.stamp == old.stamp { // else it has compared other files
 		s.compared = comparison{states: old.compared.states}
+		s.rollouts = old.rollouts
 	}
 	for _, was := range old.schedules {
 		s.setSchedule(was)

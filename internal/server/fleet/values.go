@@ -41,6 +41,8 @@ type Runbook struct {
 	Cluster     string     `json:"cluster,omitempty"`
 	BuiltIn     bool       `json:"built_in,omitempty"`
 	Arguments   []Argument `json:"arguments,omitempty"`
+	// Clusters are set instead of Cluster if it runs on each of several. A plan is for one of them.
+	Clusters []string `json:"clusters,omitempty"`
 }
 
 // Health sums a cluster up.
@@ -278,6 +280,8 @@ type Schedule struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Cron     string `json:"cron"`
 	Timezone string `json:"timezone"`
+	// Rollout names the upgrade in waves that it is a part of. Its firings are then skipped until its turn.
+	Rollout string `json:"rollout,omitempty"`
 	// Drift says that it compares, and changes nothing.
 	Drift bool `json:"drift,omitempty"`
 	// State is unknown, running, interrupted, disabled, paused, overdue, blocked, waiting, approved, rejected or idle.

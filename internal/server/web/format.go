@@ -44,11 +44,11 @@ func withQuery(path string, query url.Values) string {
 // tone is the class that colours the state of a run, cluster, plan, schedule or act.
 func tone(state any) string {
 	switch fmt.Sprint(state) {
-	case "ok", "changed", "done", "approved", "applied", "empty":
+	case "ok", "changed", "done", "approved", "applied", "empty", "upgraded":
 		return "ok"
-	case "running", "planning", "starting", "queued", "ready":
+	case "running", "planning", "starting", "queued", "ready", "soaking":
 		return "active"
-	case "waiting", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "overdue", "started":
+	case "waiting", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "overdue", "started", "held":
 		return "warn"
 	case "failed", "error", "critical", "unreachable", "interrupted", "blocked":
 		return "bad"

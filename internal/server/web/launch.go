@@ -106,7 +106,9 @@ func optionsOf(a fleet.Argument, site fleet.Site, book fleet.Runbook) (groups []
 		return []optionGroup{{Values: site.Nodes[site.Clusters[0]]}}
 	case a.Nodes:
 		for _, cluster := range site.Clusters {
-			groups = append(groups, optionGroup{cluster, site.Nodes[cluster]})
+			if book.Clusters == nil || slices.Contains(book.Clusters, cluster) {
+				groups = append(groups, optionGroup{cluster, site.Nodes[cluster]})
+			}
 		}
 	}
 	return groups

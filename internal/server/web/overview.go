@@ -18,11 +18,12 @@ const shortList = 8
 const interruptedFor = 7 * 24 * time.Hour
 
 type overviewData struct {
-	// Attention counts Waiting, Interrupted, Asking and Plans.
+	// Attention counts Waiting, Interrupted, Asking, Plans and the Rollouts that are held.
 	Attention            int
 	Waiting, Interrupted fleet.RunPage
 	Asking, Upcoming     []fleet.Schedule
 	Plans                []fleet.Plan
+	Rollouts             []fleet.Rollout
 	Sites                []fleet.Site
 	Clusters             []fleet.Cluster
 	Runs                 []fleet.Run
@@ -40,10 +41,9 @@ func (p *Pages) overview(*http.Request) (view, error) {
 		if s.State == fleet.StatusWaiting {
 			d.Asking = append(d.Asking, s)
 		}
-		if !s.Next.IsZero() {
-			d.Upcoming = append(d.Upcoming, s)
-		}
 	}
+	d.Rollouts = p.fleet.Rollouts()
+	d.Upcoming = slices.DeleteFunc(outside(d.Rollouts, p.fleet.Schedules()), func(s fleet.Schedule) bool { return s.Next.IsZero() })
 	slices.SortStableFunc(d.Upcoming, func(a, b fleet.Schedule) int { return a.Next.Compare(b.Next) })
 	d.Upcoming = d.Upcoming[:min(len(d.Upcoming), shortList)]
 	title, questions := "Overview", d.Waiting.Total+len(d.Asking)
@@ -51,6 +51,11 @@ func (p *Pages) overview(*http.Request) (view, error) {
 		title = fmt.Sprintf("(%d) %s", questions, title)
 	}
 	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Plans)
+	for _, r := range d.Rollouts {
+		if r.Held != "" {
+			d.Attention++
+		}
+	}
 	return view{template: "overview", Tab: "overview", Title: title, Data: d}, nil
 }
 

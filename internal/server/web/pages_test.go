@@ -189,7 +189,7 @@ func TestScheduleAsksForOneFiring(t *testing.T) {
 		History: []schedule.Outcome{{Firing: schedule.Firing{Run: "R1"}, Status: event.Failed}},
 	}
 	p := New(nil, nil)
-	page, err := p.render(view{Operate: true, Data: s}, "schedule")
+	page, err := p.render(view{Operate: true, Data: scheduleData{Schedule: s}}, "schedule")
 	require.NoError(t, err)
 	assert.Equal(t, "2030-01-06T02:00:00+01:00", (&world{t: t}).formOn(page, "/schedules/a%20b/weekly/answer", "").Get("due"))
 	assert.Contains(t, page, `href="/runs/R1"`)

@@ -2,20 +2,41 @@ package web
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/server/access"
+	"github.com/pxrun/pxrun/internal/server/fleet"
 )
 
 func (p *Pages) schedules(*http.Request) (view, error) {
-	return view{template: "schedules", Tab: "schedules", Title: "Schedules", Data: p.fleet.Schedules()}, nil
+	rollouts := p.fleet.Rollouts()
+	return view{template: "schedules", Tab: "schedules", Title: "Schedules", Data: struct {
+		Rollouts []fleet.Rollout
+		Others   []fleet.Schedule
+	}{rollouts, outside(rollouts, p.fleet.Schedules())}}, nil
+}
+
+func isPart(s fleet.Schedule, r fleet.Rollout) bool { return r.Site == s.Site && r.Name == s.Rollout }
+
+// outside leaves out the schedules that the waves show. Their next firing is seldom their next run.
+func outside(rollouts []fleet.Rollout, all []fleet.Schedule) []fleet.Schedule {
+	return slices.DeleteFunc(all, func(s fleet.Schedule) bool {
+		return slices.ContainsFunc(rollouts, func(r fleet.Rollout) bool { return isPart(s, r) })
+	})
+}
+
+type scheduleData struct {
+	fleet.Schedule
+	Rollouts []fleet.Rollout
 }
 
 func (p *Pages) schedule(r *http.Request) (view, error) {
 	site, name, _ := scheduleOf(r)
 	s, err := p.fleet.Schedule(site, name)
-	return view{template: "schedule", Tab: "schedules", Title: name, Data: s}, err
+	own := slices.DeleteFunc(p.fleet.Rollouts(), func(r fleet.Rollout) bool { return !isPart(s, r) })
+	return view{template: "schedule", Tab: "schedules", Title: name, Data: scheduleData{s, own}}, err
 }
 
 func scheduleOf(r *http.Request) (site, name, path string) {
