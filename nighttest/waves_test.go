@@ -133,6 +133,19 @@ func TestTroubleHoldsTheLaterWavesAndIsToldOnce(t *testing.T) {
 	}
 }
 
+func TestAFirstWaveThatDoesNotFitItsWindowIsReported(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.fleet()
+		n.site = strings.NewReplacer("= cluster.staging", `= ["staging", "east"]`,
+			`task "upgrade"`, "task \"command\" \"slow\" { run = \"sleep 120\" }\ntask \"upgrade\"").Replace(n.site)
+		n.weekly()
+		n.server("ann")
+		n.pass(12 * time.Minute)
+		require.Len(t, n.having("9.1.9"), 1)
+		n.received("pager", "Wave first and those after it wait: the window of cluster .* has ended before its turn")
+	})
+}
+
 func TestAFailureHoldsTheLaterWavesUntilItsRunIsResumed(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.fleet()

@@ -197,7 +197,11 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 		inTime := now.Before(limit) || claim.Deadline.IsZero() && t.Soon
 		if !inTime || !t.Soon && (t.Until.IsZero() || !t.Until.Before(limit)) {
 			_, speaker := r.Held()
-			w.passed = &passedOver{t, t.Held && speaker == w.sch.Cluster}
+			late := !t.Held && r.First(r[i]) && !r.Stage(r[i]).Done() // the whole round waits for its next firing
+			w.passed = &passedOver{t, late || t.Held && speaker == w.sch.Cluster}
+			if late {
+				w.passed.Reason = "the window of cluster " + w.sch.Cluster + " has ended before its turn"
+			}
 			return nil
 		}
 		if t.Reason != told {
@@ -241,7 +245,8 @@ func (w *worker) enter(ctx context.Context, i, round int) (entered bool, err err
 
 // heldMessage tells once that the later waves do not go on.
 func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
-	body := fmt.Sprintf("Wave %s and those after it wait: %s. When that is mended, they go on at their next firing.\n"+
+	body := fmt.Sprintf("Wave %s and those after it wait: %s.\n"+
+		"They go on at their next firing if that is mended, or else when the first wave has run again.\n"+
 		"See: %s\nand: %s", w.sch.Wave.Name, o.Reason, w.command("status"), w.command("schedule list", w.sch.Family))
 	return notify.Message{
 		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: body,
