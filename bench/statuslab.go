@@ -35,7 +35,7 @@ func (l *bigLab) add(ctx context.Context, guests int, made func(i int) (node str
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }() // the answer has been read
 	ask, answers := json.NewEncoder(conn), json.NewDecoder(conn)
 	for i := range guests {
 		node, guest := made(i)
