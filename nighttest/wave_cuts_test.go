@@ -25,8 +25,9 @@ func TestScenarioCutAnywhereInTheWaves(t *testing.T) {
 				"third out", "third back",
 			}, want.Course)
 			for _, c := range drawCuts(events) {
-				if c.after == 0 { // nobody is asked here
-					c.after = slices.Index(events, "run_done") + 1
+				if c.after == 0 { // nobody is asked here, so take the end of the first run that is no plan
+					began := slices.Index(events, "change_done")
+					c.after = began + slices.Index(events[began:], "run_done") + 1
 				}
 				t.Run(c.String(), func(t *testing.T) {
 					if *forFlag > 0 && time.Since(began) > *forFlag {
