@@ -65,7 +65,13 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, []string{advice}, mixOf(t, seed).advice)
+			// A seed fixes the faults, but not the order of what happens in one instant. Each play must end well, and
+			// one of them must take the course that needs the advice.
+			var needed []string
+			for play := 0; play < 20 && needed == nil; play++ {
+				needed = mixOf(t, seed).advice
+			}
+			require.Equal(t, []string{advice}, needed)
 		})
 	}
 }
