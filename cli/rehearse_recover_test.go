@@ -39,10 +39,7 @@ runbook "site" {
 `
 
 // The old cluster has a bridge and a storage that the site does not make, and a guest that it does not declare.
-func TestRehearsalOfARecovery(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it rehearses six times")
-	}
+func TestScenarioRehearsalOfARecovery(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) {
