@@ -9,7 +9,7 @@ FUZZTIME ?= 10s
 FOR ?=
 TESTFLAGS ?=
 # The longest come first, so that they are at work while others wait.
-PACKAGES ?= ./rollingtest ./cli ./...
+PACKAGES ?= ./test/rolling ./cli ./...
 SCENARIOS = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -l '^func TestScenario' -- '*_test.go'))))
 
 # The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
@@ -22,7 +22,7 @@ MANY  := -p 4 -parallel 8
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to. Scripts that
 # run into their limits have one goroutine, and take the detector a minute.
-CONCURRENT := ./engine/... ./internal/sshx ./internal/transport/... ./internal/detach ./internal/journal ./internal/pve/lease ./internal/records ./lua/... ./internal/server/...
+CONCURRENT := ./engine/... ./internal/remote/sshx ./internal/remote/transport/... ./internal/remote/detach ./internal/app/journal ./internal/pve/lease ./internal/app/records ./lua/... ./internal/app/server/...
 RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
 
 # The linter looks at packages that have changed since the first release, and tells of the lines that have.
@@ -110,10 +110,10 @@ bench: build ## measure pxrun against plain SSH clients and Ansible on this mach
 	$(GO) -C bench run .
 
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
-	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 15m -tags e2e ./e2e/...
+	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 15m -tags e2e ./test/e2e/...
 
 accept: ## run the acceptance scripts on the lab, or with NODE=root@ADDRESS on a disposable cluster; takes ONLY=REGEX
-	$(PLAIN) $(GO) -C modules/kindstest $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'
+	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'
 
 demo: build ## pxrun demo: three simulated nodes are upgraded while their guests run
 	@./pxrun demo

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/snapshot/synthetic"
+	"github.com/pxrun/pxrun/internal/app/snapshot/synthetic"
 )
 
 // What the row of upgrades measures: planning one of a large cluster, by the whole command line, and rehearsing one in which a

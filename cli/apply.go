@@ -1,9 +1,9 @@
 package cli
 
 import (
-	"github.com/pxrun/pxrun/internal/background"
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/internal/app/background"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/spf13/cobra"
 )
 

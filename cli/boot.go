@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/service"
 )
 
 // afterBootFlag makes resume the command of a unit. An older pxrun may have written that, so it must not change.

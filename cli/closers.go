@@ -3,7 +3,7 @@ package cli
 import (
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // closers are connections that are closed together. It is safe for concurrent use.

@@ -3,7 +3,7 @@ package cli
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/spf13/cobra"
 )
 

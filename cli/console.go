@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pxrun/pxrun/internal/output"
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/app/report"
 )
 
 // console shares the terminal between a command's output and its questions. The zero value is ready.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"os"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/runbooks"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/demo"
+	"github.com/pxrun/pxrun/internal/app/demo"
 	"github.com/spf13/cobra"
 )
 

@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"github.com/pxrun/pxrun/internal/doctor"
-	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/internal/app/doctor"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/spf13/cobra"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/app/controller"
 )
 
 // Exit codes. Help texts, docs and the classification below all read this one table.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

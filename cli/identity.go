@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/service"
 )
 
 // loginEnviron is the process's environment, with HOME and USER from the user database where a timer has not set them.

@@ -8,10 +8,10 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/examples"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/scaffold"
-	"github.com/pxrun/pxrun/internal/siteimport"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/scaffold"
+	"github.com/pxrun/pxrun/internal/app/siteimport"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/spf13/cobra"
 )
 

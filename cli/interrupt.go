@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/app/controller"
 )
 
 func notifySignals(to chan<- os.Signal) (stop func()) {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/spf13/cobra"
 )

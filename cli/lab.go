@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/labsite"
-	"github.com/pxrun/pxrun/internal/output"
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/labsite"
+	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/labsite"
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/labsite"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/spf13/cobra"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 )

@@ -7,7 +7,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/pxrun/pxrun/runbooks"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/updates"
 	"github.com/spf13/cobra"

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"github.com/pxrun/pxrun/internal/lsp"
+	"github.com/pxrun/pxrun/internal/app/lsp"
 	"github.com/spf13/cobra"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/lua/luatest"
 	"github.com/pxrun/pxrun/modules/scripts"

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/docwidth"
+	"github.com/pxrun/pxrun/internal/base/docwidth"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/stretchr/testify/require"

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"github.com/pxrun/pxrun/internal/background"
+	"github.com/pxrun/pxrun/internal/app/background"
 	"github.com/spf13/cobra"
 )
 

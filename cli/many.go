@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/labsite"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/pflag"
 )

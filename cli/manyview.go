@@ -11,11 +11,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/output"
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
 // clusterView is the view of one cluster among several. Each line begins with the cluster's name, and each JSON object is wrapped.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/spf13/cobra"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/stretchr/testify/require"
 )
 

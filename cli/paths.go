@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/runbooks"
 )
 

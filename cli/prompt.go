@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // How long questions stay open. The first is for those whose context has no deadline.

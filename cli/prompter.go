@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
 // prompter asks the controller's questions at the terminal.

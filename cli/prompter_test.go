@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/stretchr/testify/require"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/spf13/pflag"
 )
 

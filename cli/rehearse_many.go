@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/snapshot"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/pxrun/pxrun/internal/snapshot"
+	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/lab"
 )
 

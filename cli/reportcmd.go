@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/safefile"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/spf13/cobra"
 )
 

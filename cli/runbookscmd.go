@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/report"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/pxrun/pxrun/internal/controller"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/spf13/pflag"
 )
 

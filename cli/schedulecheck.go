@@ -7,9 +7,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/scheduler"
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/app/service"
 	"github.com/spf13/cobra"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/drift"
-	"github.com/pxrun/pxrun/internal/outbox"
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/schedule"
-	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/spf13/cobra"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/scheduler"
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/app/service"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/pflag"
 )

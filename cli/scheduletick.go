@@ -3,8 +3,8 @@ package cli
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/pxrun/pxrun/internal/server"
+	"github.com/pxrun/pxrun/internal/app/server"
 	"github.com/spf13/cobra"
 )
 

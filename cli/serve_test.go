@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/server"
-	"github.com/pxrun/pxrun/internal/server/access"
-	"github.com/pxrun/pxrun/internal/server/fleet/fleettest"
+	"github.com/pxrun/pxrun/internal/app/server"
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet/fleettest"
 	"github.com/stretchr/testify/require"
 )
 

@@ -5,9 +5,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/server"
-	"github.com/pxrun/pxrun/internal/server/access"
+	"github.com/pxrun/pxrun/internal/app/server"
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/spf13/pflag"
 )
 

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/journal"
-	"github.com/pxrun/pxrun/internal/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/stretchr/testify/require"
 )
 

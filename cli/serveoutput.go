@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/output"
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
 
 // writesToSystemLog reports whether systemd may be collecting the output, where a sign-in link must not appear.

@@ -3,12 +3,12 @@ package cli
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/server"
-	"github.com/pxrun/pxrun/internal/server/access"
-	"github.com/pxrun/pxrun/internal/server/api"
-	"github.com/pxrun/pxrun/internal/server/fleet"
-	"github.com/pxrun/pxrun/internal/server/web"
-	"github.com/pxrun/pxrun/internal/server/webhook"
+	"github.com/pxrun/pxrun/internal/app/server"
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/api"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/web"
+	"github.com/pxrun/pxrun/internal/app/server/webhook"
 	"github.com/spf13/cobra"
 )
 

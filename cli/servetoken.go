@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/server/access"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/spf13/cobra"
 )
 

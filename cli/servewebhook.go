@@ -4,9 +4,9 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/pxrun/pxrun/internal/server/access"
-	"github.com/pxrun/pxrun/internal/server/fleet"
-	"github.com/pxrun/pxrun/internal/server/webhook"
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/webhook"
 )
 
 // openWebhooks starts the receiver for the values of --webhook, of which there may be none.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/output"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/report"
 	"github.com/spf13/cobra"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/output"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/output"
 )
 
 // minWatch is the shortest pause between two looks: pvestatd of the nodes itself looks every ten seconds.

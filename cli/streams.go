@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/notify"
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/service"
 	"golang.org/x/term"
 )
 

@@ -3,8 +3,8 @@ package cli
 import (
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

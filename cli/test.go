@@ -9,9 +9,9 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/safefile"
-	"github.com/pxrun/pxrun/internal/testbench"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/testbench"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/spf13/cobra"
 )
 

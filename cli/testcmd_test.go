@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/docwidth"
+	"github.com/pxrun/pxrun/internal/base/docwidth"
 	"github.com/pxrun/pxrun/lua/luatest"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"

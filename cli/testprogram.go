@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/testbench"
+	"github.com/pxrun/pxrun/internal/app/testbench"
 	"github.com/pxrun/pxrun/runbooks"
 )
 

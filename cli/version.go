@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/pxrun/pxrun/internal/report"
-	"github.com/pxrun/pxrun/internal/version"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/version"
 	"github.com/spf13/cobra"
 )
 

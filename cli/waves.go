@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/controller"
-	"github.com/pxrun/pxrun/internal/scheduler"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/pxrun/pxrun/runbooks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // advisedError is an error whose refusals went through Task.Advise. It has a text of its own, since wrapped errors are already formatted.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/journal"
+	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
 // crowd is a world of n hosts and a runbook of tasks that each set a key everywhere.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/claim"
+	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
 // Sheet implements claim.Keeper.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -82,7 +82,7 @@ type Config struct {
 	Secrets *secret.Redactor
 	// Keep stores a value that is shown only once. nil refuses.
 	Keep func(name string, v secret.String) error
-	// Detach runs a command that outlives the connection: see internal/detach. nil refuses such commands.
+	// Detach runs a command that outlives the connection: see internal/remote/detach. nil refuses such commands.
 	Detach Detach
 	// AtWork lists the jobs that a run has left at work on a host. nil knows of none.
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)

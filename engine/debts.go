@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/owed"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/owed"
 	"github.com/zclconf/go-cty/cty"
 )
 

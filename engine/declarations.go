@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 )
 
 var _ depends.Declarer = (*target)(nil)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // BlockedError is a plan that must not be performed: a host cannot be reached, a gate said no, or a module failed.

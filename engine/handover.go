@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/humanize"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/sourcegraph/conc"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 func (m *machine) Run(ctx context.Context, c transport.Command) (transport.Result, error) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/owed"
+	"github.com/pxrun/pxrun/internal/plan/owed"
 	"github.com/sourcegraph/conc/iter"
 )
 

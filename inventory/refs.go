@@ -13,7 +13,7 @@ type Refs []string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*Refs) CtyTypeName() string { return "hosts" }
 
-// FromCty reads the forms above. It is what internal/schema calls for fields of this type.
+// FromCty reads the forms above. It is what internal/base/schema calls for fields of this type.
 func (r *Refs) FromCty(v cty.Value) error {
 	*r = nil
 	v, _ = v.Unmark()
@@ -48,7 +48,7 @@ type Ref string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*Ref) CtyTypeName() string { return "host" }
 
-// FromCty reads the forms above. It is what internal/schema calls for fields of this type.
+// FromCty reads the forms above. It is what internal/base/schema calls for fields of this type.
 func (r *Ref) FromCty(v cty.Value) error {
 	name, err := refName(v)
 	if err != nil {
@@ -64,7 +64,7 @@ type NodeRefs []string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*NodeRefs) CtyTypeName() string { return "nodes" }
 
-// FromCty reads the forms of Refs. It is what internal/schema calls for fields of this type.
+// FromCty reads the forms of Refs. It is what internal/base/schema calls for fields of this type.
 func (r *NodeRefs) FromCty(v cty.Value) error { return (*Refs)(r).FromCty(v) }
 
 // NodeRef is Ref for a host that must be a node of the runbook's cluster.
@@ -73,7 +73,7 @@ type NodeRef string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*NodeRef) CtyTypeName() string { return "node" }
 
-// FromCty reads the forms of Ref. It is what internal/schema calls for fields of this type.
+// FromCty reads the forms of Ref. It is what internal/base/schema calls for fields of this type.
 func (r *NodeRef) FromCty(v cty.Value) error { return (*Ref)(r).FromCty(v) }
 
 func refName(v cty.Value) (string, error) {

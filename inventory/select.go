@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 )
 
 // Select returns the hosts that a pattern stands for, in the site's order. It is what --limit, exec and texts in a

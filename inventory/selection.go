@@ -3,7 +3,7 @@ package inventory
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/input"
 )
 
 // Selection combines the items of a list of hosts and patterns. An item that only excludes, such as "!pve3", applies to the whole list.

@@ -14,5 +14,5 @@
 //   - Timestamps in the HA status files are as old as on real nodes, even in a fast lab.
 //   - From 8 to 9, apt replaces libraries by their t64 twins and removes one automatic package, libc6 and lvm.conf ask
 //     questions, os-release changes when base-files is unpacked, chrony stays down until the boot, and pve-manager
-//     enables pve-enterprise.sources. e2e/major_test.go compares the resolver with apt's.
+//     enables pve-enterprise.sources. test/e2e/major_test.go compares the resolver with apt's.
 package lab

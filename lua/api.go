@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	lua "github.com/yuin/gopher-lua"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/humanize"
-	"github.com/pxrun/pxrun/internal/input"
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"go.yaml.in/yaml/v3"
 )
 

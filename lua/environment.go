@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // Environment is what a script may reach. What is nil it may not: the function says so.

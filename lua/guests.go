@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	lua "github.com/yuin/gopher-lua"
 )
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/safefile"
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/shellscan"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/shellscan"
 )
 
 // hostObject is a host in a script.

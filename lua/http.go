@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // maxBody is how much of an answer is read.

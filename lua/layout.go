@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/humanize"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // foreignLayout matches the time layouts of strftime and of HCL's formatdate, which Go would copy into the result unchanged.

@@ -1,6 +1,6 @@
 package lua
 
-import "github.com/pxrun/pxrun/internal/lazy"
+import "github.com/pxrun/pxrun/internal/base/lazy"
 
 // nameUse is how a script's text uses a name after a dot or a colon.
 type nameUse uint8

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	lua "github.com/yuin/gopher-lua"
 )
 

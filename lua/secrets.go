@@ -3,7 +3,7 @@ package lua
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	lua "github.com/yuin/gopher-lua"
 )
 

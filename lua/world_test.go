@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/depends"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 )
 
 // applyRunbook is the task that applies a runbook of the site, chosen by its attribute name, after an engine.Checkpoint.

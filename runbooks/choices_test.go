@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
 // topLevel is what may stand outside of any block's braces.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // equivalents maps names from Terraform and Ansible, separated by spaces, to what pxrun has instead.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"

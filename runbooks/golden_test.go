@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/stretchr/testify/require"

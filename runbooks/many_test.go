@@ -9,7 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"

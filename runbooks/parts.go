@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/depends"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 )
 
 // inParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // Secret reads a secret that the files declare, also one that nothing in them uses: a script may ask for any. It is read once.

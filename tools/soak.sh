@@ -35,13 +35,13 @@ run() {
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
-  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -for $((total / 6))s
-  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first -for $((total / 6))s
-  run $plain "$go" test -vet=off -timeout 0 ./modules/kindstest -run TestDrawnSites -seed $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 6))s
 else
-  run $plain "$go" test -vet=off -timeout 0 ./rollingtest -run TestScenarioMixes -first $first -mixes 3000
-  run $plain "$go" test -vet=off -timeout 0 ./nighttest -run TestScenarioCutAnywhere -seed $first
-  run $plain "$go" test -vet=off -timeout 0 ./modules/kindstest -run TestDrawnSites -seed $first -draws 1000
+  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -mixes 3000
+  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
+  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
 fi
 
 # Upgrades in bubbles of time are too much for the race detector: those tests run without it.
@@ -50,7 +50,7 @@ for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */rollingtest | */nighttest) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
+    */test/rolling | */test/night) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
     */cli)
       run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package"
       run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'

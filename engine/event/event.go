@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/schema"
 )
 
 // Funcs are a module's functions over its own argument and output structs. All but Plan may be nil.

@@ -1,6 +1,6 @@
 // Package module is the contract of a built-in module: what a task can do. A module has one deciding function, Plan,
 // which reads and returns changes; each change carries its own act. Nothing that was not planned can run. The package
-// knows nothing of the engine that calls it and nothing of HCL beyond internal/schema.
+// knows nothing of the engine that calls it and nothing of HCL beyond internal/base/schema.
 package module
 
 import (
@@ -8,9 +8,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/schema"
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
 

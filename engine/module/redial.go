@@ -3,7 +3,7 @@ package module
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Redialer is a Target for changes that can break the connections to a host, or move its address.

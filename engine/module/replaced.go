@@ -3,7 +3,7 @@ package module
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Replacer is a Target for a host whose machine is replaced by another one.

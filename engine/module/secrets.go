@@ -1,6 +1,6 @@
 package module
 
-import "github.com/pxrun/pxrun/internal/secret"
+import "github.com/pxrun/pxrun/internal/base/secret"
 
 // SecretHolder is a Target that has the redactor of its run.
 type SecretHolder interface{ Secrets() *secret.Redactor }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Datacenter is datacenter.cfg: the options as they are written, the description decoded (reference §11).

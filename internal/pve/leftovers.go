@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // The kinds of what a removed node leaves behind in /etc/pve (reference §3.9).

@@ -3,7 +3,7 @@ package pve
 import (
 	"fmt"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 var nodeName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Severity says how bad a finding is.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Conn is a connection whose answers are written in the test. A command that no answer is written for fails the test.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Local is a connection that runs commands on this machine with /bin/sh, for tests that want a real shell. It does not

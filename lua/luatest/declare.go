@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/diag"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/lua"
 )
 

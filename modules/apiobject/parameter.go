@@ -14,7 +14,7 @@ type parameter struct {
 // CtyTypeName is the type in the docs.
 func (*parameter) CtyTypeName() string { return "string, number, bool, object or list" }
 
-// FromCty is what internal/schema calls.
+// FromCty is what internal/base/schema calls.
 func (p *parameter) FromCty(v cty.Value) error {
 	elements := []cty.Value{v}
 	if t := v.Type(); !v.IsNull() && (t.IsTupleType() || t.IsListType() || t.IsSetType()) {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/inventory"
 )
 

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/claim"
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/finding"
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )

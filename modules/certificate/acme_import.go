@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/zclconf/go-cty/cty"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )

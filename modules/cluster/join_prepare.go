@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // ownKeyScript makes sure that root has the RSA key that Proxmox's tools use between nodes, and prints its public half.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // newFile judges /etc/pve/corosync.conf.new, through which the configuration is replaced. It expects in $new what is to be

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"

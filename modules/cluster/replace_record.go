@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // replaceRecord is what the cluster keeps of a node's last replacement, for every controller. The zero value is none.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
-	"github.com/pxrun/pxrun/internal/schema"
 	"github.com/pxrun/pxrun/inventory"
 )
 

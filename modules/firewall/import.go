@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/zclconf/go-cty/cty"
 )
 

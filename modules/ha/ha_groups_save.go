@@ -8,7 +8,7 @@ import (
 	"reflect"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 //go:embed ha_groups_save.md

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 func (a haResourceArgs) declares(string) (ids []string) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // provable lists the gateways that must answer after the change: those of an IP version whose gateway answers now. The login

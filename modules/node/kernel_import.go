@@ -10,7 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/zclconf/go-cty/cty"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/zclconf/go-cty/cty"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/api"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
 )
 

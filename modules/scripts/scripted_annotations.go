@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/schema"
 )
 
 // Annotations are the types of what the file of a module declares and returns, as the Lua language server reads them.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/zclconf/go-cty/cty"
 )

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/diag"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"

@@ -3,7 +3,7 @@ package scripts
 import (
 	"fmt"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/zclconf/go-cty/cty"
 )

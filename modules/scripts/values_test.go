@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"

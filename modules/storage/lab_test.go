@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	pveguest "github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"

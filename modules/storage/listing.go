@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 func (a storageArgs) declares(task string) []string { return []string{"storage/" + cmp.Or(a.ID, task)} }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/secret"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/stretchr/testify/require"
 )
 

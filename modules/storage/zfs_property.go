@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/zclconf/go-cty/cty"
@@ -15,7 +15,7 @@ import (
 // zfsValue is the value of a property. A bool is on or off.
 type zfsValue struct{ config.Scalar }
 
-// FromCty implements the decoding of internal/schema.
+// FromCty implements the decoding of internal/base/schema.
 func (z *zfsValue) FromCty(v cty.Value) error {
 	if v.Type() == cty.Bool && !v.IsNull() {
 		v = cty.StringVal(map[bool]string{true: "on", false: "off"}[v.True()])

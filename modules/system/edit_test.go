@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/secret"
 	logins "github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/stretchr/testify/require"
 )

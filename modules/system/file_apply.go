@@ -9,8 +9,8 @@ import (
 	"path"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/safefile"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // placeCopy defines `place_copy FILE`, for use after `unmounted`. $beside is the copy's name beside the file. $copy is

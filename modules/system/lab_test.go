@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/claim"
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // run runs a command on the target's host. A status other than 0 is an error.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
 // askUnit prints the properties of the unit $1. is-enabled reads the disk, while UnitFileState is as of the last reload.

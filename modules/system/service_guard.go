@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // clusterUnits carry the cluster's membership and the guard that resets a node. Stopping one on a node with active HA

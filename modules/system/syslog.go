@@ -8,11 +8,11 @@ import (
 	"net/netip"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/claim"
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/safefile"
-	"github.com/pxrun/pxrun/internal/schema"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 

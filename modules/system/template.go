@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/input"
-	"github.com/pxrun/pxrun/internal/schema"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/zclconf/go-cty/cty"
 )

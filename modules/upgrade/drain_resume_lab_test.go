@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/detach"
+	"github.com/pxrun/pxrun/internal/remote/detach"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"

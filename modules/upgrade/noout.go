@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // wantsNoout are the hosts of the CRUSH map for which noout is to be set: Ceph must not begin to copy the data of OSDs that are away

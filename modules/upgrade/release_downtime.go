@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // startsScript prints the node's time, and for each guest (vm:100) that still has a note of its shutdown a line with

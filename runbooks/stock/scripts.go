@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // ModulePrefix begins the names under which scripts require built-in modules: require("pxrun.members").

@@ -14,7 +14,7 @@ import (
 // exposure is what code outside a module can use. apidiff compares a type of another package by its name only, so it
 // is asked about all packages, and its report is reduced to these.
 type exposure struct {
-	// public are the import paths of packages outside internal/.
+	// public are the import paths of packages outside internal/ that export something.
 	public map[string]bool
 	// types are "import/path.Name".
 	types map[string]bool
@@ -42,8 +42,8 @@ func exposedTypes(ctx context.Context, dir, module string) (*exposure, error) {
 		if err != nil {
 			return nil, err
 		}
-		e.public[p.ImportPath] = true
 		for _, name := range public.Scope().Names() {
+			e.public[p.ImportPath] = e.public[p.ImportPath] || token.IsExported(name)
 			e.member(public.Scope().Lookup(name))
 		}
 	}

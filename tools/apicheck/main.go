@@ -66,6 +66,9 @@ func compare(ctx context.Context, apidiff, release, work string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := relocate(tree, ".", module); err != nil {
+		return nil, err
+	}
 	if err := stripTree(ctx, tree); err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/docwidth"
+	"github.com/pxrun/pxrun/internal/base/docwidth"
 )
 
 const header = "<!-- Generated from the declarations of the modules; do not edit. Run: make docs -->\n"

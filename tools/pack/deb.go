@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/service"
+	"github.com/pxrun/pxrun/internal/app/service"
 )
 
 //go:embed debian

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/version"
+	"github.com/pxrun/pxrun/internal/base/version"
 )
 
 func main() {

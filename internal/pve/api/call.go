@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Call is one request. A parameter with several values is an array.

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // requestLimit is the length of parameters that fits one TLS record of 16 KiB with the headers. On Debian 13, checking

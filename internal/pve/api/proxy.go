@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 const (

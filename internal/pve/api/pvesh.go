@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 var verbs = map[string]string{

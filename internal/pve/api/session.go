@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // renewAfter is half the life of a ticket.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 const loaderScript = `if [ -d /sys/firmware/efi ]; then

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Survey finds what would keep a node from coming back after the upgrade, as far as that shows beforehand. Its repairs are in the

@@ -3,7 +3,7 @@ package ceph_test
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/input"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"

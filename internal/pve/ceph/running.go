@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // NotePrefix starts the keys in the monitors' store under which an upgrade keeps what it has to restore.

@@ -14,7 +14,7 @@ type Repeated string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*Repeated) CtyTypeName() string { return "string or list of strings" }
 
-// FromCty is what internal/schema calls for fields of this type.
+// FromCty is what internal/base/schema calls for fields of this type.
 func (r *Repeated) FromCty(v cty.Value) error {
 	list, elements := v.CanIterateElements() && !v.Type().IsObjectType() && !v.Type().IsMapType(), []cty.Value{v}
 	if list {

@@ -12,7 +12,7 @@ type Scalar string
 // CtyTypeName is what the type is called in documentation and messages.
 func (*Scalar) CtyTypeName() string { return "string, number or bool" }
 
-// FromCty reads the forms above. It is what internal/schema calls for fields of this type.
+// FromCty reads the forms above. It is what internal/base/schema calls for fields of this type.
 func (s *Scalar) FromCty(v cty.Value) error {
 	switch {
 	case v.IsNull():

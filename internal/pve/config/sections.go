@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // Section is one entry of a section config: storage.cfg, replication.cfg, jobs.cfg and those of HA (reference §1.9).

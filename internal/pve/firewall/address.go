@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 const namePattern = `[A-Za-z][A-Za-z0-9_-]+`

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/humanize"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // Operation is a wanted state of one guest. Its methods are pure.

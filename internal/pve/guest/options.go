@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // option says what some options of a config mean for a move. A row with nothing but keys is harmless whatever its

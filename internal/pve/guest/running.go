@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // RunningFunc defines the shell function running_guests, which prints one line for each guest that runs on the node ("vm:100",

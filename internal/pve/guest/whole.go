@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // WantReadable is what a task wants that is refused because ReadWhole failed on every node.

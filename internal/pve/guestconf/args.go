@@ -1,8 +1,8 @@
 package guestconf
 
 import (
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // Common are the arguments of both kinds.

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/go-crypt/x/crypt"
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // cloudInit adds the drive and compares the password.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // followScript prints a digest of the files that change when the HA manager acts on node $1, and goes on to the whole state unless the

@@ -3,8 +3,8 @@ package health
 import (
 	"fmt"
 
-	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 )
 
 // jobs tells of long commands that runs have started on a node and not taken the results of.

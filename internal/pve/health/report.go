@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/detach"
-	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 )
 
 // Report is the state of a cluster for people and for monitoring.

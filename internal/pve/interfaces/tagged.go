@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // For a guest with the tag 10 on a bridge vmbr0 that is not VLAN-aware, Proxmox VE makes the bridge vmbr0v10, and gives it

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // lan prints the network settings of the node's own controller: those of the channel that ipmitool takes by itself, and of the

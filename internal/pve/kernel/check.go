@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // These characters mean nothing to the shell within quotes, to GRUB or to modprobe.

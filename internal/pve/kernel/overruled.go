@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/finding"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Fence refuses a mutating command once another controller may have taken over. Confirm guards the start of a change; Fence guards the rest of

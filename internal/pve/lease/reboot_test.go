@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 

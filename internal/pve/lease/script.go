@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // script does one step on one host. Arguments: what to do (take, claim, keep, leave, drop), the run, the seconds a lease

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
 )
 

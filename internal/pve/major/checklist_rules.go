@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // Names of findings that the upgrade itself can cause.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Checker runs pve8to9 alone, for Recheck.

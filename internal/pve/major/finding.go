@@ -2,7 +2,7 @@
 // runs no command.
 package major
 
-import "github.com/pxrun/pxrun/internal/transport"
+import "github.com/pxrun/pxrun/internal/remote/transport"
 
 // Kind says who has to act on a Finding.
 type Kind int

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/lazy"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 var packageSurveyReads = append(packages.Select("files", "installed", "interrupted", "held", "origins"),

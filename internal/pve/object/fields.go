@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // Field is a parameter of the API. It is declared by a tag on the argument that sets it, `pve:"NAME,WORD,…"`:

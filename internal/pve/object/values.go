@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/secret"
 )
 
 // Values are the fields of an object by their names in the API. Booleans are 1 and 0, the elements of an array are

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 //go:embed inputs.sh

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/detach"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/detach"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // State is what a host says about its packages.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/secret"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // BackupServer is a storage of the type pbs as a task declares it.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // unmanaged are the types that Proxmox VE knows and pxrun does not create, with what storage.cfg leaves unsaid about them (libpve-storage-perl

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // StatesCall is the API call behind pvesm status, which itself takes most of a second to start.

@@ -9,7 +9,7 @@ import (
 	"path"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // buffer takes the output of a script's background jobs, which write at once.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/sshx"
+	"github.com/pxrun/pxrun/internal/remote/sshx"
 	"github.com/pxrun/pxrun/internal/testkit/distance"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/sourcegraph/conc"

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/stretchr/testify/require"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // needsScript names the installed packages that a login as the user $1 needs: those of its programs, of the services that bring the

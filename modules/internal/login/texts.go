@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/sshd"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 

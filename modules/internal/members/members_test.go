@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/transport"
 	"github.com/stretchr/testify/require"
 )
 

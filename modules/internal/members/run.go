@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // A lock of pmxcfs whose holder was killed goes away by itself after two minutes: a command that did not get it is worth

@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 //go:embed judge.pl

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Listed lets drift find the undeclared objects of a module that is no Kind. declares and list return the same IDs.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/lazy"
-	"github.com/pxrun/pxrun/internal/transport"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // DefaultWithin is how long a guard waits for the confirmation. The lease of a run outlasts it and the revert.

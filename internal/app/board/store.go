@@ -1,0 +1,293 @@
+// Package board reads and writes the board that the controllers of a cluster share. Package schedule says what is on it.
+package board
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// boardScript reads or replaces the board. Arguments: where it is (cluster or host); to replace it also the revision that was
+// read, the new one, and the size of the new text, which is on standard input.
+//
+// A read prints the node's time and the board. A node without quorum does not answer: its copy may be old. In /etc/pve the
+// comparison is guarded by a lock directory, which pmxcfs grants to one node and frees 120 s after its holder died.
+//
+// An upgrade may unmount /etc/pve between any two lines. That must not read as an empty board, nor create folders in the mount point.
+const boardScript = `# read or replace the board of schedules
+place=$1 old=$2 new=$3 size=$4
+trap '' HUP PIPE
+umask 077
+quorate() { [ "$place" = host ] || grep -qs '"quorate": 1' /etc/pve/.members || { echo 'it is not in a quorate cluster' >&2; exit 1; }; }
+quorate
+if [ "$place" = cluster ]; then
+	dir=/etc/pve/priv
+	[ -x "$dir" ] || { echo "$dir needs root" >&2; exit 1; }
+elif [ -O / ]; then dir=/var/lib/pxrun
+else dir=$HOME/.local/state/pxrun
+fi
+file=$dir/pxrun-schedules.json
+if [ -z "$new" ]; then
+	date +%s
+	if [ -e "$file" ]; then cat "$file"; else quorate; fi
+	exit
+fi
+guard=
+trap 'rm -f "$file.$new"; [ -z "$guard" ] || rmdir "$guard"' EXIT
+if [ "$place" = host ]; then mkdir -p "$dir/lock"; else [ -d "$dir/lock" ] || mkdir "$dir/lock"; fi
+cat >"$file.$new" && [ "$(wc -c <"$file.$new")" -eq "$size" ] || exit 1
+lock=$dir/lock/pxrun-schedules n=0
+if [ "$place" = cluster ]; then
+	until mkdir "$lock" 2>/dev/null; do
+		n=$((n + 1))
+		[ $n -lt 50 ] || { echo "$lock is taken" >&2; exit 1; }
+		touch -c -d @0 "$lock" 2>/dev/null
+		sleep 0.1
+	done
+	guard=$lock
+else
+	exec 9>"$lock"
+	flock -w 5 9 || exit 1
+fi
+if [ -z "$old" ]; then [ ! -s "$file" ]; else grep -qsF "$old" "$file"; fi || exit 75
+[ "$place" != host ] || sync "$file.$new" || exit 1
+mv "$file.$new" "$file" || exit 1
+[ "$place" != host ] || sync "$dir"
+`
+
+const (
+	exitConflict = 75 // of boardScript: another controller wrote first
+	maxConflicts = 50
+	// askWithin bounds one exchange with one node, so that several can be tried within the life of a claim.
+	askWithin = 15 * time.Second
+	// maxSkew is how far the clocks of a controller and a node may differ. Beyond it one of them does not know when night is.
+	maxSkew = 5 * time.Minute
+)
+
+// Config says which board a Store keeps, and for whom.
+type Config struct {
+	Site *inventory.Site
+	// Cluster is "" for the board of schedules without one, which the site's first host keeps.
+	Cluster string
+	Open    func(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// Owner names this controller, and Now is its clock.
+	Owner string
+	Now   func() time.Time
+}
+
+// Store keeps the board of one cluster. It is safe for concurrent use.
+type Store struct {
+	cfg   Config
+	place string
+
+	turn  chan struct{}    // held during an operation; guards the fields below
+	hosts []inventory.Host // the one that answered last comes first
+	conn  transport.Conn   // to hosts[0]; may be nil
+}
+
+// New connects to nothing yet. Close must be called.
+func New(cfg Config) *Store {
+	st := &Store{cfg: cfg, place: "host", turn: make(chan struct{}, 1)}
+	st.hosts = slices.DeleteFunc(slices.Clone(cfg.Site.Hosts), func(h inventory.Host) bool { return cfg.Cluster != "" && h.Cluster != cfg.Cluster })
+	if cfg.Cluster != "" && len(st.hosts) > 1 {
+		st.place = "cluster"
+	} else {
+		st.hosts = st.hosts[:min(1, len(st.hosts))]
+	}
+	return st
+}
+
+// Hosts names those that can give access to the board, beginning with the one that answered last.
+func (st *Store) Hosts() (names []string) {
+	st.turn <- struct{}{}
+	defer func() { <-st.turn }()
+	for _, h := range st.hosts {
+		names = append(names, h.Name)
+	}
+	return names
+}
+
+// Close closes the connection. Call it while the store is idle.
+func (st *Store) Close() {
+	if st.conn != nil {
+		_ = st.conn.Close() // every write was confirmed or reported
+		st.conn = nil
+	}
+}
+
+func (st *Store) inTurn(ctx context.Context, f func() error) error {
+	select {
+	case st.turn <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-st.turn }()
+	return f()
+}
+
+// Read gives the board and the nodes' time.
+func (st *Store) Read(ctx context.Context) (b *schedule.Board, now time.Time, err error) {
+	err = st.inTurn(ctx, func() (err error) {
+		b, now, err = st.read(ctx)
+		return err
+	})
+	return b, now, err
+}
+
+// Peek is a read of the board that can travel with other commands, for a view. It gives up on an /etc/pve that hangs.
+func (st *Store) Peek() transport.Command {
+	return transport.Command{Argv: []string{"timeout", "2", "sh", "-c", boardScript, "sh", st.place}}
+}
+
+// Peeked reads the answer to Peek.
+func Peeked(r transport.Result) (*schedule.Board, bool) {
+	b, _, err := parseBoard(r.Stdout)
+	return b, r.Exit == 0 && err == nil
+}
+
+// Check proves that the board can be read and written, and changes nothing.
+func (st *Store) Check(ctx context.Context) error {
+	return st.inTurn(ctx, func() error {
+		_, _, err := st.read(ctx)
+		if err == nil { // no board has this revision, so the script writes its temporary file, takes the lock, and replaces nothing
+			_, err = st.write(ctx, rand.Text(), rand.Text(), []byte("\n"))
+		}
+		return err
+	})
+}
+
+// Update calls change with the board and the nodes' time, and stores the board if it was changed. After a conflict it begins
+// again, so only the last call of change counts.
+func (st *Store) Update(ctx context.Context, change func(b *schedule.Board, now time.Time) error) error {
+	return st.inTurn(ctx, func() error { return st.update(ctx, change) })
+}
+
+func (st *Store) update(ctx context.Context, change func(b *schedule.Board, now time.Time) error) error {
+	revision := rand.Text()
+	for range maxConflicts {
+		b, now, err := st.read(ctx)
+		if err != nil || b.Revision == revision { // the write had succeeded, and its answer was lost
+			return err
+		}
+		before := encode(b)
+		if err := change(b, now); err != nil || bytes.Equal(before, encode(b)) {
+			return err
+		}
+		b.Trim()
+		b.TrimOutbox(now)
+		old := b.Revision
+		b.Revision = revision
+		r, err := st.write(ctx, old, revision, encode(b))
+		if err != nil || r.Exit != exitConflict {
+			return err
+		}
+	}
+	return errors.New("the state of the schedules keeps changing; try again")
+}
+
+// encode leaves out the entries that were only looked at.
+func encode(b *schedule.Board) []byte {
+	maps.DeleteFunc(b.Schedules, func(_ string, e *schedule.Entry) bool { return e == nil || reflect.ValueOf(*e).IsZero() })
+	text, err := json.Marshal(b)
+	if err != nil {
+		panic(err) // a board holds only texts, numbers and times that were parsed
+	}
+	return append(text, '\n')
+}
+
+func (st *Store) write(ctx context.Context, old, revision string, text []byte) (r transport.Result, err error) {
+	c := transport.Command{Script: boardScript, Argv: []string{st.place, old, revision, strconv.Itoa(len(text))}, Stdin: text, Mutates: true}
+	err = st.anyHost(ctx, func() (err error) {
+		r, err = st.ask(ctx, c)
+		return err
+	})
+	return r, err
+}
+
+// read passes over a node whose clock is wrong: its time would decide what is due.
+func (st *Store) read(ctx context.Context) (b *schedule.Board, now time.Time, err error) {
+	var damaged error // on all nodes alike
+	err = st.anyHost(ctx, func() error {
+		r, err := st.ask(ctx, transport.Command{Script: boardScript, Argv: []string{st.place}})
+		if err != nil {
+			return err
+		}
+		if b, now, damaged = parseBoard(r.Stdout); damaged != nil {
+			damaged = fmt.Errorf("%s: %w", st.hosts[0].Name, damaged)
+		} else if skew := st.cfg.Now().Sub(now).Abs(); skew > maxSkew {
+			return fmt.Errorf("%s: its clock and that of %s differ by %s", st.hosts[0].Name, st.cfg.Owner, humanize.Duration(skew))
+		}
+		return nil
+	})
+	if err = cmp.Or(err, damaged); err != nil {
+		return nil, now, err
+	}
+	return b, now, nil
+}
+
+func parseBoard(out []byte) (*schedule.Board, time.Time, error) {
+	clock, text, _ := bytes.Cut(out, []byte("\n"))
+	seconds, err := strconv.ParseInt(string(clock), 10, 64)
+	if err != nil {
+		return nil, time.Time{}, fmt.Errorf("read its clock: %w", err)
+	}
+	b, now := &schedule.Board{Format: schedule.Format}, time.Unix(seconds, 0)
+	if len(text) == 0 {
+		return b, now, nil
+	}
+	if err := json.Unmarshal(text, b); err != nil {
+		return nil, now, fmt.Errorf("pxrun-schedules.json is damaged (%w). Removing it forgets pauses, approvals and past firings", err)
+	}
+	if b.Format != schedule.Format {
+		return nil, now, fmt.Errorf("pxrun-schedules.json has format %d: upgrade pxrun on this machine", b.Format)
+	}
+	return b, now, nil
+}
+
+// anyHost calls try with one node after the other as hosts[0], until one can answer. The one that is being restarted cannot.
+func (st *Store) anyHost(ctx context.Context, try func() error) error {
+	var errs []error
+	for range st.hosts {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+		st.Close()
+		st.hosts = append(st.hosts[1:], st.hosts[0])
+		if ctx.Err() != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("no host gives access to the state of the schedules:\n%w", cmp.Or(errors.Join(errs...), errors.New("the site has none")))
+}
+
+func (st *Store) ask(ctx context.Context, c transport.Command) (r transport.Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	if st.conn == nil {
+		conn, err := st.cfg.Open(ctx, st.hosts[0])
+		if err != nil {
+			return r, err
+		}
+		st.conn = conn
+	}
+	if r, err = st.conn.Run(ctx, c); err == nil && r.Exit != 0 && r.Exit != exitConflict {
+		err = fmt.Errorf("%s: %s", st.hosts[0].Name, cmp.Or(string(bytes.TrimSpace(r.Stderr)), "exit "+strconv.Itoa(r.Exit)))
+	}
+	return r, err
+}

@@ -1,0 +1,123 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
+func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
+	began := c.Now()
+	s, err := c.prepare(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = closing(s, err) }()
+	if s.hurry(began); !s.req.AutoApprove && !r.agreed && c.Prompter == nil {
+		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
+	}
+	if r.Saved != nil {
+		if err := s.checkInputs(*r.Saved); err != nil {
+			return "", err
+		}
+	}
+	if err := s.connect(ctx); err != nil {
+		return "", err
+	}
+	if s.urgent {
+		c.ensureState()
+	}
+	command := "apply"
+	if r.Rehearsal {
+		command = "rehearse"
+	}
+	meta, err := s.meta(command)
+	if err != nil {
+		return "", err
+	}
+	run, err := s.begin(meta, signals)
+	if err != nil {
+		return "", err
+	}
+	return run.ID(), s.perform(ctx, run)
+}
+
+// perform plans, shows, asks and applies.
+func (s *session) perform(ctx context.Context, run *journal.Run) error {
+	defer s.noteHandover()
+	plan, err := s.planUnderTerms(ctx)
+	if err != nil {
+		s.engine.Abandon(ctx, "it could not be planned")
+		return err
+	}
+	if err := s.showWithWay(plan); err != nil {
+		return err
+	}
+	if s.req.Saved != nil {
+		if err := s.req.Saved.plan.Same(plan); err != nil {
+			s.engine.Abandon(ctx, "the saved plan is stale")
+			return Fail(engine.ExitRefused, err)
+		}
+	}
+	if err := s.agree(ctx, plan); err != nil {
+		s.engine.Abandon(ctx, "the plan was not approved")
+		return err
+	}
+	if err := run.SavePlan(func(w io.Writer) error { return plan.Save(w, s.c.redaction()) }); err != nil {
+		s.engine.Abandon(ctx, "the plan could not be recorded")
+		return stateError(err)
+	}
+	if err := run.Update(func(m *journal.Meta) {
+		m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
+	}); err != nil {
+		s.engine.Abandon(ctx, "the arguments could not be recorded")
+		return stateError(err)
+	}
+	if s.req.Starting != nil {
+		if err := s.req.Starting(ctx, run.ID()); err != nil {
+			s.engine.Abandon(ctx, err.Error())
+			return err
+		}
+	}
+	s.inherit(ctx, run)
+	if !plan.Empty() {
+		s.detachAtStart()
+	}
+	s.signals.SetWorking(true)
+	summary, err := s.engine.Apply(ctx, s.book, plan)
+	s.remember(plan, summary.Findings)
+	if err == nil && s.whole() {
+		s.clearOutdatedJobs(ctx)
+	}
+	code := engine.ExitCode(summary, err)
+	if err != nil && unexplained(err) {
+		return Fail(code, err)
+	}
+	return exitTold(code, err)
+}
+
+// unexplained reports whether an error says more than the plan and the summary have shown.
+func unexplained(err error) bool {
+	var blocked *engine.BlockedError
+	var run *engine.RunError
+	return !errors.As(err, &blocked) && !errors.As(err, &run) && !errors.Is(err, engine.ErrInterrupted)
+}
+
+// agree asks whether the plan is to be applied. Nobody is asked about nothing, or about a plan that cannot be.
+func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
+	if s.req.AutoApprove || s.req.agreed || plan.Empty() || plan.Blocked() != nil {
+		return nil //nolint:nilerr // the engine refuses a blocked plan
+	}
+	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
+}
+
+// review shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
+// a schedule or a click in the server did not show it.
+func (s *session) review(plan *engine.Plan) (approved bool, err error) {
+	typed := s.req.AutoApprove && (s.req.Saved == nil || s.req.agreed)
+	return typed && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+}

@@ -1,0 +1,191 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/sourcegraph/conc"
+)
+
+// Approve answers the question of the run that word names, or of the only one that waits. If r names a site, the run may be another machine's.
+func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bool) (id string, q journal.Question, err error) {
+	return c.ApproveOnly(ctx, r, word, "", yes)
+}
+
+// ApproveOnly is Approve for the question with an ID; "" stands for any.
+func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question string, yes bool) (id string, q journal.Question, err error) {
+	store, err := c.Store()
+	if err != nil {
+		return "", q, err
+	}
+	id, err = waitingRun(store, word)
+	if err == nil {
+		q, err = store.AnswerOnly(id, question, yes, c.Owner)
+	}
+	if _, elsewhere := store.Waiting(id); err != nil && len(r.Files) == 0 && elsewhere && q.Number == 0 {
+		return id, q, Invalid("run %s waits on another machine: name its site with -i", id)
+	}
+	if err != nil && len(r.Files) > 0 {
+		r.Lab = r.Lab || isLabRun(store, id)
+		failed := c.visit(ctx, r, func(s *session) error {
+			id, q, err = s.answerOnNodes(ctx, store, word, question, yes)
+			return nil
+		})
+		err = cmp.Or(failed, err)
+	}
+	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
+		err = cmp.Or(openQuestion(store, none.ID, c.Hint(r)), Invalid("%w", none))
+	} else if errors.Is(err, errNobodyWaits) {
+		err = cmp.Or(openQuestion(store, "", c.Hint(r)), err)
+	}
+	return id, q, err
+}
+
+// Asks is the open question of a live run, as far as the store knows; "" if it has none.
+func (c *Controller) Asks(id string) string {
+	store, err := c.Store()
+	if err != nil {
+		return ""
+	}
+	q, waits := store.Waiting(id)
+	if !waits {
+		return ""
+	}
+	if record, err := store.Load(id); err == nil {
+		if asked := record.History.Terms.Of(q.Block, q.Host).Attempt.Question; asked != nil {
+			return asked.Reason
+		}
+	}
+	return "an approval is needed before " + q.Hosts()
+}
+
+var errNobodyWaits = Invalid("no run waits for an approval\nSee: pxrun runs")
+
+// openQuestion is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
+// looks at the newest run.
+func openQuestion(store *journal.Store, id, flags string) error {
+	if id == "" {
+		newest, _ := store.Latest(func(journal.Meta) bool { return true })
+		id = newest.ID
+	}
+	if !journal.ValidID(id) {
+		return nil
+	}
+	record, err := store.Load(id)
+	if err != nil || record.State != journal.Interrupted {
+		return nil //nolint:nilerr // the caller has an error already
+	}
+	if _, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil }); !open {
+		return nil
+	}
+	return Invalid("run %s was interrupted while it waited, so the answer was not recorded. Nothing starts without one.\n"+
+		"Answer again when a controller has taken the run over, or go on here: pxrun resume %[1]s%s", id, flags)
+}
+
+func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
+	if err := s.c.tolerate(s.pull(ctx, s.nodes(), func(id string) bool { return word != "" && matching(word)(id) })); err != nil {
+		return "", q, err
+	}
+	if id, err = waitingRun(store, word); err != nil {
+		return "", q, err
+	}
+	run, err := store.Info(id)
+	if err != nil {
+		return id, q, err
+	}
+	q, waits := store.Waiting(id)
+	if !waits || run.Remote == nil || run.Lab != s.req.Lab || question != "" && question != q.ID() {
+		return id, q, &journal.NoQuestionError{ID: id}
+	}
+	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
+}
+
+// waitingRun finds the run that a word means; without one, the only one that waits.
+func waitingRun(store *journal.Store, word string) (string, error) {
+	if word != "" {
+		id, err := store.Find(word)
+		return id, RecordError(err)
+	}
+	runs, err := store.List()
+	if err != nil {
+		return "", err
+	}
+	var waiting []string
+	for _, r := range runs {
+		if _, waits := store.Waiting(r.ID); waits {
+			waiting = append(waiting, r.ID)
+		}
+	}
+	switch len(waiting) {
+	case 0:
+		return "", errNobodyWaits
+	case 1:
+		return waiting[0], nil
+	}
+	return "", Invalid("%d runs wait; name one: %s", len(waiting), strings.Join(waiting, ", "))
+}
+
+// consent waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
+func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
+	return func(ctx context.Context, p engine.PausePoint) (string, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		type reply struct {
+			answer journal.Answer
+			err    error
+		}
+		replies := make(chan reply, 4)
+		var asking conc.WaitGroup
+		defer asking.Wait()
+		defer cancel()
+		q := journal.Question{
+			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
+			Releases: p.Releases.Names(), Again: p.Again, Asks: p.Question,
+		}
+		asking.Go(func() {
+			answer, err := s.mirror.Ask(ctx, q)
+			replies <- reply{answer, err}
+		})
+		asking.Go(func() {
+			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep)
+			replies <- reply{answer, err}
+		})
+		if s.c.Prompter != nil && s.detacher == nil {
+			asking.Go(func() {
+				err := s.c.View.Suspend(func() error {
+					if p.Handover {
+						if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
+							replies <- reply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
+						}
+						return nil
+					}
+					ask, confirm := fmt.Sprintf("Start %s?", q.Hosts()), s.c.Prompter.Confirm
+					if p.Question != "" {
+						ask, confirm = "Confirm that?", s.c.Prompter.ConfirmShown
+					}
+					yes, err := confirm(ctx, ask+" (or elsewhere: pxrun approve)")
+					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
+					return nil
+				})
+				if err != nil {
+					replies <- reply{err: err}
+				}
+			})
+		}
+		got := <-replies
+		switch {
+		case got.err != nil:
+			return "", got.err
+		case !got.answer.Yes:
+			return "", &engine.RejectedError{By: got.answer.By}
+		}
+		return got.answer.By, nil
+	}
+}

@@ -1,0 +1,157 @@
+package controller
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/detach"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Controller runs runbooks and keeps their journals. One value serves one invocation.
+type Controller struct {
+	// StateDir gives the folder of the journals. It is not called by operations that need none.
+	StateDir func() (string, error)
+	Modules  module.Registry
+	Secrets  *secret.Redactor
+	// Environ and Home are what a site's files can see of the machine.
+	Environ []string
+	Home    string
+	// Version identifies the build in records. Release is what a site's required version is held against; "" for a build without one.
+	Version, Release string
+	// Owner names this controller in leases and records: user@host.
+	Owner string
+	// Flags follow the commands that messages suggest, such as " --state-dir /srv/pxrun".
+	Flags string
+	// Sandboxed marks a controller inside a test: Connect never reaches real hosts, and nobody is notified.
+	Sandboxed bool
+
+	// Connect prepares the connections to a site's hosts.
+	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
+	// ExpectKeys tells all networks of hosts that a key has opened before: they ask for no password there. It may be nil.
+	ExpectKeys func(hosts []string)
+	// LabRuns reports whether the lab of a site is still there.
+	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
+
+	// Send delivers notifications and pings; nil means notify.Send and notify.Ping.
+	Send notify.Sender
+
+	View View
+	// Prompter and AskSecret are nil when nobody can be asked.
+	Prompter  Prompter
+	AskSecret func(ctx context.Context, question string) (string, error)
+
+	// Detach takes the process into the background once the work of a run begins; nil for runs in the foreground. No event is emitted
+	// while it runs. Afterwards Approve answers the run's questions, and Cancel stops it.
+	Detach func(run *journal.Run) error
+
+	// Boot resumes a run that restarts this machine; nil if nothing can. With Supervised no run needs it: the service that
+	// has started this process does that.
+	Boot       Boot
+	Supervised bool
+
+	// Now dates events and records. Clock paces the engine, and Jobs the detached jobs; their zero values use the system's time.
+	Now   func() time.Time
+	Clock engine.Clock
+	Jobs  detach.Runner
+
+	// Loads is nil unless the site is loaded for each of several clusters.
+	Loads *Loads
+}
+
+// Network reaches the hosts of a site.
+type Network interface {
+	// Dial makes a connection for the engine, which traces and closes it.
+	Dial(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// Open makes a connection for work outside the engine. The caller closes it.
+	Open(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// Conn is like Open, but each host has one connection, which lasts until Close.
+	Conn(ctx context.Context, host string) (transport.Conn, error)
+	Close() error
+}
+
+// View shows what happens. Events are redacted already; all other texts are for the View to redact.
+type View interface {
+	// Report receives the events of a run. run is nil if nothing is recorded.
+	Report(run *journal.Run) event.Sink
+	// Suspend keeps the report still while f shows or asks something.
+	Suspend(f func() error) error
+	Plan(p *engine.Plan) error
+	Problems(problems diag.List) error
+	// Info and Warn show a line that belongs to no run. Several goroutines may call them.
+	Info(text string)
+	Warn(text string)
+}
+
+// Prompter asks a person.
+type Prompter interface {
+	Confirm(ctx context.Context, question string) (bool, error)
+	// ConfirmShown asks about something that the person must have seen, such as a host key. What was typed earlier is no answer.
+	ConfirmShown(ctx context.Context, question string) (bool, error)
+	// WorkDone waits until the person confirms that manual work on a host is done. It returns false if it cannot ask any more.
+	WorkDone(ctx context.Context, host string) bool
+	// ApprovePlan returns an error unless the plan that was just shown may be applied.
+	ApprovePlan(ctx context.Context) error
+	// ApproveTask shows the plan of a script's task, and returns an error unless it may be applied. all approves the following ones too.
+	ApproveTask(ctx context.Context, p *engine.Plan) (all bool, err error)
+	// ChooseRun picks the run to resume.
+	ChooseRun(ctx context.Context, unfinished []journal.Info) (string, error)
+}
+
+// Interrupts carries requests to stop to the engine. The first lets the changes under way finish; the second stops at once.
+type Interrupts struct {
+	C       chan struct{}
+	working atomic.Bool
+	// HandsOver says that a signal means a shutdown of the machine: no person sits in front of this process.
+	HandsOver atomic.Bool
+	// ExpectsRestart says that the run restarts this machine: SIGTERM then hands over, and a lost terminal means nothing.
+	ExpectsRestart atomic.Bool
+
+	shutdown chan struct{}
+	once     sync.Once
+	command  *Interrupts // those that a Fan passes on to these; else nil
+}
+
+// NewInterrupts has room for both requests.
+func NewInterrupts() *Interrupts {
+	return &Interrupts{C: make(chan struct{}, 2), shutdown: make(chan struct{})}
+}
+
+// HandOver makes the run stop without ending, so that another process goes on with it: see engine.Config.Shutdown.
+func (i *Interrupts) HandOver() { i.once.Do(func() { close(i.shutdown) }) }
+
+// HandingOver reports whether HandOver was called.
+func (i *Interrupts) HandingOver() bool {
+	select {
+	case <-i.shutdown:
+		return true
+	default:
+		return false
+	}
+}
+
+// Working reports whether the engine listens. At other times, such as during a question, cancel the context instead.
+func (i *Interrupts) Working() bool { return i.working.Load() }
+
+// SetWorking says whether the engine listens.
+func (i *Interrupts) SetWorking(working bool) { i.working.Store(working) }
+
+// Store is the state folder's collection of runs.
+func (c *Controller) Store() (*journal.Store, error) {
+	dir, err := c.StateDir()
+	if err != nil {
+		return nil, err
+	}
+	return &journal.Store{Dir: dir, Now: c.Now}, nil
+}

@@ -1,0 +1,165 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/cluster"
+)
+
+// mirrorTo makes the mirror that keeps the run's record on nodes.
+func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
+	return records.NewMirror(records.Config{
+		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.note,
+		Export:     func(m journal.Meta) journal.Meta { return exported(m, s.c.Secrets.Redact) },
+		Disruptive: func(c module.Change) bool { return c.Action == module.Reboot || cluster.Reforms(c) },
+	})
+}
+
+// custody takes the leases of a run, and sees to it that only the controller with the newest journal acts.
+type custody struct {
+	s      *session
+	run    *journal.Run
+	leases *lease.Locker
+	held   atomic.Bool // a lease was taken before
+}
+
+// Acquire implements engine.Locker.
+func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Cluster, hosts []inventory.Host, connect engine.Connect) (engine.Lease, error) {
+	if err := k.s.mirror.Err(); err != nil { // it must not compete with its successor
+		return nil, err
+	}
+	held, err := k.outwait(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
+	if tell := k.s.req.Locked; tell != nil && !k.held.Load() {
+		other, _ := errors.AsType[*engine.LockedError](err)
+		tell(other)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, h := range hosts {
+		names = append(names, h.Name)
+	}
+	if cl != nil {
+		k.s.mirror.Cover(slices.Concat(names, cl.Nodes))
+	}
+	if err := k.claim(ctx, names); err != nil {
+		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+		defer cancel()
+		return nil, errors.Join(err, held.Release(within))
+	}
+	return held, nil
+}
+
+// outwait waits for the end of a lease that another controller of the same run has left, and refuses if that one renews it.
+func (k *custody) outwait(ctx context.Context, take func() (engine.Lease, error)) (engine.Lease, error) {
+	const slack = 10 * time.Second // the end is known only roughly
+	var end time.Time
+	for {
+		held, err := take()
+		other, locked := errors.AsType[*engine.LockedError](err)
+		if !locked || other.Owner.Run != k.run.ID() {
+			return held, err
+		}
+		if end.IsZero() {
+			end = other.Expires.Add(slack)
+			k.s.note(fmt.Sprintf("%s has the lease of this run until %s: waiting for it to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
+		}
+		if other.Expires.After(end) || time.Now().After(end) {
+			return nil, &engine.LostLeaseError{Cause: fmt.Errorf("%s is still working on this run", other.Owner.Controller)}
+		}
+		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// claim checks, under the lease, that nobody has continued the journals that this process acts on. Runs that other controllers watch are put
+// on record at once; any other with its first change.
+func (k *custody) claim(ctx context.Context, hosts []string) error {
+	s, meta := k.s, k.run.Meta()
+	s.mirror.Cover(hosts)
+	relied := slices.Clone(s.reverted)
+	if k.held.Swap(true) || len(meta.Resumed) > 0 {
+		relied = append(relied, meta)
+	}
+	if len(relied) > 0 {
+		if err := (records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}).Verify(ctx, relied); err != nil {
+			return &engine.LostLeaseError{Cause: err}
+		}
+	}
+	if meta.Schedule == "" && len(meta.Resumed) == 0 {
+		return nil
+	}
+	return s.mirror.Start(ctx)
+}
+
+// dial makes the engine's connections.
+func (k *custody) dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+	bare, err := k.s.net.Dial(ctx, h)
+	conn, err := k.s.mirror.Dialed(h.Name, bare, err)
+	if err != nil {
+		return nil, err
+	}
+	return fenced{Conn: conn, bare: bare, check: func(ctx context.Context) error {
+		return cmp.Or(k.s.mirror.Err(), k.leases.Fence(ctx, h.Name))
+	}}, nil
+}
+
+// fenced is a connection that changes nothing once another controller may have taken over.
+type fenced struct {
+	transport.Conn
+	bare  transport.Conn // for the lease's own commands
+	check func(context.Context) error
+}
+
+// Run runs one command.
+func (f fenced) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+	conn, err := f.route(ctx, c)
+	if err != nil {
+		return transport.Result{}, err
+	}
+	return conn.Run(ctx, c)
+}
+
+// Batch runs several commands.
+func (f fenced) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+	conn, err := f.route(ctx, cs...)
+	if err != nil {
+		return nil, err
+	}
+	return conn.Batch(ctx, cs)
+}
+
+// Put writes a file.
+func (f fenced) Put(ctx context.Context, file transport.File) error {
+	if err := f.check(ctx); err != nil {
+		return err
+	}
+	return f.Conn.Put(ctx, file)
+}
+
+func (f fenced) route(ctx context.Context, cs ...transport.Command) (transport.Conn, error) {
+	for _, c := range cs {
+		if lease.IsCommand(c) {
+			return f.bare, nil
+		}
+		if c.Mutates {
+			return f.Conn, f.check(ctx)
+		}
+	}
+	return f.Conn, nil
+}

@@ -1,0 +1,153 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+const (
+	// cancelPoll is how often a detached run looks for a cancellation.
+	cancelPoll = 250 * time.Millisecond
+	// scheduledCancelPoll is the same for a run of a schedule, which may idle for hours.
+	scheduledCancelPoll = 2 * time.Second
+	// taskApprovalLimit bounds the wait for an answer to a task's question.
+	taskApprovalLimit = 24 * time.Hour
+	// taskQuestionBase keeps the numbers of tasks' questions apart from those of rolling blocks.
+	taskQuestionBase = 1_000_000
+)
+
+// detacher is the sink that calls Controller.Detach when the work begins. That is after the lease is taken, so a run that is refused ends
+// in front of whoever started it.
+type detacher struct {
+	s        *session
+	detach   func(*journal.Run) error
+	poll     time.Duration
+	armed    atomic.Bool
+	asked    int // the engine asks one question at a time
+	stop     context.CancelFunc
+	watching sync.WaitGroup
+}
+
+// cancellable is the detacher for a run of a schedule, which is in the background already and only has to heed Cancel.
+func (s *session) cancellable() *detacher {
+	d := &detacher{s: s, detach: func(*journal.Run) error { return nil }, poll: scheduledCancelPoll}
+	d.armed.Store(true)
+	return d
+}
+
+// detachAtStart says that the run is approved and has work to do.
+func (s *session) detachAtStart() {
+	if s.detacher != nil {
+		s.detacher.armed.Store(true)
+	}
+}
+
+func beginsWork(body event.Body) bool {
+	switch b := body.(type) {
+	case event.StepStarted:
+		return !b.Planning
+	case event.NodeStarted, event.Paused, event.StageStarted:
+		return true
+	}
+	return false
+}
+
+// Handle implements event.Sink.
+func (d *detacher) Handle(ctx context.Context, e event.Event) error {
+	if !beginsWork(e.Body) || !d.armed.Swap(false) {
+		return nil
+	}
+	err := d.s.run.MarkDetached()
+	if err == nil {
+		ctx, d.stop = context.WithCancel(ctx)
+		d.watching.Go(func() { d.watch(ctx) })
+		err = d.detach(d.s.run)
+	}
+	if err != nil {
+		d.s.c.View.Warn("the run could not detach and stays in the foreground: " + err.Error())
+	}
+	return nil
+}
+
+// watch turns cancellations into interrupts.
+func (d *detacher) watch(ctx context.Context) {
+	for sent := 0; sent < 2 && engine.SystemClock().Sleep(ctx, d.poll) == nil; {
+		c, cancelled := d.s.run.Cancellation()
+		if cancelled && c.HandOver {
+			d.s.signals.HandOver()
+		}
+		if !cancelled || c.HandOver || sent == 1 && !c.Now {
+			continue
+		}
+		d.s.note("cancelled by " + c.By)
+		for ; sent == 0 || sent == 1 && c.Now; sent++ {
+			select {
+			case d.s.signals.C <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// Close implements event.Sink.
+func (d *detacher) Close() error {
+	if d.stop != nil {
+		d.stop()
+	}
+	d.watching.Wait()
+	return nil
+}
+
+// approve leaves a task's question to `pxrun approve`.
+func (d *detacher) approve(ctx context.Context, question string) error {
+	s := d.s
+	d.asked++
+	until, expired := engine.WithinWindow(s.c.Now().Add(taskApprovalLimit), s.req.BeginBy), errors.New("no approval within a day")
+	if until.Equal(s.req.BeginBy) {
+		expired = engine.ErrUnansweredInWindow
+	}
+	if !s.c.Now().Before(until) {
+		return expired
+	}
+	paused := event.Paused{Reason: `a task asks "` + question + `"`, Answer: "pxrun approve " + s.run.ID(), Until: until}
+	if err := s.bus.Emit(ctx, "", "", paused); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, until.Sub(s.c.Now()), expired)
+	defer cancel()
+	by, err := s.consent(s.run)(ctx, engine.PausePoint{Host: "the next task", Number: taskQuestionBase + d.asked})
+	if err != nil {
+		return err
+	}
+	return s.bus.Emit(ctx, "", "", event.Continued{By: by})
+}
+
+// Cancel asks a detached or scheduled run of this state folder to stop as after an interrupt; with now, as after two. It does not wait: see Follow.
+// word names the run; "" means the only one that is running.
+func (c *Controller) Cancel(ctx context.Context, r Request, word string, now bool) (id string, err error) {
+	store, err := c.Runs(ctx, r, word)
+	if err != nil {
+		return "", err
+	}
+	run, err := currentRun(store, word)
+	switch {
+	case err != nil:
+		return "", err
+	case run.State != journal.Running:
+		return "", Invalid("run %s is not running; its status is %s", run.ID, run.Status())
+	case run.Remote != nil:
+		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s is on another controller, %s: stop it there", run.ID, run.LastBy()))
+	case !run.Detached:
+		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send its process SIGTERM", run.ID, run.LastBy()))
+	}
+	return run.ID, store.Cancel(run.ID, journal.Cancellation{By: c.Owner, Now: now})
+}

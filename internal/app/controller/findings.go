@@ -1,0 +1,94 @@
+package controller
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// lastLooks are the findings of a cluster's runbooks, by their names, as last seen. Status shows them (ADR 84).
+type lastLooks map[string]lastLook
+
+type lastLook struct {
+	Time     time.Time         `json:"time"`
+	Findings []finding.Finding `json:"findings,omitempty"`
+}
+
+// lastLooks knows a cluster by its name and first address, so that it does not matter how the files were named.
+func (c *Controller) lastLooks(site *inventory.Site, cluster *inventory.Cluster, lab bool) (lastLooks, func(lastLooks)) {
+	var first inventory.Host
+	if len(cluster.Nodes) > 0 {
+		first, _ = site.Host(cluster.Nodes[0]) // a node is a host
+	}
+	return cached[lastLooks](c, "findings", fmt.Sprintf("%q %q %t", cluster.Name, first.Address, lab))
+}
+
+// whole reports whether the session is for all tasks and hosts of its runbook.
+func (s *session) whole() bool {
+	return len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+}
+
+// remember keeps the findings of a plan, or those at the end of its run, if the whole runbook was looked at.
+func (s *session) remember(plan *engine.Plan, found []finding.Finding) {
+	if s.book.Cluster == nil || s.req.Rehearsal || !s.whole() {
+		return
+	}
+	var r drift.Report
+	seen := *plan
+	seen.Findings = found
+	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
+	looks, save := s.c.lastLooks(s.doc.Site, s.book.Cluster, s.req.Lab)
+	looks[s.book.Name] = lastLook{s.c.Now(), r.FindingsAfter(looks[s.book.Name].Findings)}
+	save(looks)
+}
+
+// declared joins the newest look at each runbook: this machine's, or that of a drift schedule on the board, which may be nil.
+func (m *Monitor) declared(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
+	looks, _ := m.c.lastLooks(s.doc.Site, cluster, s.Request.Lab)
+	for _, sch := range s.doc.Schedules {
+		if board == nil || !sch.Drift || sch.Cluster != cluster.Name {
+			continue
+		}
+		if state, err := drift.ParseState(board.Drift(sch.Name)); err == nil && state.Checked.After(looks[sch.Runbook].Time) {
+			looks[sch.Runbook] = lastLook{state.Checked, state.Findings}
+		}
+	}
+	all := maps.Clone(looks)
+	maps.DeleteFunc(looks, func(name string, l lastLook) bool { return outdated(s.doc, all, name, l.Time) })
+	if len(looks) == 0 {
+		return nil
+	}
+	d := &health.Declared{Findings: []finding.Finding{}}
+	var ages []time.Duration
+	for _, name := range slices.Sorted(maps.Keys(looks)) {
+		age := max(m.c.Now().Sub(looks[name].Time).Round(time.Second), time.Second)
+		if ages = append(ages, age); len(looks[name].Findings) > 0 {
+			d.Findings, d.Age = finding.List(d.Findings, looks[name].Findings), max(d.Age, age)
+		}
+	}
+	if len(d.Findings) == 0 {
+		d.Age = slices.Min(ages)
+	}
+	return d
+}
+
+// outdated reports whether a runbook is gone from the files, is not compared, or was seen later as a part of another.
+func outdated(doc *runbooks.Document, looks lastLooks, name string, seen time.Time) bool {
+	counts := false
+	for _, info := range doc.Runbooks {
+		if slices.Contains(info.Uses, name) && looks[info.Name].Time.After(seen) {
+			return true
+		}
+		counts = counts || info.Name == name && !info.BuiltIn && notDeclaring(doc, info) == ""
+	}
+	return !counts
+}

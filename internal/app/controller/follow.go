@@ -1,0 +1,212 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// How often a follower reads the local journal, and the records on the nodes.
+const followLocal, followRemote = 150 * time.Millisecond, 3 * time.Second
+
+// containerWithin is how long a follower waits for a run whose container moves.
+const containerWithin = 5 * time.Minute
+
+// Followed is how a run ended.
+type Followed struct {
+	// ID is set as soon as the run is known, even if following fails.
+	ID string
+	// Result is what the run's own command returned, as far as ExitCode is concerned.
+	Result error
+	// Killed says that the process went away before the run was over.
+	Killed bool
+}
+
+// Follow hands sink the events of a run's latest process, past and future, until it ends. It does not close the sink. word names the run;
+// "" means the one that is running, or else the last. If r names a site, the run may be another controller's.
+func (c *Controller) Follow(ctx context.Context, r Request, word string, sink event.Sink) (Followed, error) {
+	store, err := c.Store()
+	if err != nil {
+		return Followed{}, err
+	}
+	f := &follower{c: c, store: store, sink: sink}
+	local, named := namedRun(store, word)
+	if runsHere := named && local.State == journal.Running && local.Remote == nil; len(r.Files) > 0 && !runsHere {
+		r.Lab = r.Lab || local.Lab
+		err = c.visit(ctx, r, func(s *session) error {
+			err := s.pull(ctx, s.nodes(), matching(word))
+			if _, unknown := store.Find(word); unknown == nil {
+				err = c.tolerate(err)
+			}
+			if err != nil {
+				return err
+			}
+			f.pull = func() error { return s.pull(ctx, s.nodes(), only(f.ID)) }
+			return f.follow(ctx, word)
+		})
+		if err != nil || f.pull != nil {
+			return f.Followed, err
+		}
+	}
+	err = f.follow(ctx, word)
+	return f.Followed, err
+}
+
+// currentRun is the run that word names; without one the only run that is running, or else the last.
+func currentRun(store *journal.Store, word string) (journal.Info, error) {
+	if word == "" {
+		runs, err := store.List()
+		if err != nil {
+			return journal.Info{}, err
+		}
+		var running []string
+		for _, r := range runs {
+			if r.State == journal.Running {
+				word, running = r.ID, append(running, strings.TrimSpace(r.ID+"  "+r.Runbook+"  "+r.Cluster))
+			}
+		}
+		if len(running) > 1 {
+			return journal.Info{}, Invalid("%d runs are running; name one:\n  %s", len(running), strings.Join(running, "\n  "))
+		}
+	}
+	id, err := store.Find(word)
+	if err != nil {
+		return journal.Info{}, RecordError(err)
+	}
+	return store.Info(id)
+}
+
+type follower struct {
+	Followed
+	c     *Controller
+	store *journal.Store
+	sink  event.Sink
+	pull  func() error // nil without a site
+
+	offset  int64
+	last    event.Event
+	done    *event.RunDone
+	changed bool
+}
+
+func (f *follower) follow(ctx context.Context, word string) error {
+	run, err := currentRun(f.store, word)
+	if err != nil {
+		return err
+	}
+	if f.ID = run.ID; onOtherController(run) && f.pull == nil {
+		return Invalid("run %s is on another controller, %s: name its site with -i", run.ID, run.LastBy())
+	}
+	for {
+		var unread error // nodes restart during a run, so this matters only once the last heartbeat has expired
+		pause := followLocal
+		if (onOtherController(run) || f.awaitsRestart(run)) && f.pull != nil {
+			pause = followRemote
+			if unread = f.pull(); unread != nil && !inconclusive(unread) {
+				return unread
+			}
+		}
+		if run, err = f.advance(ctx); err != nil {
+			return err
+		}
+		switch {
+		case run.State == journal.Running, f.awaitsRestart(run):
+		case f.done == nil && unread != nil:
+			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot tell whether run %s is still running: %w", run.ID, unread))
+		default:
+			f.Result, f.Killed = f.result(run), f.done == nil
+			return nil
+		}
+		if engine.SystemClock().Sleep(ctx, pause) != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// onOtherController reports whether only the nodes can say how a run continues.
+func onOtherController(run journal.Info) bool {
+	return run.Remote != nil && !run.Remote.Closed && !run.Remote.Diverged
+}
+
+// advance hands the sink what is new in the journal.
+func (f *follower) advance(ctx context.Context) (journal.Info, error) {
+	tail, err := f.store.Tail(f.ID, f.offset)
+	if err != nil {
+		return journal.Info{}, err
+	}
+	if f.offset == 0 {
+		tail.Events = journal.After(tail.Events, f.last)
+	}
+	if f.offset = tail.Next; onOtherController(tail.Info) {
+		f.offset = 0 // the next copy may fill a gap
+	}
+	for _, e := range tail.Events {
+		switch b := e.Body.(type) {
+		case event.RunStarted:
+			f.done = nil
+		case event.ChangeStarted:
+			f.changed = f.changed || !b.Change.Asks
+		case event.RunDone:
+			f.done = &b
+		}
+		f.last = e
+		if err := f.sink.Handle(ctx, e); err != nil {
+			return tail.Info, err
+		}
+	}
+	if f.awaitsRestart(tail.Info) {
+		f.offset = 0 // another controller's copy may replace the journal
+	}
+	return tail.Info, nil
+}
+
+// awaitsRestart reports whether the run has restarted its own machine, and its next process will be seen from here.
+func (f *follower) awaitsRestart(run journal.Info) bool {
+	last, ok := f.last.Body.(event.HandedOver)
+	away := f.c.Now().Sub(f.last.Time)
+	if !ok { // a container is stopped without notice, and is back soon
+		return run.Ended == nil && run.HandedOver != nil && run.HandedOver.Unit && away < containerWithin
+	}
+	visible := run.HandedOver != nil && run.Remote == nil || f.pull != nil && (run.Schedule != "" || run.Remote != nil)
+	return last.Restart != "" && visible && away < restartWithin
+}
+
+func (f *follower) result(run journal.Info) error {
+	switch {
+	case run.Ended != nil && run.Ended.Exit != 0:
+		return Exit(run.Ended.Exit)
+	case f.done != nil:
+		return Exit(recordedExit(*f.done))
+	}
+	code, advice := engine.ExitFailed, ""
+	if f.changed {
+		code = engine.ExitPartly
+	}
+	log := filepath.Join(f.store.Folder(run.ID), journal.StderrLog)
+	if info, err := os.Stat(log); err == nil && info.Size() > 0 {
+		advice = "\nIts last messages: " + log
+	}
+	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
+		advice += "\nTo continue: pxrun resume " + run.ID
+	}
+	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or its machine is down or cut off%s", run.ID, advice))
+}
+
+// recordedExit derives the exit code of a run whose record has none: one of another controller, or of an older version.
+func recordedExit(done event.RunDone) int {
+	status := done.Status
+	if wentWell(status) {
+		return engine.ExitDone
+	}
+	if status == event.Deferred {
+		status = event.Refused
+	}
+	return engine.ExitCode(done.Summary, &engine.RunError{Status: status})
+}

@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// dueHooks are the after hooks that earlier runs of the same site have left due.
+func (s *session) dueHooks() map[event.Owed]string {
+	due, err := s.readDueHooks()
+	if err != nil {
+		s.note("cannot check whether an earlier run left an after hook due: " + err.Error())
+	}
+	return due
+}
+
+func (s *session) readDueHooks() (map[event.Owed]string, error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	mine, err := s.meta("")
+	if err != nil {
+		return nil, err
+	}
+	return store.DueHooks(func(m journal.Meta) bool { return sameMachines(m, mine) })
+}
+
+// sameMachines reports whether host names mean the same machines in two runs.
+func sameMachines(a, b journal.Meta) bool {
+	return shareFiles(a.Files, b.Files) && a.Cluster == b.Cluster && a.Lab == b.Lab
+}

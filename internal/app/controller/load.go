@@ -1,0 +1,178 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Load reads and checks a site, and shows its problems. Secrets are read only when they are going to be used.
+func (c *Controller) Load(ctx context.Context, r Request, secrets bool) (*runbooks.Document, error) {
+	doc, problems, err := c.Read(ctx, r, secrets)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	return doc, nil
+}
+
+// check shows problems, and fails if one of them is an error.
+func (c *Controller) check(problems diag.List) error { return Check(c.View, problems) }
+
+// Check shows problems, and returns a *ProblemsError if one of them is an error.
+func Check(v View, problems diag.List) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	if err := v.Problems(problems); err != nil || !problems.HasErrors() {
+		return err
+	}
+	return &ProblemsError{problems}
+}
+
+// Read is Load for callers that show problems themselves. The site's secrets become known to the redactor.
+func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runbooks.Document, diag.List, error) {
+	opts := runbooks.Options{
+		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
+		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
+		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
+		WithoutGates: r.withoutGates,
+	}
+	if c.Loads != nil {
+		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }
+	}
+	for _, text := range r.Vars {
+		v, err := runbooks.ParseAssignment(text)
+		if err != nil {
+			return nil, nil, Invalid("--var: %w", err)
+		}
+		opts.Vars = append(opts.Vars, v)
+	}
+	for _, text := range r.Arguments {
+		v, err := runbooks.ParseAssignment(text)
+		if err != nil {
+			return nil, nil, Invalid("--arg: %w", err)
+		}
+		opts.Arguments = append(opts.Arguments, v)
+	}
+	doc, problems := runbooks.Load(ctx, r.Paths(), opts)
+	if ctx.Err() != nil && problems.HasErrors() { // they may only follow from the interrupt
+		return nil, nil, context.Cause(ctx)
+	}
+	if c.Secrets != nil && secrets {
+		c.Secrets.Public(publicNames(doc)...)
+	}
+	return doc, problems, nil
+}
+
+// prepare loads the site and finds the runbook.
+func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
+	if r.Runbook == "" { // the loader needs the name, to take its arguments and to read only its secrets
+		names, _ := runbooks.Peek(r.Paths())
+		if slices.Contains(names, runbooks.SiteRunbook) && len(names)+len(r.Arguments) > 1 {
+			r.Runbook = runbooks.SiteRunbook
+		}
+	}
+	if r.Runbook != "" {
+		r.SecretsOf = []string{r.Runbook}
+	}
+	doc, err := c.loadToRun(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Arguments) > 0 && r.Runbook == "" {
+		return nil, Invalid("--arg is for a runbook that is named: pxrun apply RUNBOOK --arg NAME=VALUE")
+	}
+	s := &session{c: c, doc: doc, req: r}
+	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
+		return nil, err
+	}
+	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
+		return nil, err
+	}
+	if s.book, err = r.part(s.book); err != nil {
+		return nil, err
+	}
+	return s, s.limitTo(r.Limit)
+}
+
+// part is what --only selects of a runbook.
+func (r Request) part(book *engine.Runbook) (*engine.Runbook, error) {
+	if len(r.Only) > 0 && len(r.Tags) > 0 {
+		return nil, Invalid("--only and --tags both select tasks: use one of them")
+	}
+	part, err := book.Only(r.Only)
+	if err != nil {
+		return nil, Invalid("%w", err)
+	}
+	return part, nil
+}
+
+// limitTo leaves all hosts out but those that patterns stand for. None leave out nothing.
+func (s *session) limitTo(patterns []string) (err error) {
+	if len(patterns) > 0 {
+		s.req.Limit, err = SelectHosts(s.doc.Site, patterns)
+	}
+	return err
+}
+
+// checkTags refuses tags that no task of the runbook bears: with a slip of the hand nothing would run and all would
+// seem well, or a task that is to be left out would run.
+func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
+	for _, rb := range doc.Runbooks {
+		if rb.Name != runbook {
+			continue
+		}
+		for _, tag := range wanted {
+			if slices.Contains(rb.Tags, tag) {
+				continue
+			}
+			known := "No task has tags."
+			if len(rb.Tags) > 0 {
+				known = "There is " + strings.Join(rb.Tags, ", ") + "."
+			}
+			return Invalid("no task of runbook %q has the tag %q.%s\n%s", runbook, tag, diag.DidYouMean(tag, rb.Tags), known)
+		}
+	}
+	return nil
+}
+
+// runbookName is name, or else that of the only runbook, or site.
+func runbookName(doc *runbooks.Document, name string) (string, error) {
+	switch names := doc.RunbookNames(); {
+	case name != "":
+		return name, nil
+	case len(names) == 0 && len(doc.Site.Clusters) == 0:
+		return "", Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
+	case len(names) == 0:
+		return "", Fail(engine.ExitInvalid, ErrNoRunbook)
+	case len(names) > 1 && doc.DefaultRunbook() != runbooks.SiteRunbook:
+		return "", Fail(engine.ExitInvalid, &AmbiguousError{names})
+	}
+	return doc.DefaultRunbook(), nil
+}
+
+// chooseRunbook returns the runbook of runbookName.
+func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine.Runbook, error) {
+	name, err := runbookName(doc, name)
+	if err != nil {
+		return nil, err
+	}
+	book, problems := doc.Runbook(name)
+	if !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name) && len(problems) == 1 {
+		problems[0].Detail += " To list them: pxrun runbooks" + c.Hint(Request{Files: doc.Names})
+	}
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	return book, nil
+}

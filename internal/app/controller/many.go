@@ -1,0 +1,254 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/pool"
+)
+
+// Part is one cluster's share of a command on several. Request.Cluster names the cluster.
+type Part struct {
+	Request Request
+	// Note is a short text for the cluster's line in tables, such as its wave.
+	Note string
+	// Skip gives the cluster its line, with the Note, and no plan. Later says that it will be run all the same, so that the
+	// approval is for it too.
+	Skip, Later bool
+	// Wave orders the parts: a cluster that cannot be planned holds those of higher waves. AtOnce is how many of its wave may run
+	// together; 0 means one.
+	Wave, AtOnce int
+
+	// Plan is nil if the cluster was not planned. It may be blocked. Drift is the result of DriftMany.
+	Plan  *engine.Plan
+	Drift *drift.Report
+	Nodes []string
+	// Held says which other cluster keeps this one from being run.
+	Held string
+	// Began says that Apply was called, and Run is the id that it gave. Err is then its error, and before that the plan's.
+	Began bool
+	Run   string
+	Err   error
+
+	saved *SavedPlan
+}
+
+// NoCluster is what people read for the part whose Request.Cluster is "": the runbooks that belong to no cluster.
+const NoCluster = "other hosts"
+
+// ManyView is a View that can show several clusters together.
+type ManyView interface {
+	// For gives a View that is safe beside others, and says which cluster a line is about.
+	For(cluster string) View
+	// Alone is For, for a run beside which there is no other.
+	Alone(cluster string) View
+	// Plans shows the one plan, and Outcome what became of each cluster.
+	Plans(parts []*Part) error
+	Outcome(parts []*Part) error
+}
+
+// Loads is what the loads of one command share: the secrets that they read, so that none is asked for twice, and the value of
+// timestamp(), which would make each plan stale.
+type Loads struct {
+	Time    time.Time
+	secrets runbooks.KeptSecrets
+}
+
+// ReadSecretsOnce sets Loads. Call it before the controller is used by several goroutines.
+func (c *Controller) ReadSecretsOnce() {
+	if c.Loads == nil {
+		c.Loads = &Loads{Time: c.Now()}
+	}
+}
+
+// For gives a controller for one cluster, which may work beside those of others.
+func (c *Controller) For(cluster string) *Controller { return c.viewed(ManyView.For, cluster) }
+
+// Alone gives a controller for one cluster, while no other is worked on.
+func (c *Controller) Alone(cluster string) *Controller { return c.viewed(ManyView.Alone, cluster) }
+
+func (c *Controller) viewed(choose func(ManyView, string) View, cluster string) *Controller {
+	one := *c
+	if v, ok := c.View.(ManyView); ok {
+		one.View = choose(v, cluster)
+	}
+	return &one
+}
+
+// Code is the exit status of the cluster by itself.
+func (p *Part) Code() int {
+	switch {
+	case p.Began || p.Err != nil:
+		return ExitCode(p.Err)
+	case p.Drift != nil:
+		return p.Drift.ExitCode()
+	case p.Plan != nil:
+		return p.Plan.ExitCode(false)
+	}
+	return engine.ExitDone
+}
+
+// Ready reports whether the cluster has a plan with something to do, and nothing stands against it.
+func (p *Part) Ready() bool {
+	return !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == "" && !p.Plan.Empty()
+}
+
+// Worst is the most serious exit status of the parts. As for one cluster, a difference counts before what is unknown.
+func Worst(parts []*Part) int {
+	for _, code := range []int{
+		engine.ExitRestarting, engine.ExitInterrupted, engine.ExitPartly, engine.ExitChanges, engine.ExitFailed, engine.ExitInvalid,
+		engine.ExitRefused, engine.ExitUnreachable, engine.ExitLeft,
+	} {
+		if slices.ContainsFunc(parts, func(p *Part) bool { return p.Code() == code }) {
+			return code
+		}
+	}
+	return engine.ExitDone
+}
+
+// ReadMany calls read for all parts at once, but for those to skip, and keeps its errors in the parts. It fails only if it is
+// interrupted, or if the same thing is wrong with the files or arguments for every cluster.
+func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one *Controller, p *Part) error) error {
+	c.ReadSecretsOnce()
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
+	var reading sync.WaitGroup
+	for _, p := range parts {
+		reading.Go(func() { p.Err = read(c.For(p.Request.Cluster), p) })
+	}
+	reading.Wait()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	other := func(p *Part) bool { return p.Code() != engine.ExitInvalid || p.Err.Error() != parts[0].Err.Error() }
+	if len(parts) > 0 && !slices.ContainsFunc(parts, other) {
+		return parts[0].Err
+	}
+	return nil
+}
+
+// PlanMany plans the clusters at once, and shows one plan. What stands against a single cluster is in its part, and is no error.
+func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
+	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
+	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
+		p.Request.amongOthers = true
+		p.Plan, err = one.planAndSave(ctx, p.Request, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
+			if s.book.Cluster != nil {
+				p.Nodes = s.book.Cluster.Nodes
+			}
+			p.saved, err = s.inMemory(plan)
+			return err
+		})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, p := range parts {
+		if p.Plan != nil && p.Plan.Empty() {
+			continue
+		}
+		if i := slices.IndexFunc(parts, func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }); i >= 0 {
+			p.Held = fmt.Sprintf("held by %s, of an earlier wave", parts[i].Request.Cluster)
+		}
+	}
+	if v, ok := c.View.(ManyView); ok {
+		return v.Plans(parts)
+	}
+	return nil
+}
+
+// AgreeMany asks once whether the plan of PlanMany is to be applied. Each part's Request is then ready for Apply, which asks no
+// more and keeps to the plan that was shown. Nobody is asked about nothing.
+func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
+	if slices.ContainsFunc(parts, func(p *Part) bool { return (p.Ready() || p.Later) && !p.Request.AutoApprove }) {
+		if c.Prompter == nil {
+			return errNoApproval
+		}
+		if err := c.View.Suspend(func() error { return c.Prompter.ApprovePlan(ctx) }); err != nil {
+			return err
+		}
+	}
+	for _, p := range parts {
+		if p.Later || p.Plan != nil && p.Code() == engine.ExitDone && p.Held == "" {
+			p.Request.agreed, p.Request.Saved = true, p.saved
+		}
+	}
+	return nil
+}
+
+var errNoApproval = Invalid("no terminal to ask for approval.\nUse --auto-approve")
+
+// Outcome shows the closing table, and returns the error that ends the command. It is not nil if a cluster is left to do.
+func (c *Controller) Outcome(parts []*Part) error {
+	if v, ok := c.View.(ManyView); ok {
+		if err := v.Outcome(parts); err != nil {
+			c.View.Warn(err.Error()) // the exit status describes the clusters
+		}
+	}
+	code := Worst(parts)
+	changed := slices.ContainsFunc(parts, func(p *Part) bool { return p.Began && p.Err == nil && p.Plan != nil && !p.Plan.Empty() })
+	switch {
+	case code == engine.ExitDone && slices.ContainsFunc(parts, (*Part).Ready):
+		code = engine.ExitInterrupted // between two runs
+	case changed && slices.Contains([]int{engine.ExitFailed, engine.ExitInvalid, engine.ExitRefused, engine.ExitUnreachable}, code):
+		code = engine.ExitPartly // those say that nothing was changed
+	}
+	return Exit(code)
+}
+
+// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure or an
+// interrupt no further cluster begins.
+func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
+	if !parts[0].Request.AutoApprove && c.Prompter == nil {
+		return errNoApproval
+	}
+	if err := c.PlanMany(ctx, parts, signals); err != nil {
+		return err
+	}
+	if err := c.AgreeMany(ctx, parts); err != nil {
+		return err
+	}
+	fan := signals.Fan()
+	defer fan.Close()
+	var failed atomic.Bool
+	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.Ready() }); len(todo) > 0; {
+		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
+		todo = todo[len(wave):]
+		atOnce, viewed := min(max(wave[0].AtOnce, 1), len(wave)), c.For
+		if atOnce == 1 {
+			viewed = c.Alone
+		}
+		running := pool.New().WithMaxGoroutines(atOnce)
+		for _, p := range wave {
+			running.Go(func() {
+				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
+					return
+				}
+				p.Began, p.Err = true, fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
+					p.Run, err = viewed(p.Request.Cluster).Apply(ctx, p.Request, own)
+					return err
+				})
+				if p.Err != nil {
+					failed.Store(true)
+				}
+			})
+		}
+		running.Wait()
+	}
+	return c.Outcome(parts)
+}
+
+// DriftMany compares the clusters at once, and leaves each report in its part.
+func (c *Controller) DriftMany(ctx context.Context, parts []*Part, undeclared bool) error {
+	return c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
+		p.Drift, err = one.DriftOfOne(ctx, p.Request, undeclared, NewInterrupts())
+		return err
+	})
+}

@@ -1,0 +1,185 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// Notify redacts a message and sends it now, without the outbox, to the notify blocks that ask for its moment. If only names
+// blocks, it goes to those instead, whatever they ask for. doc must be loaded with its secrets.
+func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notify.Message, only ...string) error {
+	if c.Sandboxed {
+		return nil
+	}
+	to, unknown := notifyTargets(doc, only)
+	if len(only) == 0 {
+		to = notify.Recipients(to, m.Moment)
+	}
+	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
+	return errors.Join(unknown, notify.Deliver(ctx, c.sender(), to, m))
+}
+
+// Ping sends a signal to a monitor.
+func (c *Controller) Ping(ctx context.Context, url secret.String, signal, text string) error {
+	if c.Sandboxed {
+		return nil
+	}
+	send := c.Send
+	if send == nil {
+		send = notify.Ping
+	}
+	return notify.Target{URL: url}.Deliver(ctx, send, notify.Message{Subject: signal, Body: c.Secrets.Redact(text)})
+}
+
+// Hint is the flags that make a suggested command find the site and the runs of a request, from any folder. It starts with a space.
+func (c *Controller) Hint(r Request) string {
+	paths, err := Absolute(r.Paths())
+	if err != nil {
+		paths = r.Paths()
+	}
+	var flags strings.Builder
+	for _, p := range (Request{Files: paths}).Paths() {
+		flags.WriteString(" -i " + shellescape.Quote(p))
+	}
+	if r.Lab {
+		flags.WriteString(" --lab")
+	}
+	return flags.String() + c.Flags
+}
+
+func (c *Controller) sender() notify.Sender {
+	if c.Send != nil {
+		return c.Send
+	}
+	return notify.Send
+}
+
+// notifyTargets are the named notify blocks, or all. If a name is unknown, the others are returned with the error.
+func notifyTargets(doc *runbooks.Document, names []string) ([]notify.Target, error) {
+	var targets []notify.Target
+	var known []string
+	for _, n := range doc.Notifies {
+		known = append(known, n.Name)
+		if len(names) == 0 || slices.Contains(names, n.Name) {
+			targets = append(targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On})
+		}
+	}
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return targets, Invalid("the site has no notify block %q.%s", name, diag.DidYouMean(name, known))
+		}
+	}
+	return targets, nil
+}
+
+// Delivery is what became of a test message.
+type Delivery struct {
+	Name string
+	Err  error
+}
+
+// NotifyTest sends a test message to the named notify blocks, or to all.
+func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) ([]Delivery, error) {
+	if c.Sandboxed {
+		return nil, Invalid("no messages are sent from inside a test")
+	}
+	r.SecretsOf = []string{}
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	to, err := notifyTargets(doc, names)
+	if err != nil {
+		return nil, err
+	}
+	if len(to) == 0 {
+		return nil, Invalid("the site has no notify block.\nSee: docs/notifications.md")
+	}
+	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
+	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
+		body := fmt.Sprintf("This is a test of notify %q by %s. No action needed.\nIt gets these messages: %s.",
+			t.Name, c.Owner, cmp.Or(strings.Join(notify.Moments(all, *t), ", "), "none"))
+		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
+	}), nil
+}
+
+// notifier sends the messages of a run; nil if the site has no notify block, or in a test or rehearsal. past is nil unless the run is resumed.
+func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
+	m := run.Meta()
+	if len(s.doc.Notifies) == 0 || s.c.Sandboxed || m.Command == "rehearse" {
+		return nil
+	}
+	about := s.c.aboutRun(s.req, m)
+	if store, err := s.c.Store(); err == nil && past != nil {
+		if record, err := store.Load(m.ID); err == nil {
+			about.Past = record.Events
+		}
+	}
+	shared := s.c.Board(s.doc, s.net, m.Cluster)
+	box := s.c.Outbox(s.doc, s.req, m.Cluster, shared)
+	sink := notify.New(notify.Options{Outbox: box, Run: about, Superseded: s.req.Superseded})
+	return notifier{sink, sync.OnceValue(func() error {
+		defer shared.Close()
+		return sink.Close()
+	})}
+}
+
+// notifier is a sink with the board that it writes to. It may be closed more than once.
+type notifier struct {
+	*notify.Sink
+	closeOnce func() error
+}
+
+func (n notifier) Close() error { return n.closeOnce() }
+
+func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
+	about := notify.Run{
+		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, Firing: r.Firing, Claim: r.Claim,
+		By: m.By(), Lab: r.Lab, Flags: c.Hint(r), SharedFlags: c.Hint(r),
+	}
+	if m.Cluster != "" && !r.Lab { // the cluster has the record, and a colleague does not have this state folder
+		about.SharedFlags = strings.TrimSuffix(about.Flags, c.Flags)
+	}
+	if r.Schedule != "" {
+		about.FailedBefore = r.FailedBefore
+	} else if store, err := c.Store(); err == nil {
+		about.FailedBefore = failedBefore(store, m)
+	}
+	return about
+}
+
+// OwedBy gives the messages that the last process of a run that is over has made, or would have made had it lived.
+func (c *Controller) OwedBy(record *journal.Record, r Request, box *notify.Outbox) []outbox.Item {
+	if r.Schedule = record.Schedule; len(record.Resumed) > 0 {
+		r.Schedule = record.Resumed[len(record.Resumed)-1].Schedule
+	}
+	about := c.aboutRun(r, record.Meta)
+	about.Past = record.Events
+	return box.Replay(about)
+}
+
+// failedBefore reports whether the last other run of the same runbook and cluster did not end well.
+func failedBefore(store *journal.Store, m journal.Meta) bool {
+	last, found := store.Latest(func(r journal.Meta) bool {
+		return r.ID != m.ID && r.Runbook == m.Runbook && r.Cluster == m.Cluster && r.Lab == m.Lab && r.Command != "release"
+	})
+	if last.Ended == nil {
+		return found && last.Schedule == "" // another controller has taken a scheduled one over
+	}
+	return notify.Failure(last.Ended.Status)
+}

@@ -1,0 +1,59 @@
+package controller
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Board is the store of a cluster's board. It uses network only when it is read. The caller closes it.
+func (c *Controller) Board(doc *runbooks.Document, network Network, cluster string) *board.Store {
+	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) { return network.Open(ctx, h) }
+	return board.New(board.Config{Site: doc.Site, Cluster: cluster, Open: open, Owner: c.Owner, Now: c.Now})
+}
+
+// Outbox keeps and sends the messages about a cluster of a site; "" stands for hosts without one. To send, doc must be
+// loaded with its secrets. Hosts without a cluster share a box only if they have a board for their schedules.
+func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, shared *board.Store) *notify.Outbox {
+	box := &notify.Outbox{
+		Send: c.sender(), Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
+	}
+	if c.Sandboxed || len(doc.Notifies) == 0 {
+		return box
+	}
+	box.Targets, _ = notifyTargets(doc, nil) // no name, so no unknown one
+	box.File = c.outboxFile(doc, r, cluster)
+	if cluster != "" || slices.ContainsFunc(doc.Schedules, func(s runbooks.Schedule) bool { return s.Cluster == "" }) {
+		box.Shared = func(ctx context.Context, change func(*outbox.Box, time.Time)) error {
+			return shared.Update(ctx, func(b *schedule.Board, now time.Time) error {
+				change(&b.Outbox, now)
+				return nil
+			})
+		}
+	}
+	return box
+}
+
+// outboxFile is "" without a state folder. A site is known by the file of its first notify block, so it does not matter
+// whether a command names the site by its folder or by its files.
+func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster string) string {
+	state, err := c.StateDir()
+	site, unknown := filepath.Abs(doc.Notifies[0].Range.Filename)
+	if err != nil || unknown != nil {
+		return ""
+	}
+	name := fmt.Sprintf("%.8x-%s.json", sha256.Sum256(fmt.Append(nil, site, r.Lab)), url.PathEscape(cluster))
+	return filepath.Join(state, "outbox", name)
+}

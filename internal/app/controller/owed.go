@@ -1,0 +1,180 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+)
+
+// planUnderTerms plans, and binds the run to what other runs have left owed. Planning has asked the nodes for such runs on
+// its way, so only tasks that are owed cost a second plan.
+func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
+	plan, err := s.plan(ctx)
+	if err != nil || len(plan.Blocks) == 0 {
+		return plan, err
+	}
+	blocks, tasksOf := engine.RollingBlocks(s.book.Steps), ""
+	if !plan.Empty() {
+		if tasksOf, err = s.inheritTerms(ctx, blocks); err != nil {
+			return nil, err
+		}
+	}
+	switch err := s.noteBlocks(blocks); {
+	case err != nil || tasksOf == "":
+		return plan, err
+	case s.req.Saved != nil:
+		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has left tasks between hosts undone, which a saved plan does not cover\n"+
+			"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
+	}
+	return s.plan(ctx)
+}
+
+// noteBlocks records the origins of rolling blocks, for later runs.
+func (s *session) noteBlocks(blocks []*engine.Rolling) error {
+	origins := map[string]string{}
+	maps.Copy(origins, s.run.Meta().Blocks)
+	for _, b := range blocks {
+		origins[b.Name] = b.Origin
+	}
+	if err := s.run.Update(func(m *journal.Meta) { m.Blocks = origins }); err != nil {
+		return stateError(err)
+	}
+	s.mirror.NoteBlocks()
+	return nil
+}
+
+// inheritTerms binds rolling blocks to what the last run of their runbook on the cluster has left owed. tasksOf is a run that
+// has left tasks between hosts; "" if none has.
+func (s *session) inheritTerms(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
+	all, err := s.readOwed(ctx, blocks)
+	if err != nil {
+		return "", fmt.Errorf("read what the previous run has left owed: %w", err)
+	}
+	for i, owed := range all {
+		if len(owed.Terms) == 0 {
+			continue
+		}
+		if len(blocks[i].Between) > 0 && slices.ContainsFunc(owed.Terms, func(o event.Obligation) bool { return o.Unclosed }) {
+			tasksOf = owed.From
+		}
+		if err := s.engine.Owe(ctx, owed); err != nil {
+			return "", err
+		}
+	}
+	return tasksOf, nil
+}
+
+// readOwed returns what is owed for each block, by the records of all machines.
+func (s *session) readOwed(ctx context.Context, blocks []*engine.Rolling) ([]event.Inherited, error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	nodes := records.Nodes{Site: s.doc.Site, Hosts: s.run.History().Hosts, Connect: s.mirror.Conn}
+	if s.book.Cluster != nil {
+		nodes.Hosts = s.book.Cluster.Nodes
+	}
+	hasTerms := func(b *engine.Rolling) bool {
+		return b.Pause == engine.AfterFirst || b.Pause == engine.BeforeHost || hasEnd(b)
+	}
+	if len(s.mirror.Unsettled(store)) > 0 || !s.mirror.Asked() && slices.ContainsFunc(blocks, hasTerms) {
+		if err := s.c.tolerate(s.pull(ctx, nodes, only())); err != nil {
+			return nil, err
+		}
+	}
+	all, err := owedBefore(store, s.run.Meta(), blocks)
+	if err != nil || !slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 }) {
+		return all, err
+	}
+	later := func(id string) bool { // another machine may have settled it since
+		return slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 && id > o.From })
+	}
+	if err := s.c.tolerate(s.pull(ctx, nodes, later)); err != nil {
+		return nil, err
+	}
+	return owedBefore(store, s.run.Meta(), blocks)
+}
+
+// hasEnd reports whether something is due after a host's own tasks.
+func hasEnd(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Between) > 0 }
+
+// owedBefore reads for each block what its predecessor has left owed: the run that last worked with its runbook on the same
+// machines, directly, as a task or from a script. A block that the run has had before inherits only what happened since.
+func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
+	runs, err := store.List()
+	if err != nil {
+		return nil, err
+	}
+	runs = slices.DeleteFunc(runs, func(r journal.Info) bool {
+		return r.ID == mine.ID || r.Command == "rehearse" || !sameMachines(r.Meta, mine) || settlesNothing(r.Meta)
+	})
+	slices.SortStableFunc(runs, func(a, b journal.Info) int { return lastStart(b.Meta).Compare(lastStart(a.Meta)) })
+	mine.Resumed = mine.Resumed[:max(len(mine.Resumed)-1, 0)]
+	all := make([]event.Inherited, len(blocks))
+	for i, b := range blocks {
+		for _, r := range runs {
+			if mine.Blocks[b.Name] != "" && !lastStart(r.Meta).After(lastStart(mine)) {
+				break
+			}
+			names := counterparts(r.Blocks, b, blocks)
+			if len(names) == 0 {
+				continue
+			}
+			record, err := store.Load(r.ID)
+			if err != nil {
+				return nil, err
+			}
+			if record.History.Began {
+				all[i] = event.Inherited{From: r.ID, Terms: owedIn(b, names, record.History.Terms)}
+				break
+			}
+		}
+	}
+	return all, nil
+}
+
+// settlesNothing reports whether a run did nothing, or succeeded with only a part of its runbook.
+func settlesNothing(m journal.Meta) bool {
+	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
+	return m.Ended != nil && (!m.Ended.Began || partial && wentWell(m.Ended.Status) && m.Ended.Changes == 0)
+}
+
+func lastStart(m journal.Meta) time.Time {
+	if len(m.Resumed) > 0 {
+		return m.Resumed[len(m.Resumed)-1].At
+	}
+	return m.Created
+}
+
+// counterparts are the names that a block had in another run. A block of its runbook that is gone counts as renamed.
+func counterparts(origins map[string]string, b *engine.Rolling, present []*engine.Rolling) (names []string) {
+	for name, origin := range origins {
+		gone := !slices.ContainsFunc(present, func(p *engine.Rolling) bool { return p.Origin == origin })
+		if origin == b.Origin || gone && path.Dir(origin) == path.Dir(b.Origin) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// owedIn gives what the named blocks of another run owe to a block of this one.
+func owedIn(b *engine.Rolling, names []string, terms event.Terms) (owed []event.Obligation) {
+	for _, o := range terms.Owed() {
+		if !slices.Contains(names, o.Block) {
+			continue
+		}
+		o.Block, o.Unclosed = b.Name, o.Unclosed && hasEnd(b)
+		if o.First || o.RejectedBy != "" || !o.SoakSince.IsZero() || o.Unclosed {
+			owed = append(owed, o)
+		}
+	}
+	return owed
+}

@@ -1,0 +1,205 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// SeveralError is a request without a cluster for a runbook that has several. Parts splits it.
+type SeveralError struct {
+	Runbook  string
+	Clusters []string
+	doc      *runbooks.Document
+}
+
+func (e *SeveralError) Error() string {
+	return fmt.Sprintf("runbook %q is for %d clusters (%s), and this runs on only one.\n"+
+		"Choose it with --cluster NAME, or run on them all: pxrun apply %[1]s",
+		e.Runbook, len(e.Clusters), strings.Join(e.Clusters, ", "))
+}
+
+// needsChoice refuses a runbook of several clusters, unless cluster is one of them.
+func needsChoice(doc *runbooks.Document, runbook, cluster string) error {
+	if all := infoOf(doc, runbook).Clusters; len(all) > 1 && !slices.Contains(all, cluster) {
+		return Fail(engine.ExitInvalid, &SeveralError{runbook, all, doc})
+	}
+	return nil
+}
+
+// infoOf is zero for a runbook that the document lacks.
+func infoOf(doc *runbooks.Document, runbook string) (info runbooks.RunbookInfo) {
+	if i := slices.IndexFunc(doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == runbook }); i >= 0 {
+		info = doc.Runbooks[i]
+	}
+	return info
+}
+
+// ClusterChoice is what --cluster says: names, patterns such as prod-*, and either after "!" to leave clusters out.
+type ClusterChoice []string
+
+// One is the cluster that is named alone and without a pattern; else "".
+func (s ClusterChoice) One() string {
+	if len(s) != 1 || strings.ContainsAny(s[0], "*?[!") {
+		return ""
+	}
+	return strings.TrimSpace(s[0])
+}
+
+// Has reports whether a cluster is selected. An empty selection has all.
+func (s ClusterChoice) Has(cluster string) bool {
+	named, wanted := false, false
+	for _, term := range s {
+		without, matches := matchCluster(term, cluster)
+		if without && matches {
+			return false
+		}
+		named, wanted = named || !without, wanted || matches
+	}
+	return wanted || !named
+}
+
+func matchCluster(term, cluster string) (without, matches bool) {
+	pattern, without := strings.CutPrefix(strings.TrimSpace(term), "!")
+	matches, _ = path.Match(pattern, cluster) // a malformed pattern matches nothing, which Check reports
+	return without, matches
+}
+
+// Check refuses a term that stands for none of the names, and a selection that leaves none. whose says what they are of.
+func (s ClusterChoice) Check(names []string, whose string) error {
+	for _, term := range s {
+		if !slices.ContainsFunc(names, func(name string) bool { _, ok := matchCluster(term, name); return ok }) {
+			return Invalid("no cluster of %s matches %q.%s\nThere is: %s", whose, term, diag.DidYouMean(term, names), strings.Join(names, ", "))
+		}
+	}
+	if !slices.ContainsFunc(names, s.Has) {
+		return Invalid("--cluster %s leaves no cluster", strings.Join(s, ","))
+	}
+	return nil
+}
+
+func clusterNames(site *inventory.Site) (names []string) {
+	for _, c := range site.Clusters {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// Split says how a request is divided among clusters.
+type Split struct {
+	Clusters ClusterChoice
+	// Drift says that a request without a runbook is for all that declare a state, and Undeclared that each cluster counts even so.
+	Drift, Undeclared bool
+	// After spares reading the files again. It may be nil.
+	After *SeveralError
+}
+
+// Parts divides a request among the selected clusters of its runbook, in the order in which they are to be changed.
+func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part, error) {
+	doc, problems, err := c.outline(ctx, r, split.After)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := divide(doc, r, split)
+	if err != nil && problems.HasErrors() { // otherwise each part reports them, if they concern its cluster
+		err = c.check(problems)
+	}
+	return parts, err
+}
+
+// outline reads a site for its clusters and the names of its runbooks.
+func (c *Controller) outline(ctx context.Context, r Request, known *SeveralError) (*runbooks.Document, diag.List, error) {
+	if known != nil {
+		return known.doc, nil, nil //nolint:nilerr // that error only carries the document
+	}
+	r.Runbook, r.Cluster, r.Arguments = "", "", nil
+	return c.Read(ctx, r, false)
+}
+
+func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err error) {
+	if doc == nil || doc.Site == nil || len(doc.Site.Clusters) == 0 {
+		return nil, Invalid("the files declare no cluster.\n" + addCluster)
+	}
+	if !split.Drift || len(r.Only) > 0 {
+		if r.Runbook, err = runbookName(doc, r.Runbook); err != nil {
+			return nil, err
+		}
+	}
+	names, whose := clusterNames(doc.Site), "the site"
+	if info := infoOf(doc, r.Runbook); !info.BuiltIn && info.Cluster != "" {
+		names, whose = worksOn(info), fmt.Sprintf("runbook %q", r.Runbook)
+	}
+	if err := split.Clusters.Check(names, whose); err != nil {
+		return nil, err
+	}
+	if r.apart = true; r.Runbook == "" && len(split.Clusters) == 0 && declaresFor(doc, "") {
+		names = append(names, "")
+	}
+	for _, name := range names {
+		if r.Cluster = name; !split.Clusters.Has(name) {
+			continue
+		}
+		p := &Part{Request: r, Wave: len(doc.Waves)}
+		if i := slices.IndexFunc(doc.Waves, func(w schedule.Wave) bool { return slices.Contains(w.Clusters, name) }); i >= 0 && !split.Drift {
+			p.Wave, p.AtOnce, p.Note = i, doc.Waves[i].MaxParallel, "wave "+doc.Waves[i].Name
+		}
+		if r.Runbook == "" && !split.Undeclared && !declaresFor(doc, name) {
+			p.Skip, p.Note = true, "no runbook declares its state"
+		}
+		parts = append(parts, p)
+	}
+	slices.SortStableFunc(parts, func(a, b *Part) int { return cmp.Compare(a.Wave, b.Wave) })
+	return parts, skipOutside(parts, doc.Site, r.Limit)
+}
+
+// worksOn lists the clusters of a runbook; "" stands for none.
+func worksOn(info runbooks.RunbookInfo) []string {
+	if len(info.Clusters) > 0 {
+		return info.Clusters
+	}
+	return []string{info.Cluster}
+}
+
+// declaresFor reports whether drift has a runbook to compare a cluster with.
+func declaresFor(doc *runbooks.Document, cluster string) bool {
+	return slices.ContainsFunc(doc.Runbooks, func(info runbooks.RunbookInfo) bool {
+		return !info.BuiltIn && slices.Contains(worksOn(info), cluster) && notDeclaring(doc, info) == ""
+	})
+}
+
+// skipOutside skips the clusters of which --limit has no node. A limit without any of their nodes is for all, or for none.
+func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
+	if len(limit) == 0 {
+		return nil
+	}
+	hosts, err := SelectHosts(site, limit)
+	if err != nil {
+		return err
+	}
+	has := map[string]bool{}
+	for _, name := range hosts {
+		h, _ := site.Host(name) // it was selected from the site
+		has[h.Cluster] = true
+	}
+	if !slices.ContainsFunc(parts, func(p *Part) bool { return has[p.Request.Cluster] }) {
+		if has[""] {
+			return nil
+		}
+		return Invalid("--limit %s has no node of the selected clusters", strings.Join(limit, ","))
+	}
+	for _, p := range parts {
+		if !has[p.Request.Cluster] {
+			p.Skip, p.Note = true, "outside --limit"
+		}
+	}
+	return nil
+}

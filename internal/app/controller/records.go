@@ -1,0 +1,213 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Record is the newest state of a run, from the state folder and the nodes of r's site, or of r.Cluster. It is Running only while its process
+// lives. The error is a *journal.NotFoundError if nobody has the run, and another one if the nodes cannot say.
+func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal.Record, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	if !journal.ValidID(id) {
+		return nil, &journal.NotFoundError{Prefix: id}
+	}
+	local, err := store.Info(id)
+	if err == nil && local.State == journal.Running && local.Remote == nil {
+		return store.Load(id)
+	}
+	r.Lab = r.Lab || local.Lab
+	if err := c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), only(id)) }); err != nil {
+		return nil, err
+	}
+	return store.Load(id)
+}
+
+// RecordOver is Record for a caller that has loaded the site and connected to it.
+func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.Document, r Request, id string) (*journal.Record, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	if !journal.ValidID(id) {
+		return nil, &journal.NotFoundError{Prefix: id}
+	}
+	s := &session{c: c, doc: doc, req: r, net: net}
+	if err := s.pull(ctx, s.nodes(), only(id)); err != nil {
+		return nil, err
+	}
+	return store.Load(id)
+}
+
+// Runs is the store, brought up to date with the nodes if r names a site. word is the run that the caller is after; "" for any. That nodes
+// cannot be read is only a warning if the store has something to show.
+func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal.Store, error) {
+	store, err := c.Store()
+	if err != nil || len(r.Files) == 0 {
+		return store, err
+	}
+	r.Lab = r.Lab || isLabRun(store, word)
+	err = c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), matching(word)) })
+	if _, unknown := store.Find(word); unknown != nil {
+		return store, err
+	}
+	return store, c.tolerate(err)
+}
+
+// WatchRecords connects to the nodes of r's site, or of r.Cluster, for the time of loop. Each pull copies the new records of the runs that
+// word may mean into the store. For a lab that is not running, loop is not called.
+func (c *Controller) WatchRecords(ctx context.Context, r Request, word string, loop func(pull func(context.Context) error) error) error {
+	return c.visit(ctx, r, func(s *session) error {
+		return loop(func(ctx context.Context) error { return s.pull(ctx, s.nodes(), matching(word)) })
+	})
+}
+
+// tolerate turns nodes that could not be read into a warning.
+func (c *Controller) tolerate(err error) error {
+	if !inconclusive(err) {
+		return err
+	}
+	c.View.Warn(err.Error())
+	return nil
+}
+
+func inconclusive(err error) bool {
+	_, is := errors.AsType[*records.InconclusiveError](err)
+	return is
+}
+
+// namedRun is the local run that a word names by its id.
+func namedRun(store *journal.Store, word string) (journal.Info, bool) {
+	id, err := store.Find(word)
+	if err != nil || word == "" || word == "last" {
+		return journal.Info{}, false
+	}
+	info, err := store.Info(id)
+	return info, err == nil
+}
+
+func isLabRun(store *journal.Store, word string) bool {
+	info, _ := namedRun(store, word)
+	return info.Lab
+}
+
+func only(ids ...string) func(string) bool {
+	return func(id string) bool { return slices.Contains(ids, id) }
+}
+
+// matching selects the runs that a word may mean.
+func matching(word string) func(string) bool {
+	return func(id string) bool { return word == "last" || strings.Contains(id, strings.ToUpper(word)) }
+}
+
+// visit loads a site and connects to it for work outside a run. A lab that is not running has no records, so f is not called then.
+func (c *Controller) visit(ctx context.Context, r Request, f func(*session) error) (err error) {
+	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: []string{}, Lab: r.Lab}
+	doc, problems, err := c.Read(ctx, site, true)
+	if err != nil {
+		return err
+	}
+	if problems.HasErrors() { // warnings are for the commands that run something
+		return c.check(problems)
+	}
+	if site.Cluster = r.Cluster; r.Cluster != "" {
+		if _, err := ChooseCluster(doc, r.Cluster); err != nil {
+			return err
+		}
+	}
+	if r.Lab && !c.Sandboxed && !c.LabRuns(ctx, doc) {
+		return nil
+	}
+	s := &session{c: c, doc: doc, req: site}
+	defer func() { err = closing(s, err) }()
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	return f(s)
+}
+
+// nodes are the hosts that may have records for the session's request.
+func (s *session) nodes() records.Nodes {
+	return records.Nodes{Site: s.doc.Site, Hosts: records.Hosts(s.doc.Site, s.req.Cluster), Connect: s.net.Conn}
+}
+
+// pull copies records from the nodes into the store.
+func (s *session) pull(ctx context.Context, from records.Nodes, wanted func(id string) bool) error {
+	store, err := s.c.Store()
+	if err != nil {
+		return err
+	}
+	files, err := Absolute(s.req.Paths())
+	if err != nil {
+		return err
+	}
+	return from.Pull(ctx, records.Import{
+		Store: store, Wanted: wanted, Lab: s.req.Lab, Now: s.c.Now,
+		Localize: func(m journal.Meta, local *journal.Meta) journal.Meta { return localized(m, local, files) },
+	})
+}
+
+// inherit hands the engine what runs of other machines have left in place. It connects to nothing unless planning has come across such a run.
+func (s *session) inherit(ctx context.Context, run *journal.Run) {
+	store, err := s.c.Store()
+	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes
+		return
+	}
+	hosts := s.mirror.Unsettled(store)
+	if len(hosts) == 0 {
+		return
+	}
+	if err := s.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, only()); err != nil {
+		s.note(err.Error())
+	}
+	s.engine.Inherit(s.leftBefore(run))
+}
+
+// catchUp makes sure that the local journal of a run is the newest, and that no other controller still works on it. One whose heartbeat has
+// not expired is watched until it beats again or expires. Nodes that cannot be read are left to the lease.
+func (s *session) catchUp(ctx context.Context, store *journal.Store, id string) (journal.Info, error) {
+	record, err := store.Load(id)
+	if err != nil {
+		return journal.Info{}, RecordError(err)
+	}
+	nodes := s.nodes()
+	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.concerned(store, s.doc.Site, record.History.Pending)
+	var first *journal.Remote
+	for record.Generation > 0 {
+		if err := s.pull(ctx, nodes, only(id)); err != nil && !inconclusive(err) {
+			return journal.Info{}, err
+		}
+		info, err := store.Info(id)
+		if err != nil || info.Remote == nil || !s.c.Now().Before(info.Remote.LiveUntil) {
+			return info, err
+		}
+		if first == nil {
+			first = info.Remote
+			s.c.View.Info(fmt.Sprintf("run %s of %s was alive a moment ago: waiting up to %s to see whether it still is", id, info.LastBy(),
+				humanize.Duration(first.LiveUntil.Sub(s.c.Now()))))
+		}
+		if info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter {
+			return info, Fail(engine.ExitRefused, fmt.Errorf("run %s is still running: %s is working on it\nSee: pxrun runs show %s%s", id, info.LastBy(), id, s.c.Flags))
+		}
+		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
+			return info, err
+		}
+	}
+	return record.Info, nil
+}
+
+// heartbeatJitter is by how much two readings of the same heartbeat may differ.
+const heartbeatJitter = 10 * time.Second

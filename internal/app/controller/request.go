@@ -1,0 +1,179 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// Request says what to do, and on which site. The journal keeps it, without sensitive values, so that a run can be resumed.
+type Request struct {
+	// Files are the files and folders of the site; none means the current folder.
+	Files    []string
+	VarFiles []string
+	// Vars and Arguments are NAME=VALUE; a later one wins.
+	Vars, Arguments []string
+	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
+	ArgumentsInFile bool `json:"-"`
+	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
+	SpareArguments []string
+	// Unsaved are texts that an editor has not written yet, by path.
+	Unsaved map[string][]byte
+	// CheckUnused is that of runbooks.Options.
+	CheckUnused bool `json:"-"`
+	// SecretsOf are the runbooks whose secrets are read; nil means all.
+	SecretsOf []string
+	// optionalNotify and withoutGates are those of runbooks.Options.
+	optionalNotify, withoutGates bool
+
+	// Runbook may be "" if the site has only one, or one named site.
+	Runbook               string
+	Limit, Tags, SkipTags []string
+	// Only are the selectors of engine.Runbook.Only.
+	Only        []string
+	Parallelism int
+	AutoApprove bool
+	// Saved is the plan to apply exactly; nil for whatever the plan is now.
+	Saved  *SavedPlan
+	Script Script
+	// amongOthers says that the plan is shown with those of other clusters, and agreed that it was approved with them.
+	amongOthers, agreed bool
+	// apart says that Parts has made the request, so that it is for Cluster and nothing else.
+	apart bool
+
+	// Cluster is the cluster to run the runbook on; "" for its own.
+	Cluster string
+	// Schedule names the schedule that starts the run; "" if a person does.
+	Schedule string
+	// Firing identifies the schedule's firing in messages, and Claim this process's claim on it. FailedBefore says that the
+	// firing before did not end well.
+	Firing, Claim string
+	FailedBefore  bool
+	// Takeover says that no person has asked for this resume, though no schedule drives it.
+	Takeover bool
+	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.
+	KeepSources, AcceptChanges bool
+	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
+	BeginBy time.Time
+	// Tested binds a new run to the package versions of another cluster. The journal keeps them. May be nil.
+	Tested *module.TestedPackages `json:"-"`
+	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
+	Starting func(ctx context.Context, id string) error `json:"-"`
+	// Locked is called after each attempt to take the run's first lease, with that of the run in the way, or nil. May be nil.
+	Locked func(other *engine.LockedError) `json:"-"`
+	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.
+	Superseded func(ctx context.Context) bool `json:"-"`
+
+	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
+	Lab bool
+	// Rehearsal records the run as one.
+	Rehearsal bool
+}
+
+// Script is the part of a Request that only a runbook in Lua has.
+type Script struct {
+	File    string
+	Words   []string // become its table args
+	Cluster string
+	Check   bool // plan only
+	HTTP    bool
+	Timeout time.Duration
+}
+
+// unattended reports whether no person has started this process.
+func (r Request) unattended() bool { return r.Schedule != "" || r.Takeover }
+
+// Paths are the files and folders to read, each once.
+func (r Request) Paths() []string {
+	var paths []string
+	for _, p := range r.Files {
+		if !slices.Contains(paths, p) {
+			paths = append(paths, p)
+		}
+	}
+	if len(paths) == 0 {
+		return []string{"."}
+	}
+	return paths
+}
+
+// onSite puts the files and variables of a recorded run before those of r.
+func (r Request) onSite(m journal.Meta) Request {
+	var vars []string
+	for _, name := range slices.Sorted(maps.Keys(m.Vars)) {
+		vars = append(vars, name+"="+m.Vars[name])
+	}
+	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
+	return r
+}
+
+// resuming is the request of a recorded run, with the values of r on top.
+func (r Request) resuming(m journal.Meta) Request {
+	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, missing)) {
+		m.Files = nil // they only say where the site was when the record was read
+	}
+	r = r.onSite(m)
+	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
+	if m.Command != "run" {
+		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
+		return r
+	}
+	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments), Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	r.Arguments = nil // they were withheld words
+	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
+		r.Script.Timeout = d
+	}
+	return r
+}
+
+// meta is what resume needs to know of this invocation.
+func (s *session) meta(command string) (journal.Meta, error) {
+	files, err := Absolute(s.req.Paths())
+	if err != nil {
+		return journal.Meta{}, err
+	}
+	varFiles, err := Absolute(s.req.VarFiles)
+	if err != nil {
+		return journal.Meta{}, err
+	}
+	folder, err := os.Getwd()
+	if err != nil {
+		folder = ""
+	}
+	m := journal.Meta{
+		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
+		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
+		Only: s.req.Only,
+	}
+	if m.Urgent = s.urgent; s.book.Cluster != nil {
+		m.Cluster = s.book.Cluster.Name
+	}
+	for _, v := range s.req.Vars {
+		if name, value, _ := strings.Cut(v, "="); !sensitive(s.doc, v) {
+			m.Vars[strings.TrimSpace(name)] = value
+		}
+	}
+	return m, nil
+}
+
+// Absolute makes paths that hold in any folder.
+func Absolute(paths []string) ([]string, error) {
+	var all []string
+	for _, p := range paths {
+		abs, err := filepath.Abs(p)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, abs)
+	}
+	return all, nil
+}

@@ -1,0 +1,204 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// Boot has the next boot of this machine call ResumeAfterBoot.
+type Boot interface {
+	// Check says why that would not work for a run. It changes nothing.
+	Check(m journal.Meta) error
+	Install(m journal.Meta) error
+	Remove(run string) error
+	// Controller is the one of that process: it has no terminal and no agent, and little of the environment.
+	Controller() *Controller
+}
+
+// restarter implements engine.Restarter for a session.
+type restarter struct {
+	s *session
+
+	mu       sync.Mutex
+	checked  bool
+	obstacle error
+	prepared bool
+}
+
+// supervised reports whether a timer or the server continues the run, so that it needs no unit of its own.
+func (k *restarter) supervised() bool {
+	s := k.s
+	plansSchedule := s.run == nil && s.req.ArgumentsInFile && s.req.Script.File == ""
+	return s.req.Schedule != "" || plansSchedule || s.c.Supervised
+}
+
+// Check implements engine.Restarter.
+func (k *restarter) Check(ctx context.Context) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.checked {
+		k.obstacle, k.checked = k.try(ctx), ctx.Err() == nil
+	}
+	return k.obstacle
+}
+
+// try does what the process after the boot will do first.
+func (k *restarter) try(ctx context.Context) error {
+	s := k.s
+	m, err := s.meta("apply")
+	if s.run != nil {
+		m, err = s.run.Meta(), nil
+	}
+	withheld := slices.Concat(m.Withheld, s.withheld())
+	switch {
+	case err != nil:
+		return err
+	case m.Command == replName:
+		return module.ErrNoRestart
+	case automaticResumes(m) > 2*len(s.doc.Site.Hosts)+3: // a container may move twice for each node
+		return fmt.Errorf("it was resumed automatically %d times already", automaticResumes(m))
+	case k.supervised():
+		return nil
+	case s.c.Boot == nil:
+		return module.ErrNoRestart
+	case len(withheld) > 0:
+		return fmt.Errorf("%s is sensitive and not recorded: give it in a --var-file or as a secret", withheld[0])
+	case len(s.c.environmentArguments()) > 0:
+		name := assignedName(s.c.environmentArguments()[0])
+		return fmt.Errorf("%s%s is gone after the boot: use --arg", runbooks.ArgumentPrefix, name)
+	}
+	if err := s.c.Boot.Check(m); err != nil {
+		return err
+	}
+	if s.req.Script.File != "" { // a script reads its site as a whole
+		m.Command, m.Runbook, m.Arguments = "apply", "", nil
+	}
+	return s.tryAs(ctx, s.c.Boot.Controller(), Request{}.resuming(m))
+}
+
+// tryAs checks that another controller reads the site as this session has, and can log in to the run's cluster.
+func (s *session) tryAs(ctx context.Context, later *Controller, r Request) error {
+	const without = "without your terminal, SSH agent and environment"
+	if r.Runbook != "" {
+		r.SecretsOf = []string{r.Runbook}
+	}
+	doc, problems, err := later.Read(ctx, r, true)
+	if err != nil {
+		return err
+	}
+	if !problems.HasErrors() && r.Runbook != "" {
+		book, more := doc.Runbook(r.Runbook)
+		if problems = more; !problems.HasErrors() {
+			if changed := changedSources(s.doc.Sources(s.book, ""), doc.Sources(book, ""), nil); len(changed) > 0 {
+				return fmt.Errorf("%s would differ when the files are read again %s", strings.Join(changed, ", "), without)
+			}
+		}
+	}
+	if problems.HasErrors() {
+		return fmt.Errorf("the site does not load %s: %v", without, firstError(problems)) //nolint:errorlint // it is no invalid input
+	}
+	network, err := later.Connect(ctx, doc, r, func(string) {})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = network.Close() }() // nothing was sent
+	hosts := records.Hosts(doc.Site, r.Cluster)
+	failures := iter.Mapper[string, error]{MaxGoroutines: max(len(hosts), 1)}.Map(hosts, func(host *string) error {
+		_, err := network.Conn(ctx, *host)
+		if err == nil {
+			return nil
+		}
+		if _, now := s.net.Conn(ctx, *host); now != nil {
+			return nil //nolint:nilerr // a host that is down is for the gates
+		}
+		cause, _, _ := strings.Cut(transport.Explain(err), "\n")
+		return fmt.Errorf("it cannot log in %s: %s", without, cause)
+	})
+	if i := slices.IndexFunc(failures, func(err error) bool { return err != nil }); i >= 0 {
+		return failures[i]
+	}
+	return nil
+}
+
+// automaticResumes counts the processes that have continued a run since a person last did.
+func automaticResumes(m journal.Meta) int {
+	n := 0
+	for _, r := range m.Resumed {
+		if n++; r.Schedule == "" && !r.Automatic {
+			n = 0
+		}
+	}
+	return n
+}
+
+// Prepare implements engine.Restarter. It checks again: the files may have been edited since the plan.
+func (k *restarter) Prepare(ctx context.Context) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.prepared {
+		return nil
+	}
+	if err := k.try(ctx); err != nil {
+		return err
+	}
+	s, unit := k.s, !k.supervised()
+	k.prepared = true // so that finish removes what a failure leaves
+	cmp.Or(s.signals.command, s.signals).ExpectsRestart.Store(true)
+	if s.req.Schedule != "" {
+		return nil // its claim is on the board
+	}
+	err := s.run.Update(func(m *journal.Meta) {
+		m.HandedOver = &journal.Handover{At: s.c.Now(), BeginBy: s.req.BeginBy, Unit: unit}
+	})
+	if err == nil && unit {
+		err = s.c.Boot.Install(s.run.Meta())
+	}
+	return err
+}
+
+// HandOver implements engine.Restarter.
+func (k *restarter) HandOver() { k.s.signals.HandOver() }
+
+// finish reports whether the run waits for the restart. If not, it takes the preparations back.
+func (k *restarter) finish() bool {
+	if k == nil || !k.prepared {
+		return false
+	}
+	s := k.s
+	if s.run.History().HandedOver != nil {
+		return true
+	}
+	err := s.c.removeUnit(s.run.Meta())
+	if err = errors.Join(err, s.run.Update(func(m *journal.Meta) { m.HandedOver = nil })); err != nil {
+		s.c.View.Warn(err.Error())
+	}
+	return false
+}
+
+// removeUnit keeps the next boot from resuming a run.
+func (c *Controller) removeUnit(m journal.Meta) error {
+	if m.HandedOver == nil || !m.HandedOver.Unit || c.Boot == nil {
+		return nil
+	}
+	return c.Boot.Remove(m.ID)
+}
+
+// ScriptOf lists the Lua runbook of a run, if it has one.
+func ScriptOf(m journal.Meta) []string {
+	if script := m.Extra[extraScript]; script != "" {
+		return []string{script}
+	}
+	return nil
+}

@@ -1,0 +1,216 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// Resume continues the run that word names, or the unfinished one if it is "". What r sets wins over what was recorded.
+func (c *Controller) Resume(ctx context.Context, word string, r Request, signals *Interrupts) (err error) {
+	if !r.AutoApprove && c.Prompter == nil {
+		return Invalid("no terminal to ask for approval.\nUse --auto-approve")
+	}
+	store, err := c.Store()
+	if err != nil {
+		return err
+	}
+	if r.Files, err = Absolute(r.Files); err != nil {
+		return err
+	}
+	id, err := c.findRun(ctx, store, word, r)
+	if err != nil {
+		return err
+	}
+	if err = c.resume(ctx, store, id, r, signals); errors.Is(err, errOutdated) {
+		err = c.resume(ctx, store, id, r, signals)
+	}
+	return err
+}
+
+// errOutdated says that the invocation must be read again.
+var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has resumed the run meanwhile; try again"))
+
+// Incomplete reports whether a run was approved, and stopped before it had done everything.
+func Incomplete(run journal.Info, hasPlan bool) bool {
+	switch {
+	case run.State == journal.Running:
+		return false
+	case run.Ended == nil:
+		return hasPlan || run.Holder != "" // nodes have only approved runs
+	}
+	return !wentWell(run.Ended.Status) && (run.Ended.Began || run.Waited)
+}
+
+// resumable refuses runs that cannot be resumed as r asks.
+func (c *Controller) resumable(run journal.Info, r Request) error {
+	switch {
+	case run.State == journal.Running && run.Remote == nil:
+		return RecordError(&journal.BusyError{ID: run.ID})
+	case run.Command == "release":
+		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
+	case run.Command == "rehearse":
+		return Invalid("run %s was a rehearsal, and its simulation has ended. Rehearse again instead", run.ID)
+	case run.Command == "run" && c.Detach != nil && !r.AutoApprove:
+		return Invalid("run %s is a script, which asks before each change: --detach needs --auto-approve", run.ID)
+	case run.Command == replName:
+		return Invalid("run %s was typed at a prompt and cannot be resumed. To list what is still in place: pxrun release", run.ID)
+	case run.Command == "run" && !onlyWithheld(r.Arguments, run.Withheld):
+		return Invalid("run %s is a script, which takes no --arg", run.ID)
+	case run.Command != "run" && r.Script.File != "":
+		return Invalid("run %s is not a script: leave --script out", run.ID)
+	case r.Lab && !run.Lab && !c.Sandboxed:
+		return Invalid("run %s changed real hosts, which --lab does not reach", run.ID)
+	}
+	return nil
+}
+
+func (c *Controller) resume(ctx context.Context, store *journal.Store, id string, r Request, signals *Interrupts) error {
+	info, err := store.Info(id)
+	if err != nil {
+		return RecordError(err)
+	}
+	if err := c.resumable(info, r); err != nil {
+		return err
+	}
+	if c.finishedElsewhere(info) {
+		return nil
+	}
+	c.expectKeys(store, id)
+	if r, err = c.complete(ctx, r, info.Meta); err != nil {
+		return err
+	}
+	asked := r
+	r = r.resuming(info.Meta)
+	var script *scriptRun
+	var s *session
+	if info.Command == "run" {
+		script, err = c.prepareScript(ctx, r)
+	} else {
+		s, err = c.prepare(ctx, r)
+	}
+	if err != nil {
+		return err
+	}
+	if script != nil {
+		s = script.session
+	} else if err := s.checkSources(info, asked); err != nil {
+		return closing(s, err)
+	}
+	return closing(s, s.takeOver(ctx, store, info, script, signals))
+}
+
+// expectKeys precedes the first login for runs that go on here: a node of theirs may be booting, and refuse keys for now.
+func (c *Controller) expectKeys(store *journal.Store, runs ...string) {
+	if c.ExpectKeys == nil {
+		return
+	}
+	for _, id := range runs {
+		if record, err := store.Load(id); err == nil { // the caller reads it again, and reports the error
+			c.ExpectKeys(record.History.KeyLogins)
+		}
+	}
+}
+
+// finishedElsewhere reports, also to the user, that another controller has brought the run to a good end.
+func (c *Controller) finishedElsewhere(run journal.Info) bool {
+	finished := run.Remote != nil && run.Ended != nil && wentWell(run.Ended.Status)
+	if finished {
+		c.View.Info(fmt.Sprintf("Run %s was finished by %s. There is nothing to resume.", run.ID, run.LastBy()))
+	}
+	return finished
+}
+
+// takeOver continues a run from its newest journal. script is nil for a runbook.
+func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, script *scriptRun, signals *Interrupts) (err error) {
+	c, id := s.c, known.ID
+	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
+		return Invalid("run %s was made in a lab that no longer runs; there is nothing to resume", id)
+	}
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	switch newest, err := s.catchUp(ctx, store, id); {
+	case err != nil || c.finishedElsewhere(newest):
+		return err
+	case newest.Generation != known.Generation:
+		return errOutdated
+	}
+	run, record, err := store.Resume(id)
+	if err != nil {
+		return RecordError(err)
+	}
+	owned := true // until the bus owns the journal
+	defer func() {
+		if owned {
+			err = errors.Join(err, run.Close())
+		}
+	}()
+	if err := s.noteResumption(run); err != nil {
+		return err
+	}
+	if err := s.awaitNodes(ctx, []string{id}, goesOn(record.History), restartWithin); err != nil {
+		return err
+	}
+	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
+		return err
+	}
+	if err := s.awaitController(ctx, record.Meta, record.History); err != nil {
+		return err
+	}
+	if err := s.awaitCeph(ctx, record.History); err != nil {
+		return err
+	}
+	if err := s.record(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
+		return err
+	}
+	owned = false
+	if script != nil {
+		s.detachAtStart()
+		err = script.resume(ctx, run, &record.History)
+	} else {
+		err = s.perform(ctx, run)
+	}
+	if err != nil {
+		return err
+	}
+	if len(record.History.Unknown) > 0 { // else nothing was cut off
+		s.clearOwnJobs(ctx, run.ID())
+	}
+	return nil
+}
+
+// noteResumption records who resumes, and for a record from the nodes what this machine has made of the invocation.
+func (s *session) noteResumption(run *journal.Run) error {
+	now, err := s.meta("resume")
+	if err != nil {
+		return err
+	}
+	script, err := filepath.Abs(s.req.Script.File)
+	if err != nil {
+		return err
+	}
+	if err := s.c.removeUnit(run.Meta()); err != nil {
+		s.c.View.Warn(err.Error()) // the unit will find nothing to do
+	}
+	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover}
+	return run.Update(func(m *journal.Meta) {
+		m.Resumed = append(slices.Clone(m.Resumed), resumed)
+		if m.HandedOver = nil; m.Remote == nil {
+			return
+		}
+		m.Files, m.VarFiles, m.Vars, m.Unconfirmed = now.Files, slices.Compact(now.VarFiles), now.Vars, nil
+		if m.Command != "run" {
+			m.Arguments = now.Arguments
+			return
+		}
+		m.Extra = maps.Clone(m.Extra)
+		m.Extra[extraScript] = script
+	})
+}

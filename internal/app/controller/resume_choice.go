@@ -1,0 +1,169 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// findRun is chooseRun after a look at the nodes, if r names a site and the state folder does not settle the matter.
+func (c *Controller) findRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
+	if run, known := namedRun(store, word); known {
+		return run.ID, nil
+	}
+	runs, err := candidates(store, r)
+	if err != nil {
+		return "", err
+	}
+	site := r
+	if open := unfinished(runs); len(open) > 0 && (word == "" || word == "last") {
+		// The run may supply variables, or the files that those of r only add to. A run of a lab never leads to real hosts.
+		if shareFiles(open[0].Files, r.Files) || len(r.Files) > 0 && !c.hasHosts(ctx, r) {
+			site = r.resuming(open[0].Meta)
+			site.Cluster = r.Cluster
+			c.expectKeys(store, open[0].ID)
+		}
+	}
+	if len(site.Files) == 0 && r.Schedule != "" {
+		site.Files = r.Paths()
+	}
+	if _, err := c.Runs(ctx, site, word); err != nil {
+		return "", err
+	}
+	return c.chooseRun(ctx, store, word, r)
+}
+
+// hasHosts reports whether the files of r are a site by themselves.
+func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
+	doc, problems, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, false)
+	return err == nil && !problems.HasErrors() && len(doc.Site.Hosts) > 0
+}
+
+// candidates are the runs that resume may mean: those of r's site if there are any. Whether another controller lives is found out later.
+func candidates(store *journal.Store, r Request) ([]journal.Info, error) {
+	runs, err := store.List()
+	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
+		return run.Command == "release" || run.Command == replName || run.Urgent || r.Lab && !run.Lab
+	})
+	for i, run := range runs {
+		if run.State == journal.Running && run.Remote != nil {
+			runs[i].State = journal.Interrupted
+		}
+	}
+	if ofSite := slices.DeleteFunc(slices.Clone(runs), func(run journal.Info) bool { return !shareFiles(run.Files, r.Files) }); len(ofSite) > 0 {
+		return ofSite, err
+	}
+	return runs, err
+}
+
+// chooseRun finds the run that was named; without a name, the one that is unfinished.
+func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word string, req Request) (string, error) {
+	if word != "" {
+		id, err := store.Find(word)
+		return id, RecordError(err)
+	}
+	runs, err := candidates(store, req)
+	if err != nil {
+		return "", err
+	}
+	open := unfinished(runs)
+	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(open) == 0 && i >= 0 {
+		return "", Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", runs[i].ID, c.Flags)
+	}
+	if len(open) == 0 {
+		return "", nothingToResume(runs)
+	}
+	newest := open[0]
+	for _, r := range runs { // one that waits for its window holds no lease that would refuse
+		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
+			return "", Fail(engine.ExitRefused, fmt.Errorf("a newer run of cluster %s is still running: %s\nTo continue the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
+		}
+	}
+	if len(open) == 1 {
+		return newest.ID, nil
+	}
+	if req.AutoApprove {
+		c.View.Warn(fmt.Sprintf("%d runs are unfinished; resuming the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
+		return newest.ID, nil
+	}
+	return c.Prompter.ChooseRun(ctx, open)
+}
+
+// unfinished lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
+// gives way to the run that it repeated. A run that was successfully repeated counts only if there is no other.
+func unfinished(runs []journal.Info) []journal.Info {
+	var open, succeeded, superseded []journal.Info
+	for _, r := range runs {
+		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
+		switch i := slices.IndexFunc(open, same); {
+		case r.State == journal.Running || givenUp(r):
+		case r.Ended != nil && wentWell(r.Ended.Status):
+			succeeded = append(succeeded, r)
+		case slices.ContainsFunc(succeeded, same):
+			superseded = append(superseded, r)
+		case i < 0:
+			open = append(open, r)
+		case failedWithoutChange(open[i]) && !failedWithoutChange(r):
+			open[i] = r
+		}
+	}
+	if len(open) == 0 && len(superseded) > 0 {
+		return superseded[:1]
+	}
+	return open
+}
+
+func failedWithoutChange(r journal.Info) bool {
+	return r.Ended != nil && r.Ended.Changes == 0 && r.Ended.Status != event.Cancelled && r.Ended.Status != event.Deferred
+}
+
+// sameSite reports whether two runs connected to the same machines in the same way.
+func sameSite(a, b journal.Meta) bool {
+	return a.Lab == b.Lab && slices.Equal(a.Files, b.Files) && slices.Equal(a.VarFiles, b.VarFiles) && maps.Equal(a.Vars, b.Vars)
+}
+
+func sameInvocation(a, b journal.Meta) bool {
+	return sameSite(a, b) && a.Runbook == b.Runbook && a.Cluster == b.Cluster && slices.Equal(a.Arguments, b.Arguments) &&
+		slices.Equal(a.Limit, b.Limit) && slices.Equal(a.Tags, b.Tags) && slices.Equal(a.SkipTags, b.SkipTags) &&
+		slices.Equal(a.Only, b.Only)
+}
+
+// givenUp tells a run that ended before its first task: refused, not approved, or not to be planned.
+func givenUp(r journal.Info) bool {
+	return r.State == journal.Over && r.Ended != nil && !wentWell(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
+}
+
+// nothingToResume names the newest runs that were passed over, since one of them may be meant.
+func nothingToResume(runs []journal.Info) error {
+	const most = 3
+	var text strings.Builder
+	n, newest := 0, ""
+	for _, r := range runs {
+		if !givenUp(r) {
+			continue
+		}
+		if n++; n == 1 {
+			newest = r.ID
+		}
+		if n <= most {
+			fmt.Fprintf(&text, "\n  %s  %s  %s  %s", r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Status())
+		}
+	}
+	switch {
+	case n == 0:
+		return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
+	case n > most:
+		fmt.Fprintf(&text, "\n  and %d more", n-most)
+	}
+	return Invalid("there is no run to resume: these ended before their first task and changed nothing:%s\n"+
+		"Apply again, or name one: pxrun resume %s", text.String(), newest)
+}
+
+func wentWell(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }

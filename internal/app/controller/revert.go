@@ -1,0 +1,214 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/remote/detach"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// Selection says which temporary changes to revert.
+type Selection struct {
+	Words []string // runs and hosts
+	All   bool
+	// Unfinished are the hosts that may return to service in the middle of an installation.
+	Unfinished []string
+}
+
+// Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
+func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
+	store, err := c.revertible(ctx, r, o)
+	if err != nil {
+		return err
+	}
+	pending, err := store.Pending()
+	if err != nil {
+		return err
+	}
+	if i := slices.Index(o.Words, "last"); i >= 0 { // reverting adds runs
+		if id, err := store.Find("last"); err == nil {
+			o.Words = slices.Replace(slices.Clone(o.Words), i, i+1, id)
+		}
+	}
+	chosen := choosePending(store, pending, o)
+	if err := notUnderWay(store, chosen); err != nil {
+		return err
+	}
+	parts, err := c.releaseParts(store, r, o, chosen)
+	if err != nil {
+		return err
+	}
+	if len(parts) == 0 {
+		if err := o.known(store, pending, nil); err != nil {
+			return err
+		}
+		c.nothingLeft(o)
+		return nil
+	}
+	for _, part := range parts {
+		if ctx.Err() == nil {
+			err = errors.Join(err, c.takeBack(ctx, store, r.onSite(part.site), o, pending, part.chosen))
+		}
+	}
+	return cmp.Or(err, context.Cause(ctx))
+}
+
+// revertible is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
+func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	pending, err := store.Pending()
+	if err != nil {
+		return nil, err
+	}
+	runs := runsOf(choosePending(store, pending, o))
+	c.expectKeys(store, runs...)
+	for _, word := range slices.Concat(o.Words, runs) {
+		r.Lab = r.Lab || isLabRun(store, word)
+	}
+	return c.Runs(ctx, r, "")
+}
+
+func runsOf(pending []event.Pending) (runs []string) {
+	for _, p := range pending {
+		if !slices.Contains(runs, p.Run) {
+			runs = append(runs, p.Run)
+		}
+	}
+	return runs
+}
+
+// stillPending chooses again from the newest journals of the same runs: another controller may have continued or reverted them.
+func (s *session) stillPending(ctx context.Context, store *journal.Store, o Selection, runs []string) ([]event.Pending, error) {
+	for _, id := range runs {
+		info, err := s.catchUp(ctx, store, id)
+		if err != nil {
+			return nil, err
+		}
+		s.reverted = append(s.reverted, info.Meta)
+	}
+	pending, err := store.Pending()
+	return slices.DeleteFunc(choosePending(store, pending, o), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
+}
+
+// takeBack undoes temporary changes in a run of its own, so that the journal knows what was taken back.
+func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending) (err error) {
+	r.SecretsOf = []string{} // none but the inventory's must be there
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return err
+	}
+	if err := o.known(store, left, doc.Site); err != nil {
+		return err
+	}
+	s := &session{c: c, doc: doc, req: r, book: &engine.Runbook{Name: "release", Site: doc.Site}}
+	defer func() { err = closing(s, err) }()
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	if chosen, err = s.stillPending(ctx, store, o, runsOf(chosen)); err != nil {
+		return err
+	}
+	if err := c.reclaim(ctx, s.net, store, o.concerned(store, doc.Site, chosen)); err != nil {
+		return err
+	}
+	if len(chosen) == 0 {
+		cleared, err := s.releaseJobs(ctx, store, o)
+		if err == nil && cleared == 0 {
+			c.nothingLeft(o)
+		}
+		return err
+	}
+	runs := runsOf(chosen)
+	cut, err := cutOff(store, runs)
+	if err != nil {
+		return err
+	}
+	if err := s.awaitNodes(ctx, runs, cut, releaseWithin); err != nil {
+		return err
+	}
+	if err := s.awaitJobs(ctx, nodesOf(doc.Site), runs, releaseWithin); err != nil {
+		return err
+	}
+	if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
+		return err
+	}
+	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}
+	if _, err := s.begin(meta, &Interrupts{}); err != nil {
+		return err
+	}
+	began := c.Now()
+	kept, err := s.engine.Undo(ctx, doc.Site, chosen)
+	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began)}
+	if err != nil {
+		done.Status, done.Reason = event.Failed, err.Error()
+	}
+	for _, p := range kept {
+		done.Summary.Left = append(done.Summary.Left, p.Left())
+	}
+	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
+	if err != nil && len(kept) < len(chosen) && ctx.Err() == nil {
+		return Fail(engine.ExitPartly, err)
+	}
+	if err == nil {
+		_, err = s.releaseJobs(ctx, store, o)
+	}
+	return err
+}
+
+// releaseJobs clears away what ended jobs have left on the named hosts, or those of the named runs on all nodes.
+func (s *session) releaseJobs(ctx context.Context, store *journal.Store, o Selection) (int, error) {
+	runs, err := store.List()
+	if err != nil {
+		return 0, err
+	}
+	all := nodesOf(s.doc.Site)
+	var named []string
+	for _, h := range s.doc.Site.Hosts {
+		if slices.Contains(o.Words, h.Name) {
+			named = append(named, h.Name)
+		}
+	}
+	var ids []string
+	for _, word := range o.Words {
+		if id, err := store.Find(word); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	over := abandoned(runs)
+	if o.All {
+		return s.c.clearJobs(ctx, s.net, all, over)
+	}
+	cleared, err := s.c.clearJobs(ctx, s.net, named, over)
+	if err != nil || len(ids) == 0 {
+		return cleared, err
+	}
+	more, err := s.c.clearJobs(ctx, s.net, all, func(j detach.Left) bool { return slices.Contains(ids, j.Run) && over(j) })
+	return cleared + more, err
+}
+
+func nodesOf(site *inventory.Site) (names []string) {
+	for _, h := range site.Hosts {
+		if h.Node != nil {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+func (c *Controller) nothingLeft(o Selection) {
+	if o.All {
+		c.View.Info("Nothing is left in place.")
+		return
+	}
+	c.View.Info("Nothing is left in place by " + strings.Join(o.Words, ", ") + ".")
+}

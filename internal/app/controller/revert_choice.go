@@ -1,0 +1,151 @@
+package controller
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// known refuses words that name neither a run, nor a host of the site, nor something that is left: with a slip of the hand
+// nothing would be taken back, and all would seem well.
+func (o Selection) known(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
+	for _, word := range o.Words {
+		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return named(p, word) }) {
+			continue
+		}
+		if site == nil {
+			return Invalid("nothing is left in place by %s, and no run has that id. If it is a host: name the site's files with -i\nSee: pxrun release", word)
+		}
+		if _, ok := site.Host(word); !ok {
+			return Invalid("%s is neither a run nor a host of the files\nSee: pxrun release", word)
+		}
+	}
+	return nil
+}
+
+// named reports whether a word of the command line means something that is left by its host or its id.
+func named(p event.Pending, word string) bool {
+	return p.Subject() == word || strings.HasPrefix(p.ID, word+"/")
+}
+
+// notUnderWay refuses to take back what a run has set that is still at work.
+func notUnderWay(store *journal.Store, chosen []event.Pending) error {
+	runs, err := store.List()
+	if err != nil {
+		return err
+	}
+	for _, r := range runs {
+		if r.State == journal.Running && (r.Remote == nil || r.Remote.Diverged) && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
+			return Fail(engine.ExitRefused, fmt.Errorf("run %s is still running and will revert its own temporary changes\nSee: pxrun runs", r.ID))
+		}
+	}
+	return nil
+}
+
+func choosePending(store *journal.Store, pending []event.Pending, o Selection) []event.Pending {
+	if o.All {
+		return pending
+	}
+	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
+		return !slices.ContainsFunc(o.Words, func(word string) bool {
+			id, err := store.Find(word)
+			return named(p, word) || err == nil && id == p.Run
+		})
+	})
+}
+
+// concerned are the hosts on which a dead run may hold a lease: for a run or everything that is left all of the site, for hosts those of
+// their clusters.
+func (o Selection) concerned(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
+	words := slices.Clone(o.Words)
+	for _, p := range chosen {
+		words = append(words, p.Undo.Host)
+	}
+	every := o.All || slices.ContainsFunc(o.Words, func(word string) bool {
+		_, err := store.Find(word)
+		return err == nil
+	})
+	clusters := map[string]bool{}
+	for _, h := range site.Hosts {
+		if h.Cluster != "" && slices.Contains(words, h.Name) {
+			clusters[h.Cluster] = true
+		}
+	}
+	var hosts []string
+	for _, h := range site.Hosts {
+		if every || clusters[h.Cluster] || slices.Contains(words, h.Name) {
+			hosts = append(hosts, h.Name)
+		}
+	}
+	return hosts
+}
+
+// releasePart is what is to be reverted on one site.
+type releasePart struct {
+	site   journal.Meta // only what sameSite compares
+	chosen []event.Pending
+}
+
+// releaseParts sorts what is to be reverted by the site that its run worked on, so that "pxrun release RUN" works in any folder. What was done in
+// a lab is never reverted on real hosts, nor the other way round. There are no parts if there is no reason to connect.
+func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection, chosen []event.Pending) ([]releasePart, error) {
+	runs, err := store.List()
+	if err != nil {
+		return nil, err
+	}
+	var parts []releasePart
+	add := func(r journal.Info, pending ...event.Pending) {
+		site := journal.Meta{Lab: r.Lab || req.Lab}
+		if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), missing) {
+			site.Files, site.VarFiles, site.Vars = r.Files, r.VarFiles, r.Vars
+		}
+		i := slices.IndexFunc(parts, func(p releasePart) bool { return sameSite(p.site, site) })
+		if i < 0 {
+			i, parts = len(parts), append(parts, releasePart{site: site})
+		}
+		parts[i].chosen = slices.Concat(pending, parts[i].chosen)
+	}
+	byID := map[string]journal.Info{}
+	for _, r := range runs {
+		byID[r.ID] = r
+	}
+	for _, p := range slices.Backward(chosen) { // the site with the newest change comes first
+		if req.Lab && !byID[p.Run].Lab && !c.Sandboxed {
+			return nil, Invalid("run %s changed real hosts, which --lab does not reach: leave --lab out, or name the lab's runs\nSee: pxrun release", p.Run)
+		}
+		add(byID[p.Run], p)
+	}
+	for _, word := range o.Words { // a run that was killed may have left its lease and its jobs
+		if id, err := store.Find(word); err == nil && (byID[id].State == journal.Interrupted && len(byID[id].Files) > 0 || len(req.Files) > 0) {
+			add(byID[id])
+		}
+	}
+	if len(parts) == 0 && len(req.Files) > 0 {
+		add(journal.Info{})
+	}
+	return parts, nil
+}
+
+// clusterOfPending is the cluster that temporary changes are in; "" unless there is exactly one.
+func clusterOfPending(site *inventory.Site, pending []event.Pending) string {
+	cluster := ""
+	for i, p := range pending {
+		h, _ := site.Host(p.Undo.Host)
+		if i > 0 && h.Cluster != cluster {
+			return ""
+		}
+		cluster = h.Cluster
+	}
+	return cluster
+}
+
+func missing(file string) bool {
+	_, err := os.Stat(file)
+	return err != nil
+}

@@ -1,0 +1,118 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// assignedName is the NAME of NAME=VALUE.
+func assignedName(assignment string) string {
+	name, _, _ := strings.Cut(assignment, "=")
+	return strings.TrimSpace(name)
+}
+
+// publicArguments are the values of --arg that may be stored and shown.
+func (s *session) publicArguments() []string {
+	return slices.DeleteFunc(slices.Clone(s.req.Arguments), s.sensitiveArgument)
+}
+
+// sensitiveArgument reports whether the NAME=VALUE of an argument must not be stored.
+func (s *session) sensitiveArgument(arg string) bool {
+	return s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) || secret.HasKey(arg)
+}
+
+// describe is a line with the flags that a plan was made with; "" if there were none. Values of variables are left out.
+func (p SavedPlan) describe() string {
+	var words []string
+	for _, arg := range p.Args {
+		words = append(words, "--arg", shellescape.Quote(arg))
+	}
+	for _, v := range p.Vars {
+		words = append(words, "--var", assignedName(v)+"=...")
+	}
+	for _, file := range p.VarFiles {
+		words = append(words, "--var-file", shellescape.Quote(file))
+	}
+	selection := func(flag string, names []string) {
+		if len(names) > 0 {
+			words = append(words, flag, strings.Join(names, ","))
+		}
+	}
+	selection("--cluster", strings.Fields(p.Cluster))
+	selection("--limit", p.Limit)
+	selection("--tags", p.Tags)
+	selection("--skip-tags", p.SkipTags)
+	for _, selector := range p.Only {
+		words = append(words, "--only", shellescape.Quote(selector))
+	}
+	if p.Lab {
+		words = append(words, "--lab")
+	}
+	if len(words) == 0 {
+		return ""
+	}
+	return "Planned with: " + strings.Join(words, " ") + "\n"
+}
+
+// applyWords are what follows "pxrun apply" for a plan saved to file, with placeholders for the sensitive values that it lacks.
+func (s *session) applyWords(file string) string {
+	words := shellescape.Quote(file) + s.c.Flags
+	for _, arg := range s.req.Arguments {
+		if name := assignedName(arg); s.sensitiveArgument(arg) {
+			words += " --arg " + name + "=..."
+		}
+	}
+	for _, v := range s.req.Vars {
+		if name := assignedName(v); sensitive(s.doc, v) {
+			words += " --var " + name + "=..."
+		}
+	}
+	return words
+}
+
+// checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
+// find that: a window or a pause alters none of them.
+func (s *session) checkInputs(saved SavedPlan) error {
+	c := s.c
+	if line := saved.describe(); line != "" && !s.req.agreed {
+		c.View.Info(strings.TrimSuffix(line, "\n"))
+	}
+	if saved.Inputs == nil {
+		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
+			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg: arguments that are not given again have their defaults")
+		}
+		return nil
+	}
+	key, err := c.planKey()
+	if err != nil {
+		return err
+	}
+	if differences := changedInputs(saved.Inputs, s.doc.Inputs(key)); len(differences) > 0 {
+		return &engine.StaleError{Differences: differences}
+	}
+	return nil
+}
+
+func changedInputs(planned, now map[string]string) []string {
+	var differences []string
+	for name, was := range planned {
+		switch is, set := now[name]; {
+		case !set:
+			differences = append(differences, name+" was set for the plan and is missing now")
+		case is != was:
+			differences = append(differences, name+" has another value")
+		}
+	}
+	for name := range now {
+		if _, set := planned[name]; !set {
+			differences = append(differences, name+" was not set for the plan")
+		}
+	}
+	slices.Sort(differences)
+	return differences
+}

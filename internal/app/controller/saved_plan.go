@@ -1,0 +1,225 @@
+package controller
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/renameio/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// SavedPlan is the file that plan --out writes: the plan, and how it was asked for, so that apply can make it again and
+// compare.
+type SavedPlan struct {
+	Type        string   `json:"type"` // pxrun plan
+	Paths       []string `json:"paths"`
+	VarFiles    []string `json:"var_files,omitempty"`
+	Vars        []string `json:"vars,omitempty"`
+	Cluster     string   `json:"cluster,omitempty"` // of --cluster
+	Limit       []string `json:"limit,omitempty"`
+	Tags        []string `json:"tags,omitempty"`
+	SkipTags    []string `json:"skip_tags,omitempty"`
+	Only        []string `json:"only,omitempty"`
+	Lab         bool     `json:"lab,omitempty"`
+	Args        []string `json:"args,omitempty"`
+	Parallelism int      `json:"parallelism,omitempty"`
+	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
+	Inputs map[string]string `json:"inputs"`
+	Plan   json.RawMessage   `json:"plan"`
+
+	plan *engine.Plan
+}
+
+// Request applies the plan, with the variables and arguments of r on top of its own.
+func (p *SavedPlan) Request(r Request) Request {
+	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
+	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
+	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
+	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
+	return r
+}
+
+const savedPlanType = "pxrun plan"
+
+// savePlan writes the plan with paths that hold wherever apply is started. Values of --var and --arg are kept unless they
+// are sensitive: those must be given again.
+func (s *session) savePlan(plan *engine.Plan, file string) error {
+	if plan.Blocked() != nil {
+		return s.c.withholdPlan(file)
+	}
+	saved, err := s.saved(plan)
+	if err != nil {
+		return err
+	}
+	content, err := json.MarshalIndent(saved, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := safefile.WriteFile(file, append(content, '\n'), 0o600); err != nil {
+		return fmt.Errorf("save the plan: %w", err)
+	}
+	s.c.View.Info("\n" + saved.describe() + "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file))
+	return nil
+}
+
+func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
+	key, err := s.c.planKey()
+	if err != nil {
+		return nil, err
+	}
+	var text bytes.Buffer
+	if err := plan.Save(&text, s.c.redaction()); err != nil {
+		return nil, err
+	}
+	saved := &SavedPlan{
+		Type: savedPlanType, Cluster: s.req.Cluster, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
+		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
+	}
+	for _, v := range s.req.Vars {
+		if !sensitive(s.doc, v) {
+			saved.Vars = append(saved.Vars, v)
+		}
+	}
+	if saved.Paths, err = Absolute(s.req.Paths()); err != nil {
+		return nil, err
+	}
+	if saved.VarFiles, err = Absolute(s.req.VarFiles); err != nil {
+		return nil, err
+	}
+	return saved, nil
+}
+
+// Redacted is the plan itself, without secrets.
+func (p *SavedPlan) Redacted() *engine.Plan { return p.plan }
+
+// withholdPlan says that a blocked plan is not saved. An older plan in its place is removed, or it would be applied instead.
+func (c *Controller) withholdPlan(file string) error {
+	text := "the plan cannot be applied, so it was not saved"
+	if _, isPlan, _ := OpenPlan(file); isPlan { // a damaged one goes too
+		if err := os.Remove(file); err != nil {
+			return fmt.Errorf("remove the older plan: %w", err)
+		}
+		text += "; the older plan in " + file + " was removed"
+	}
+	c.View.Warn(text)
+	return nil
+}
+
+// sensitive reports whether the NAME=VALUE of a variable must not be stored.
+func sensitive(doc *runbooks.Document, assignment string) bool {
+	for _, v := range doc.Variables {
+		if v.Name == assignedName(assignment) {
+			return v.Sensitive || secret.HasKey(assignment)
+		}
+	}
+	return false
+}
+
+// OpenPlan reads a saved plan. ok is false when the file is something else, such as a site.
+func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the path
+	}
+	raw, err := input.ReadFile(file, input.MaxFile)
+	if err == nil && len(raw) == 0 && filepath.Ext(file) != ".hcl" {
+		return nil, true, Invalid("%s is empty; if it is a saved plan, copy it again or make a new one with pxrun plan --out", file)
+	}
+	if err := input.RejectWide(raw); err != nil {
+		return nil, true, Invalid("%s: %w", file, err)
+	}
+	if err != nil || !bytes.HasPrefix(bytes.TrimSpace(input.Normalize(raw)), []byte("{")) || !bytes.Contains(raw, []byte(`"`+savedPlanType+`"`)) {
+		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the file
+	}
+	text, err := input.Text(raw)
+	if err == nil {
+		err = json.Unmarshal(text, &saved)
+	}
+	if err != nil {
+		return nil, true, Invalid("the saved plan %s is truncated or damaged: %w\nFix: copy it again, or make a new one with pxrun plan --out", file, err)
+	}
+	if saved.Type != savedPlanType {
+		return nil, false, nil
+	}
+	if err := saved.Parse(); err != nil {
+		return nil, true, Invalid("%s: %w", file, err)
+	}
+	return saved, true, nil
+}
+
+// Parse completes a plan that was decoded from JSON.
+func (p *SavedPlan) Parse() (err error) {
+	p.plan, err = engine.LoadPlan(bytes.NewReader(p.Plan))
+	return err
+}
+
+// digest identifies the files and values that a plan rests on. Its key stays in the state folder, so that a plan does
+// not help in guessing secrets.
+func (c *Controller) digest(doc *runbooks.Document) (string, error) {
+	key, err := c.planKey()
+	if err != nil {
+		return "", err
+	}
+	return doc.Digest(key), nil
+}
+
+func (c *Controller) planKey() ([]byte, error) {
+	dir, err := c.StateDir()
+	if err != nil {
+		return nil, err
+	}
+	key, err := digestKey(filepath.Join(dir, "plan.key"))
+	if err != nil {
+		return nil, fmt.Errorf("key for plans: %w", err)
+	}
+	return key, nil
+}
+
+// digestKey reads the key, or makes it. Of two processes that make it at once one wins, and both use what is there then.
+func digestKey(file string) ([]byte, error) {
+	key, err := os.ReadFile(file)
+	if err == nil || !errors.Is(err, fs.ErrNotExist) {
+		return key, err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return nil, err
+	}
+	key = make([]byte, 32)
+	if _, err := rand.Read(key); err != nil {
+		return nil, err
+	}
+	f, err := renameio.NewPendingFile(file, renameio.WithPermissions(0o600))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Cleanup() }()
+	if _, err := f.Write(key); err != nil {
+		return nil, err
+	}
+	if err := f.Sync(); err != nil {
+		return nil, err
+	}
+	if err := os.Link(f.Name(), file); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	return os.ReadFile(file)
+}
+
+// redaction takes the secrets out of texts; nil while none is known, which saves looking for them.
+func (c *Controller) redaction() func(string) string {
+	if c.Secrets.Empty() {
+		return nil
+	}
+	return c.Secrets.Redact
+}

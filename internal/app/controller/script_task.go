@@ -1,0 +1,228 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/runbooks/stock"
+	"github.com/zclconf/go-cty/cty"
+)
+
+var _ scripts.Hands = (*scriptRun)(nil)
+
+// Task performs what a script calls task("module", {…}).
+func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
+	known := s.doc.Modules
+	m, ok := known.Get(name)
+	if !ok {
+		books := append(s.doc.RunbookNames(), stock.Names()...)
+		if slices.Contains(books, name) {
+			return s.runbook(ctx, name, args)
+		}
+		return nil, fmt.Errorf("argument 1 (module): %q is not a module.%s See `pxrun modules`", name, diag.DidYouMean(name, append(books, known.Names()...)))
+	}
+	t := &engine.Task{Module: m}
+	args, err := s.common(t, args)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	value, err := scripts.Arguments(args, m.Args().Type())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: filepath.Dir(s.req.Script.File), Value: value}.Decode()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, inLua(err))
+	}
+	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
+	result, err := s.do(ctx, t)
+	return resultOf(result, m.Spec().Scope == module.PerCluster), err
+}
+
+// inLua writes what an error says of HCL's punctuation in that of Lua.
+func inLua(err error) error {
+	return errors.New(strings.NewReplacer("in brackets: [ … ]", "as a list: { … }").Replace(err.Error()))
+}
+
+// common takes the arguments that every task can have, unless the module has one of the same name.
+func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[string]lua.Value, err error) {
+	rest = map[string]lua.Value{}
+	for _, name := range slices.Sorted(maps.Keys(args)) {
+		v := args[name]
+		if _, own := t.Module.Args().Field(name); own {
+			rest[name] = v
+			continue
+		}
+		ok := true
+		switch name {
+		case "hosts":
+			var hosts []string
+			if hosts, err = s.hostsOf(v); err != nil {
+				return nil, fmt.Errorf("hosts: %w", err)
+			}
+			t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return hosts, nil, nil }
+		case "sensitive":
+			t.Sensitive, ok = v.(bool)
+		case "timeout":
+			t.Timeout, ok = durationOf(v)
+		default:
+			rest[name] = v
+		}
+		if !ok {
+			return nil, fmt.Errorf("%s: it must be %s", name, map[string]string{"sensitive": "true or false", "timeout": `a duration such as "90s" or a number of seconds`}[name])
+		}
+	}
+	if t.Hosts == nil && s.book.Cluster == nil {
+		return nil, errors.New("hosts: required, because the site has no cluster")
+	}
+	return rest, nil
+}
+
+func durationOf(v lua.Value) (time.Duration, bool) {
+	if seconds, ok := v.(float64); ok {
+		return time.Duration(seconds * float64(time.Second)), seconds > 0 && seconds < 1e8
+	}
+	text, _ := v.(string)
+	d, err := input.Duration(text)
+	return d, err == nil && d > 0
+}
+
+// hostsOf are the hosts that a script names: hosts, names, clusters, groups and patterns, one or a list.
+func (s *scriptRun) hostsOf(v lua.Value) ([]string, error) {
+	switch v := v.(type) {
+	case string:
+		return SelectHosts(s.doc.Site, []string{v})
+	case map[string]lua.Value:
+		if len(v) == 0 {
+			return nil, nil
+		}
+	case []lua.Value:
+		var all inventory.Selection
+		for _, item := range v {
+			if pattern, ok := item.(string); ok {
+				if err := all.Add(s.doc.Site, pattern); err != nil {
+					return nil, Invalid("%w", err)
+				}
+				continue
+			}
+			hosts, err := s.hostsOf(item)
+			if err != nil {
+				return nil, err
+			}
+			all.Include(hosts...)
+		}
+		return all.Hosts(), nil
+	}
+	if host, ok := lua.HostOf(v); ok {
+		return []string{host.Name()}, nil
+	}
+	return nil, errors.New("it must be a list of hosts or their names")
+}
+
+// resultOf is a task's result for the script. Outputs stand beside it where there is one host, or one for all.
+func resultOf(r engine.TaskResult, whole bool) map[string]lua.Value {
+	results := map[string]lua.Value{}
+	all := map[string]lua.Value{}
+	for host, one := range r.Hosts {
+		outputs := scripts.Values(one.Outputs)
+		if whole || len(r.Hosts) == 1 {
+			for name, v := range outputs {
+				all[name] = v
+			}
+		}
+		outputs["changed"] = one.Changed
+		results[host] = outputs
+	}
+	all["changed"], all["results"] = r.Changed, results
+	return all
+}
+
+// Run runs a command that may change a host.
+func (s *scriptRun) Run(ctx context.Context, host string, c lua.Command) (lua.Output, error) {
+	var out lua.Output
+	err := s.act(ctx, host, scripts.NewCommand(c, &out), cty.EmptyObjectVal)
+	if s.req.Script.Check && c.KnownChange == "" {
+		s.remember(func(n *scriptNotes) { n.skipped = fmt.Sprintf("%q on %s", scripts.OneLine(c), host) })
+	}
+	if c.Check && out.Exit != 0 {
+		return out, nil // the task has failed; host:run raises the error in the same words as in any other script
+	}
+	return out, err
+}
+
+// Write replaces a file, by the module that does.
+func (s *scriptRun) Write(ctx context.Context, host string, f lua.File) error {
+	m, _ := s.c.Modules.Get("file")
+	content := cty.StringVal(f.Content.Reveal())
+	if f.Content.Sensitive() {
+		content = content.Mark(secret.Mark)
+	}
+	args := map[string]cty.Value{"path": cty.StringVal(f.Path), "content": content}
+	if f.Mode != 0 {
+		args["mode"] = cty.StringVal(fmt.Sprintf("%04o", f.Mode))
+	}
+	return s.act(ctx, host, m, cty.ObjectVal(args))
+}
+
+func (s *scriptRun) act(ctx context.Context, host string, m module.Module, v cty.Value) error {
+	args, err := runbooks.Given{Module: m, Site: s.doc.Site, Value: v}.Decode()
+	if err != nil {
+		return err
+	}
+	_, err = s.do(ctx, &engine.Task{
+		Module: m, Hosts: func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{host}, nil, nil },
+		Args: func(engine.Scope) (any, *engine.Unknown, diag.List) { return args, nil, nil },
+	})
+	return err
+}
+
+// Perform performs a task of a module without arguments on one host.
+func (s *scriptRun) Perform(ctx context.Context, host, name string, m module.Module) (bool, error) {
+	t := &engine.Task{
+		Path: s.path(ctx, name), Module: m,
+		Hosts: func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{host}, nil, nil },
+		Args:  func(engine.Scope) (any, *engine.Unknown, diag.List) { return m.NewArgs(), nil, nil },
+	}
+	result, err := s.runSteps(ctx, t.Path, []engine.Step{t})
+	return result.Changed, err
+}
+
+// Previews is true for a script with --check. At the prompt, each line starts from the real state.
+func (s *scriptRun) Previews() bool { return s.req.Script.Check && s.script != nil }
+
+// do has the engine perform a task.
+func (s *scriptRun) do(ctx context.Context, t *engine.Task) (engine.TaskResult, error) {
+	t.Path = s.path(ctx, t.Module.Spec().Name)
+	return s.runSteps(ctx, t.Path, []engine.Step{t})
+}
+
+// path names a task in a way that is the same when the run is resumed: by its step, its module, and a number if there are several.
+func (s *scriptRun) path(ctx context.Context, name string) string {
+	path := s.book.Name + "/"
+	if step := lua.StepOf(ctx); step != "" {
+		path += step + "/"
+	}
+	path += name
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.names[path]++
+	if n := s.names[path]; n > 1 {
+		path += fmt.Sprintf("-%d", n)
+	}
+	return path
+}

@@ -1,0 +1,67 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// publicNames are what output is useless without, even if a secret document repeats them.
+func publicNames(doc *runbooks.Document) []string {
+	if doc == nil || doc.Site == nil {
+		return nil
+	}
+	names := doc.RunbookNames()
+	for _, h := range doc.Site.Hosts {
+		names = append(names, h.Name, h.Address, h.Cluster)
+	}
+	return names
+}
+
+// sensitiveWord matches the words of a script that are secret by their name. Scripts do not declare their arguments.
+var sensitiveWord = lazy.Compile(`(?is)^(?:[a-z_][\w-]*)?(?:password|passwd|passphrase|secret|token|api[_-]?key)=(.+)`)
+
+// switchValue matches values as in rotate_password=yes.
+var switchValue = lazy.Compile(`^(?i:true|false|yes|no|on|off|0|1)$`)
+
+// secretOfWord is the value of a sensitive word; empty for any other.
+func secretOfWord(word string) secret.String {
+	if m := sensitiveWord.FindStringSubmatch(word); m != nil && !switchValue.MatchString(m[1]) {
+		return secret.New(m[1])
+	}
+	return secret.String{}
+}
+
+// recordedWords splits the words of a script into those for the record, and entries of journal.Meta's Withheld.
+func recordedWords(words []string, redact func(string) string) (public, withheld []string) {
+	for _, word := range words {
+		switch {
+		case secretOfWord(word).Empty() && redact(word) == word:
+			public = append(public, word)
+		case namedWord.MatchString(word):
+			withheld = append(withheld, flagArg+assignedName(word))
+		default:
+			withheld = append(withheld, secretWords)
+		}
+	}
+	return public, withheld
+}
+
+// onlyWithheld reports whether all arguments replace values that are not on record.
+func onlyWithheld(arguments, withheld []string) bool {
+	return !slices.ContainsFunc(arguments, func(arg string) bool { return !slices.Contains(withheld, flagArg+assignedName(arg)) })
+}
+
+// environmentArguments are the values of PXRUN_ARG_NAME, as NAME=VALUE.
+func (c *Controller) environmentArguments() []string {
+	var all []string
+	for _, v := range c.Environ {
+		if arg, ok := strings.CutPrefix(v, runbooks.ArgumentPrefix); ok {
+			all = append(all, arg)
+		}
+	}
+	return all
+}

@@ -1,0 +1,273 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// session is one run: what was loaded, the connections, and the engine with its listeners.
+type session struct {
+	c         *Controller
+	req       Request
+	doc       *runbooks.Document
+	book      *engine.Runbook
+	net       Network
+	bus       *event.Bus
+	engine    *engine.Engine
+	signals   *Interrupts
+	mirror    *records.Mirror // nil unless the run is recorded
+	detacher  *detacher       // nil for a run in the foreground
+	reverted  []journal.Meta  // the runs whose temporary changes this one reverts
+	run       *journal.Run    // nil unless the run is recorded
+	source    string          // digest of the files; "" unless the plan is saved or recorded
+	recorded  bool            // the run is in the journal and ends with a summary
+	restarter *restarter      // nil until the engine is made
+	began     time.Time       // of the command; zero unless it is an apply
+	urgent    bool            // see hurry
+	// messages is the bus's sink for the notify blocks; nil if there is none.
+	messages event.Sink
+}
+
+// connect prepares the connections of the run.
+func (s *session) connect(ctx context.Context) (err error) {
+	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.note)
+	if net, ok := s.net.(interface {
+		Follow(*engine.Runbook) *engine.Runbook
+	}); ok && s.book != nil {
+		s.book = net.Follow(s.book)
+	}
+	return err
+}
+
+// planOnly makes an engine that changes and records nothing.
+func (s *session) planOnly(signals *Interrupts) {
+	bus := event.NewBus(event.BusConfig{
+		Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}, LastWarnings: s.lastWarnings,
+	})
+	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
+}
+
+// begin creates a new run in the journal, and its engine.
+func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	m.Generation = records.NextGeneration(m)
+	run, err := store.Create(m)
+	if err != nil {
+		return nil, stateError(err)
+	}
+	if err := s.record(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
+		return nil, errors.Join(err, run.Close())
+	}
+	return run, nil
+}
+
+// record makes the engine of a run that is written down, that others are kept off, and that can be resumed.
+func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
+	c := s.c
+	source, err := c.digest(s.doc)
+	if err != nil {
+		return stateError(err)
+	}
+	s.recorded, s.run, s.source = true, run, source
+	s.mirror = s.mirrorTo(run)
+	sinks := []event.Sink{run}
+	if !s.urgent {
+		sinks = append(sinks, s.mirror)
+	}
+	if c.Detach != nil {
+		s.detacher = &detacher{s: s, detach: c.Detach, poll: cancelPoll}
+		sinks = append(sinks, s.detacher)
+	} else if s.req.Schedule != "" {
+		sinks = append(sinks, s.cancellable())
+	}
+	sinks = append(sinks, c.View.Report(run))
+	if s.messages = s.notifier(run, past); s.messages != nil {
+		sinks = append(sinks, s.messages)
+	}
+	bus := event.NewBus(event.BusConfig{
+		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks, LastWarnings: s.lastWarnings,
+	})
+	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
+	cfg.Consent, cfg.Review = s.consent(run), s.review
+	cfg.Pending = s.leftBefore(run)
+	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}
+	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
+	if cfg.Began, cfg.Urgent = s.began, s.urgent; s.urgent {
+		cfg.Locker, cfg.Dial = nil, s.dialInHaste
+	}
+	if cfg.Redial, _ = s.net.(engine.Redialer); cfg.Redial != nil && past != nil {
+		for host, address := range past.Addresses {
+			cfg.Redial.Reconnect(host, address)
+		}
+	}
+	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
+	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
+	s.start(cfg, bus, signals)
+	return nil
+}
+
+// leftBefore are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
+// crosses it off. Runs that share no file with this one may be about other machines of the same names.
+func (s *session) leftBefore(run *journal.Run) []event.Pending {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil
+	}
+	pending, err := store.Pending()
+	if err != nil || len(pending) == 0 {
+		return nil
+	}
+	runs, err := store.List()
+	if err != nil {
+		return nil
+	}
+	mine := run.Meta()
+	same := map[string]bool{}
+	for _, r := range runs {
+		same[r.ID] = r.ID != mine.ID && sameMachines(r.Meta, mine)
+	}
+	return slices.DeleteFunc(pending, func(p event.Pending) bool { return !same[p.Run] })
+}
+
+// shareFiles reports whether two sites have a file in common, named by itself or by its folder.
+func shareFiles(a, b []string) bool {
+	return slices.ContainsFunc(a, func(x string) bool {
+		return slices.ContainsFunc(b, func(y string) bool {
+			return x == y || filepath.Ext(x) != "" && filepath.Dir(x) == y || filepath.Ext(y) != "" && filepath.Dir(y) == x
+		})
+	})
+}
+
+// start makes the engine. Sinks come from the caller since only recorded runs have a journal.
+func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
+	dial := cfg.Dial
+	cfg.Dial = func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+		conn, err := dial(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		return packages.Memoize(h.Name, conn), nil
+	}
+	cfg.Rehearsal = s.req.Rehearsal
+	s.bus, s.signals = bus, signals
+	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
+	cfg.DueHooks = sync.OnceValue(s.dueHooks)
+	s.restarter = &restarter{s: s}
+	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
+	cfg.HostKeys, _ = s.net.(engine.HostKeys)
+	if net, ok := s.net.(interface{ LoggedInByKey(host string) bool }); ok {
+		cfg.LoggedInByKey = net.LoggedInByKey
+	}
+	cfg.BeginBy = s.req.BeginBy
+	cfg.Tested = s.req.Tested
+	if s.req.Saved != nil {
+		cfg.Saved = s.req.Saved.plan
+	}
+	cfg.FinishBegun = s.req.unattended()
+	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
+	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
+	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork
+	if s.detacher != nil {
+		cfg.Approve = s.detacher.approve
+	} else if s.c.Prompter != nil {
+		cfg.Approve = s.approve
+	}
+	s.engine = engine.New(cfg)
+}
+
+// lastWarnings are what the network has to say about a whole run.
+func (s *session) lastWarnings(ctx context.Context, status event.Status) []string {
+	if net, ok := s.net.(interface {
+		LastWarnings(ctx context.Context, status event.Status) []string
+	}); ok {
+		return net.LastWarnings(ctx, status)
+	}
+	return nil
+}
+
+// note tells the user something that concerns no host in particular.
+func (s *session) note(text string) {
+	if s.bus != nil {
+		_ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text})
+		return
+	}
+	s.c.View.Warn(text)
+}
+
+// approve asks a module's question.
+func (s *session) approve(ctx context.Context, question string) error {
+	return s.c.View.Suspend(func() error {
+		yes, err := s.c.Prompter.Confirm(ctx, question)
+		if err == nil && !yes {
+			err = errors.New("the answer was no")
+		}
+		return err
+	})
+}
+
+// Close ends the run: the engine's connections, the report, and a lab that was made for it.
+func (s *session) Close() error {
+	var err error
+	if s.mirror != nil {
+		err = s.mirror.Close()
+	}
+	if s.engine != nil {
+		err = errors.Join(err, s.engine.Close())
+	}
+	// The bus closes the journal first. A shutdown waits only for that, and then takes the network down.
+	if s.messages != nil && s.run.History().HandedOver != nil {
+		err = errors.Join(err, s.messages.Close())
+	}
+	if s.bus != nil {
+		err = errors.Join(err, s.bus.Close())
+	}
+	if s.net != nil {
+		err = errors.Join(err, s.net.Close())
+	}
+	return err
+}
+
+// closing ends a session and keeps the first error. The exit code of a recorded run describes the hosts, so a lost log is only a warning.
+func closing(s *session, err error) error {
+	if s.restarter.finish() {
+		err = Exit(engine.ExitRestarting)
+		defer s.c.View.Info(fmt.Sprintf("To follow it once this machine is back: pxrun runs follow %s%s", s.run.ID(), s.c.Hint(s.req)))
+	}
+	if s.run != nil {
+		s.run.SetExit(ExitCode(err))
+	}
+	failed := s.Close()
+	if failed == nil || err == nil && s.onlyOutput() {
+		return cmp.Or(err, failed)
+	}
+	if s.recorded {
+		s.c.View.Warn(failed.Error())
+	}
+	return err
+}
+
+// onlyOutput reports whether the output is all that the session produced: a plan, or a script that changed nothing.
+func (s *session) onlyOutput() bool {
+	return s.run == nil || s.run.Meta().Command == "run" && s.run.History().Changes == 0
+}

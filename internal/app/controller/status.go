@@ -1,0 +1,243 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
+type ClusterStatus struct {
+	Site   string
+	Report health.Report
+	// Left are the temporary changes that runs of any controller have in place.
+	Left []event.Pending
+	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
+	Err error
+}
+
+// Code is the exit status. Upkeep has no part in it.
+func (s ClusterStatus) Code() int {
+	r := s.Report
+	switch {
+	case s.Err != nil:
+		return engine.ExitFailed // ExitInvalid would say that nothing was contacted
+	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
+		return engine.ExitUnreachable
+	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Severity == pve.Critical }):
+		return engine.ExitFailed
+	case len(s.Left) > 0 || slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Check == "service" || f.Check == "maintenance" }):
+		return engine.ExitLeft
+	}
+	return engine.ExitDone
+}
+
+// StatusCode is the most serious exit status of several clusters.
+func StatusCode(all []ClusterStatus) int {
+	order := []int{engine.ExitFailed, engine.ExitUnreachable, engine.ExitLeft, engine.ExitDone}
+	worst := engine.ExitDone
+	for _, s := range all {
+		if code := s.Code(); slices.Index(order, code) < slices.Index(order, worst) {
+			worst = code
+		}
+	}
+	return worst
+}
+
+// Monitor reads the clusters of sites, repeatedly over the same connections. It serves one caller at a time.
+type Monitor struct {
+	// Timeout limits the wait for the nodes of a cluster; 0 leaves that to the limits of SSH and of the commands.
+	Timeout time.Duration
+	// Clusters are those to read, of each site.
+	Clusters ClusterChoice
+	// Pending replaces the store's Pending, which reads every run. Its giver keeps the store up to date. May be nil.
+	Pending func() ([]event.Pending, error)
+
+	c     *Controller
+	sites []*monitoredSite
+}
+
+type monitoredSite struct {
+	Site
+	doc      *runbooks.Document // nil until it is open
+	clusters []*inventory.Cluster
+	net      Network
+	backups  sync.Map // of *health.BackupLists, by cluster
+}
+
+// Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
+func (c *Controller) Monitor(sites ...Site) *Monitor {
+	m := &Monitor{c: c}
+	for _, site := range sites {
+		m.sites = append(m.sites, &monitoredSite{Site: site})
+	}
+	return m
+}
+
+// Open loads the sites, shows their problems, and counts their clusters. Without it, Read loads them and returns problems as values.
+func (m *Monitor) Open(ctx context.Context) (clusters int, err error) {
+	for _, s := range m.sites {
+		if err := m.open(ctx, s, m.c.check); err != nil {
+			return 0, err
+		}
+		clusters += len(s.clusters)
+	}
+	return clusters, nil
+}
+
+func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.List) error) error {
+	if s.doc != nil {
+		return nil
+	}
+	r, name := s.Request, s.Request.Cluster
+	r.Cluster, r.SecretsOf = "", []string{} // only the inventory's secrets are needed
+	doc, problems, err := m.c.Read(ctx, r, true)
+	if err != nil {
+		return err
+	}
+	if err := check(problems); err != nil {
+		return err
+	}
+	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool {
+		return name != "" && c.Name != name || !m.Clusters.Has(c.Name)
+	})
+	if s.Name == "" && len(doc.Site.Clusters) > 0 {
+		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
+			return err
+		}
+	}
+	if len(s.clusters) > 0 {
+		s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn)
+	} else if name == "" && len(m.Clusters) == 0 || s.Name == "" { // otherwise another site may have it
+		_, err = ChooseCluster(doc, name)
+	}
+	if err == nil {
+		s.doc = doc
+	}
+	return err
+}
+
+// firstError stands for all problems of a site where there is one line for it.
+func firstError(problems diag.List) error {
+	if errs := problems.Errs(); len(errs) > 0 {
+		return Invalid("%s", strings.TrimPrefix(errs[0].Error(), "<nil>: "))
+	}
+	return nil
+}
+
+// Read reads all clusters at once, and returns them in the order of the sites. A site that cannot be loaded is one entry with Err, and is
+// tried again by the next Read. ready, unless nil, gets each entry as soon as it is there, from several goroutines.
+func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []ClusterStatus {
+	bySite := make([][]ClusterStatus, len(m.sites))
+	done := func(status ClusterStatus) ClusterStatus {
+		if ready != nil && ctx.Err() == nil {
+			ready(status)
+		}
+		return status
+	}
+	var wg sync.WaitGroup
+	for i, s := range m.sites {
+		wg.Go(func() {
+			if err := m.open(ctx, s, firstError); err != nil {
+				bySite[i] = []ClusterStatus{done(ClusterStatus{Site: s.Name, Err: err})}
+				return
+			}
+			bySite[i] = make([]ClusterStatus, len(s.clusters))
+			for j, cluster := range s.clusters {
+				wg.Go(func() { bySite[i][j] = done(m.readCluster(ctx, s, cluster)) })
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Concat(bySite...)
+}
+
+func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+	var lookout records.Lookout
+	if len(s.doc.Notifies) > 0 || slices.ContainsFunc(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Drift }) {
+		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
+	}
+	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	wanted := pve.WantedCluster(cluster, s.doc.Site)
+	report := health.Judge(snapshot, wanted)
+	status := ClusterStatus{Site: s.Name, Report: report}
+	m.readRecords(ctx, s, cluster, &lookout, &status)
+	recorded := status.Report.Findings[len(report.Findings):]
+	if snapshot.Reserved = reservations(status.Left); len(snapshot.Reserved) > 0 { // only the records say why a node is off
+		report = health.Judge(snapshot, wanted)
+	}
+	status.Report = report.Folded()
+	status.Report.Findings, status.Report.Upkeep = append(status.Report.Findings, recorded...), upkeep
+	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
+	return status
+}
+
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
+	if m.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
+		defer cancel()
+	}
+	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
+	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
+	lists, _ := kept.(*health.BackupLists)
+	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache, lists)
+	save(cache)
+	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
+	return snapshot, upkeep
+}
+
+func (m *Monitor) leftInCluster(site Site, cluster *inventory.Cluster) ([]event.Pending, error) {
+	store, err := m.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	own, err := Absolute(site.Request.Paths())
+	if err != nil {
+		return nil, err
+	}
+	read := store.Pending
+	if m.Pending != nil {
+		read = m.Pending
+	}
+	pending, err := read()
+	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
+		if !slices.Contains(cluster.Nodes, p.Undo.Host) {
+			return true
+		}
+		run, err := store.Info(p.Run)
+		return err == nil && ranElsewhere(run.Meta, own[0], cluster.Name)
+	}), err
+}
+
+// ranElsewhere reports whether a run had other files and another cluster: many sites have a host pve1. In doubt it did not.
+func ranElsewhere(run journal.Meta, path, cluster string) bool {
+	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
+	return !sameSite && run.Cluster != "" && run.Cluster != cluster
+}
+
+// Close closes the connections.
+func (m *Monitor) Close() error {
+	var err error
+	for _, s := range m.sites {
+		if s.net != nil {
+			err = errors.Join(err, s.net.Close())
+		}
+	}
+	return err
+}

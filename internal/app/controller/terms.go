@@ -1,0 +1,50 @@
+package controller
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// changedSources names the parts of the site that differ from those that were approved. Variables in given are set on purpose.
+func changedSources(approved, now map[string]string, given []string) []string {
+	names := slices.Concat(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
+		return approved[name] == now[name] || slices.ContainsFunc(given, func(v string) bool { return name == "var."+assignedName(v) })
+	})
+}
+
+// mayAcceptChanges reports whether a resume brings a person's approval of a new plan. After a failure or a cancellation an edit is
+// the expected fix, so --auto-approve is enough. After a crash or the end of a window nobody was asked for one.
+func mayAcceptChanges(r Request, run journal.Info) bool {
+	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
+	return !r.unattended() && !r.KeepSources && (!r.AutoApprove || r.AcceptChanges || fixExpected)
+}
+
+// checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
+// the request without the recorded values. Runs of older versions have no fingerprints.
+func (s *session) checkSources(run journal.Info, asked Request) error {
+	if run.Sources == nil {
+		return nil
+	}
+	var given []string
+	if !asked.unattended() && !asked.KeepSources {
+		given = asked.Vars
+	}
+	changed := changedSources(run.Sources, s.doc.Sources(s.book, run.ID), given)
+	if len(changed) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("changed since run %s was approved: %s", run.ID, strings.Join(changed, ", "))
+	if mayAcceptChanges(asked, run) {
+		s.c.View.Warn(text + ". The plan below is made from the files as they are now.")
+		return nil
+	}
+	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: restore that, or review and approve a new plan: pxrun resume %s%s\n"+
+		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
+}

@@ -1,0 +1,125 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// urgentDial is how long an urgent run waits for a login. Its task tries again.
+const urgentDial = 8 * time.Second
+
+// hurry makes a run urgent if its runbook is: it takes no lease and leaves no record on nodes, so that neither another run
+// nor a node can hold it up, and no controller takes it over when the power is back.
+func (s *session) hurry(began time.Time) {
+	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0 && s.book.Urgent()
+	if s.urgent && len(s.book.Steps) == 1 {
+		s.req.AutoApprove = true
+	}
+}
+
+// yieldTo is the file by which nodes that power off under a deadline end a run, lest it moves guests or restarts a node.
+// It is "" for a runbook that stops or starts the cluster itself.
+func yieldTo(book *engine.Runbook) string {
+	for _, t := range book.Tasks() {
+		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
+			return ""
+		}
+	}
+	return power.Hurry
+}
+
+// ensureState replaces a state folder that cannot be written, such as on a full disk, with a temporary one.
+func (c *Controller) ensureState() {
+	dir, err := c.StateDir()
+	if err == nil {
+		err = hasRoom(dir)
+	}
+	if err == nil {
+		return
+	}
+	for _, parent := range []string{"", "/dev/shm"} {
+		if hasRoom(cmp.Or(parent, os.TempDir())) != nil {
+			continue
+		}
+		if spare, failed := os.MkdirTemp(parent, "pxrun-state-"); failed == nil {
+			c.View.Warn("going on with the journal in " + spare + ": " + err.Error())
+			c.StateDir = func() (string, error) { return spare, nil }
+			return
+		}
+	}
+}
+
+func hasRoom(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".room-")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(make([]byte, 256<<10))
+	return errors.Join(err, f.Close(), os.Remove(f.Name()))
+}
+
+// loadToRun is Load, except that an urgent runbook does without the notify blocks whose secrets it lacks, and if need be without
+// the gate blocks: a UPS daemon passes no environment.
+func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Document, error) {
+	doc, problems, err := c.Read(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	if problems.HasErrors() && r.Runbook != "" && c.Prompter == nil {
+		r.optionalNotify = true
+		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
+			if less := c.loadUrgent(ctx, r); less != nil {
+				c.View.Warn("going on without " + lost + ": " + problems.Error())
+				return less, nil
+			}
+			r.withoutGates = true
+		}
+	}
+	if !problems.HasErrors() { // the warnings are shown by the loads for each cluster
+		name, _ := runbookName(doc, r.Runbook) // prepare reports that there is none
+		if err := needsChoice(doc, name, r.Cluster); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	return doc, nil
+}
+
+// loadUrgent is nil unless the files have no error and the runbook is urgent.
+func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Document {
+	doc, problems, err := c.Read(ctx, r, true)
+	if err != nil || problems.HasErrors() {
+		return nil
+	}
+	if book, _ := doc.Runbook(r.Runbook); book == nil || !book.Urgent() {
+		return nil
+	}
+	doc.Notifies = slices.DeleteFunc(doc.Notifies, func(n runbooks.Notify) bool { return n.URL.Reveal() == "" })
+	return doc
+}
+
+func (s *session) dialInHaste(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+	limited, cancel := context.WithTimeout(ctx, urgentDial)
+	defer cancel()
+	conn, err := s.net.Dial(limited, h)
+	if err != nil && ctx.Err() == nil && limited.Err() != nil {
+		err = &transport.UnreachableError{Host: h.Name, Phase: "connect", Cause: errors.New("no login within " + urgentDial.String())}
+	}
+	return conn, err
+}

@@ -1,0 +1,146 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/safefile"
+)
+
+// Question is what a run waits for: somebody must approve before it goes on.
+type Question struct {
+	Number int       `json:"number"` // from 1
+	PID    int       `json:"pid"`
+	Block  string    `json:"block"`
+	Host   string    `json:"host"`
+	Since  time.Time `json:"since"`
+	// Handover asks whether manual work on the host is done.
+	Handover bool `json:"handover,omitempty"`
+	// Asks, if set, is a question of its own, which starts no host.
+	Asks string `json:"asks,omitempty"`
+	// Releases are all hosts that a yes lets start.
+	Releases []string `json:"releases,omitempty"`
+	// Again says that an earlier process of the run has asked it under the same number.
+	Again bool `json:"again,omitempty"`
+}
+
+// Hosts names everything that a yes releases.
+func (q Question) Hosts() string { return cmp.Or(strings.Join(q.Releases, ", "), q.Host) }
+
+// AnsweredBy reports whether an answer is to this question, whichever process it was given to.
+func (q Question) AnsweredBy(a Answer) bool {
+	return a.Number == q.Number && (a.PID == q.PID || q.Again)
+}
+
+// ID tells the question from every other one of its run.
+func (q Question) ID() string { return fmt.Sprintf("%d-%d-%d", q.Since.Unix(), q.PID, q.Number) }
+
+// Answer is what somebody said to it.
+type Answer struct {
+	Number int       `json:"number"`
+	PID    int       `json:"pid"`
+	Yes    bool      `json:"yes"`
+	By     string    `json:"by"`
+	At     time.Time `json:"at"`
+}
+
+// NoQuestionError is an approval that nobody waits for.
+type NoQuestionError struct{ ID string }
+
+func (e *NoQuestionError) Error() string {
+	return fmt.Sprintf("run %s waits for no approval", e.ID)
+}
+
+const (
+	questionFile = "question.json"
+	answerFile   = "answer.json"
+	// answerPause is waited between two looks for an answer.
+	answerPause = 500 * time.Millisecond
+)
+
+// Ask writes down a question, waits for its answer by way of Store.Answer, and returns it. It ends with ctx.
+func (r *Run) Ask(ctx context.Context, q Question, sleep func(context.Context, time.Duration) error) (Answer, error) {
+	dir := r.Dir()
+	if err := writeJSON(dir, questionFile, q); err != nil {
+		return Answer{}, err
+	}
+	defer func() {
+		_ = os.Remove(filepath.Join(dir, questionFile))
+		_ = os.Remove(filepath.Join(dir, answerFile))
+	}()
+	for {
+		var a Answer
+		err := readJSON(dir, answerFile, &a)
+		switch {
+		case err == nil && q.AnsweredBy(a):
+			return a, nil
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return Answer{}, err
+		}
+		if err := sleep(ctx, answerPause); err != nil {
+			return Answer{}, err
+		}
+	}
+}
+
+// Answer answers the question of a run that waits. A run that waits for none is a NoQuestionError.
+func (s *Store) Answer(id string, yes bool, by string) (Question, error) {
+	return s.AnswerOnly(id, "", yes, by)
+}
+
+// AnswerOnly is Answer for the question with an ID; "" stands for any.
+func (s *Store) AnswerOnly(id, question string, yes bool, by string) (Question, error) {
+	var q Question
+	err := readJSON(s.folder(id), questionFile, &q)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && (!s.busy(id) || question != "" && question != q.ID()) {
+		return q, &NoQuestionError{id}
+	}
+	if err != nil {
+		return q, err
+	}
+	var given Answer
+	if readJSON(s.folder(id), answerFile, &given) == nil && q.AnsweredBy(given) {
+		return q, &NoQuestionError{id} // it is answered, and the run has not seen that yet
+	}
+	return q, writeJSON(s.folder(id), answerFile, Answer{Number: q.Number, PID: q.PID, Yes: yes, By: by, At: s.now()})
+}
+
+// Waiting is what a run waits for, if it does.
+func (s *Store) Waiting(id string) (Question, bool) {
+	if m, err := s.readMeta(id); err == nil && m.Remote.live(s.now()) && m.Remote.Question != nil {
+		return *m.Remote.Question, true
+	}
+	var q Question
+	waits := s.busy(id) && readJSON(s.folder(id), questionFile, &q) == nil
+	return q, waits
+}
+
+func writeJSON(dir, name string, v any) error {
+	data, err := json.Marshal(v)
+	if err == nil {
+		err = safefile.WriteFile(filepath.Join(dir, name), append(data, '\n'), 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("journal: %w", err)
+	}
+	return nil
+}
+
+func readJSON(dir, name string, into any) error {
+	data, err := os.ReadFile(filepath.Join(dir, name))
+	if err == nil {
+		err = json.Unmarshal(data, into)
+	}
+	if err != nil {
+		return fmt.Errorf("journal: %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,192 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/mail"
+	"net/smtp"
+	"net/textproto"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	mailurl "github.com/nicholas-fedor/shoutrrr/pkg/services/email/smtp"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+// mailer is what an smtp URL says.
+type mailer struct {
+	*mailurl.Config
+	from mail.Address
+	to   []string
+}
+
+// authLogin is an option of later versions of shoutrrr. LOGIN is used whenever the server lacks PLAIN.
+var authLogin = lazy.Compile(`(?i)(^|&)auth=login(&|$)`)
+
+func openMail(u *url.URL) (sendFunc, error) {
+	var s mailurl.Service
+	u.RawQuery = authLogin.ReplaceAllString(u.RawQuery, "${1}auth=plain$2")
+	if err := initialize(&s, u); err != nil {
+		return nil, err
+	}
+	m := mailer{Config: s.Config}
+	if m.Host == "" {
+		return nil, errNoHost
+	}
+	var ok bool
+	if m.from, ok = mailbox(m.FromAddress); !ok {
+		return nil, errors.New(`the option "from" is no mail address`)
+	}
+	m.from.Name = oneLine(cmp.Or(m.FromName, m.from.Name))
+	for _, entry := range entries(m.ToAddresses) {
+		to, ok := mailbox(entry)
+		if !ok {
+			return nil, errors.New(`the option "to" has an entry that is no mail address`)
+		}
+		m.to = append(m.to, to.Address)
+	}
+	if len(m.to) == 0 {
+		return nil, errors.New(`the option "to" is empty`)
+	}
+	return m.send, nil
+}
+
+// mailbox reads "Name <address>" or an address, which may be a local one such as root. A space in it was a + in the URL.
+func mailbox(text string) (mail.Address, bool) {
+	if named, err := mail.ParseAddress(text); err == nil {
+		return *named, true
+	}
+	address := strings.ReplaceAll(strings.TrimSpace(text), " ", "+")
+	valid := address != "" && address == oneLine(address) && !strings.ContainsAny(address, "<>") && strings.Count(address, "@") < 2
+	return mail.Address{Address: address}, valid
+}
+
+func (m mailer) send(ctx context.Context, c *call) error {
+	dialing, cancel := context.WithTimeout(ctx, cmp.Or(m.Timeout, sendWithin))
+	defer cancel()
+	conn, err := c.network.DialContext(dialing, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(int(m.Port))))
+	if err != nil {
+		return fmt.Errorf("no answer from the mail server: %w", err)
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	explained := func(step string, err error) error {
+		if reply, ok := errors.AsType[*textproto.Error](err); ok {
+			err = fmt.Errorf("%s: the mail server answered %d %s", step, reply.Code, c.secrets.quote(reply.Msg))
+			if reply.Code >= 500 {
+				return refusal{err}
+			}
+			return err
+		} else if ctx.Err() != nil {
+			return fmt.Errorf("%s: no answer from the mail server: %w", step, context.Cause(ctx))
+		}
+		return fmt.Errorf("%s: %s%s", step, c.secrets.mask(err.Error()), certificateAdvice(err, "skiptlsverify"))
+	}
+	client, step, err := m.begin(conn, c.tls().Clone())
+	if err != nil {
+		return explained(step, err)
+	}
+	err = c.each(m.to, func(to string) error {
+		if step, err := m.submit(client, to, m.compose(c, to, time.Now())); err != nil {
+			_ = client.Reset() // if it fails, so does the next recipient
+			return explained(step, err)
+		}
+		return nil
+	})
+	_ = client.Quit() // what was accepted stays so
+	return err
+}
+
+// begin greets the server, encrypts the connection and logs in. It names the step that failed.
+func (m mailer) begin(conn net.Conn, config *tls.Config) (client *smtp.Client, step string, err error) {
+	config.ServerName, config.InsecureSkipVerify, config.NextProtos = cmp.Or(config.ServerName, m.Host), m.SkipTLSVerify, nil
+	implicit := m.Encryption == mailurl.EncImplicitTLS || m.Encryption == mailurl.EncAuto && m.Port == mailurl.ImplicitTLSPort
+	if implicit {
+		conn = tls.Client(conn, config)
+	}
+	if client, err = smtp.NewClient(conn, m.Host); err != nil {
+		return nil, "greeting (check the port and the option \"encryption\")", err
+	}
+	name := m.ClientHost
+	if name == "auto" {
+		name, _ = os.Hostname() // localhost will do
+	}
+	if err = client.Hello(cmp.Or(name, "localhost")); err != nil {
+		return nil, "EHLO", err
+	}
+	if offered, _ := client.Extension("STARTTLS"); !implicit && offered && (m.UseStartTLS || m.RequireStartTLS) {
+		err = client.StartTLS(config)
+	} else if !implicit && m.RequireStartTLS {
+		err = errors.New("the mail server does not offer it")
+	}
+	if err != nil {
+		return nil, "STARTTLS", err
+	}
+	if _, offered := client.Extension("AUTH"); m.Auth != mailurl.AuthNone {
+		err = client.Auth(m.auth(strings.Fields(strings.ToUpper(offered))))
+	}
+	if err != nil && err.Error() == "unencrypted connection" { // net/smtp has no value for it
+		err = errors.New("a password is not sent over an unencrypted connection: use a port with TLS or STARTTLS " +
+			"(465, 587), or leave out user and password for a relay")
+	}
+	return client, "log in", err
+}
+
+func (m mailer) auth(offered []string) smtp.Auth {
+	plain := smtp.PlainAuth("", m.Username, m.Password, m.Host)
+	switch {
+	case m.Auth == mailurl.AuthCRAMMD5:
+		return smtp.CRAMMD5Auth(m.Username, m.Password)
+	case m.Auth == mailurl.AuthOAuth2:
+		return mailurl.OAuth2Auth(m.Username, m.Password)
+	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
+		return &loginAuth{plain, []string{m.Username, m.Password}}
+	}
+	return plain
+}
+
+// loginAuth is AUTH LOGIN, which Exchange offers instead of PLAIN.
+type loginAuth struct {
+	plain   smtp.Auth
+	answers []string
+}
+
+func (a *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
+	_, _, err := a.plain.Start(server) // it refuses a connection that is not encrypted
+	return "LOGIN", nil, err
+}
+
+func (a *loginAuth) Next(_ []byte, more bool) (answer []byte, err error) {
+	if more && len(a.answers) == 0 {
+		return nil, errors.New("the mail server asks for more than user and password")
+	} else if more {
+		answer, a.answers = []byte(a.answers[0]), a.answers[1:]
+	}
+	return answer, nil
+}
+
+func (m mailer) submit(client *smtp.Client, to, message string) (step string, err error) {
+	if err := client.Mail(m.from.Address); err != nil {
+		return "sender", err
+	}
+	if err := client.Rcpt(to); err != nil {
+		return "recipient", err
+	}
+	data, err := client.Data()
+	if err == nil {
+		_, err = io.WriteString(data, message)
+	}
+	if err == nil {
+		err = data.Close()
+	}
+	return "message", err
+}

@@ -1,0 +1,300 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/report"
+)
+
+// Services limit the size of a message, so lists and errors are shortened.
+const (
+	maxItems = 6
+	maxError = 300
+)
+
+// message adds what every message of a run says: which run, whose, and whether it is real.
+func (t *tracker) message(moment, what string, lines ...string) Message {
+	name := t.Runbook
+	if t.Cluster != "" {
+		name += " on " + t.Cluster
+	}
+	lines = append(lines, "Started by "+t.By+".", "Details, on that machine: pxrun runs show "+t.id+t.Flags)
+	subject := "pxrun: " + name + " " + what
+	if t.Lab {
+		subject = "[lab] " + subject
+		lines[0] = "(Lab run: no real machine is affected.) " + lines[0]
+	}
+	return Message{Moment: moment, Subject: subject, Body: strings.Join(lines, "\n")}
+}
+
+func (t *tracker) started() Message {
+	work := "It has started"
+	if t.opening.Tasks > 0 { // a script decides as it goes
+		work = report.Count(t.opening.Tasks, "task") + " on " + list(t.opening.Hosts, maxItems)
+	}
+	return t.message(event.MomentStarted, "began", work+". No action needed.")
+}
+
+func (t *tracker) paused(b event.Paused) Message {
+	if b.Handover {
+		moment := event.MomentPaused
+		if b.Overdue {
+			moment = event.MomentAttention
+		}
+		return t.message(moment, "waits: "+b.Reason, "The run waits: "+b.Reason+".",
+			"The node stays out of service until somebody confirms that the work is done: "+b.Answer+t.SharedFlags)
+	}
+	lines := []string{"The run waits: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags, "To end it there: " + b.Answer + " --reject" + t.SharedFlags}
+	if !b.Until.IsZero() {
+		lines = append(lines, "Without an answer it ends on "+b.Until.Format("Mon 2 Jan 15:04 MST")+".")
+	}
+	return t.message(event.MomentPaused, "waits: "+b.Reason, lines...)
+}
+
+func (t *tracker) handedOver() Message {
+	return t.message(string(event.Failed), "stopped for a shutdown, resume it",
+		"Its controller is shutting down, and a node may be out of service. To go on now: pxrun resume "+t.id+t.SharedFlags,
+		"If pxrun serve is back on that machine within an hour, it goes on by itself.")
+}
+
+// ended is the message for the end of a run, without a moment.
+func (t *tracker) ended(b event.RunDone) Message {
+	var topics, chores, left []string
+	for _, c := range t.chores(b) {
+		topics, chores = including(topics, c.topic), append(chores, c.text)
+	}
+	for _, u := range b.Summary.Left {
+		where := " on " + u.Host
+		if u.Anywhere { // its host only runs the command
+			where = ""
+		}
+		left = append(left, "Left in place"+where+"; to revert: "+u.Summary)
+	}
+	var what string
+	var lines []string
+	switch {
+	case !succeeded(b.Status):
+		what, lines = t.stopped(b)
+	case len(left) > 0:
+		what = "left something in place: " + state(b.Summary.Left)
+		lines = []string{"The run ended well, but " + state(b.Summary.Left) + ". To revert: pxrun release " + t.id + t.SharedFlags}
+	case len(chores) > 0:
+		what = "needs attention: " + strings.Join(topics, "; ")
+		lines, chores = []string{"The run ended well, but " + chores[0]}, chores[1:]
+	case t.recovered():
+		what, lines = "works again", []string{"The run ended well after an earlier failure. No action needed."}
+	default:
+		what, lines = "ended well", []string{"The run ended well. No action needed."}
+	}
+	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), t.progress(b))...)
+}
+
+// stopped explains a run that did not do everything.
+func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
+	var hosts, causes, silent []string
+	for _, step := range b.Summary.Steps {
+		for _, h := range step.Hosts {
+			if h.Error != "" {
+				if hosts = including(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
+					silent = including(silent, h.Host)
+				}
+				causes = append(causes, fmt.Sprintf("%s on %s: %s", step.Step, h.Host, gist(strings.TrimPrefix(h.Error, h.Host+": "))))
+			}
+		}
+	}
+	if len(causes) == 0 && b.Reason != "" {
+		causes = []string{gist(b.Reason)}
+	}
+	what = string(b.Status)
+	first := cmp.Or(map[event.Status]string{
+		event.Refused: "A safety check stopped the run", event.Unreachable: "The run could not connect",
+		event.Cancelled: "The run was cancelled", event.Deferred: "The run left nodes for later",
+	}[b.Status], "The run failed")
+	if len(hosts) > 0 {
+		what, first = what+" at "+list(hosts, 3), first+" at "+list(hosts, 3)
+	}
+	situation := state(b.Summary.Left)
+	if len(t.down) > 0 { // more urgent than any temporary change, and those are listed below
+		situation = "node down: " + list(t.down, 3)
+	} else if len(silent) > 0 {
+		situation = strings.TrimSuffix("no answer from "+list(silent, 3)+", "+situation, ", ")
+	}
+	if situation == "" && t.rejected != "" {
+		situation = "rejected by " + t.rejected
+	}
+	if situation == "" && t.Command == "apply" && !t.changed && len(t.Past) == 0 {
+		situation = "nothing was changed"
+	}
+	if situation != "" {
+		what, first = what+": "+situation, first+"; "+situation
+	}
+	action, command := t.next(b)
+	lines = append([]string{first + ". " + strings.ToUpper(action[:1]) + action[1:] + ": " + command}, capped(causes)...)
+	if len(b.Summary.Left) > 0 && t.resumable() {
+		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
+	}
+	return what + "; " + action, lines
+}
+
+func (t *tracker) resumable() bool { return t.Command != "release" && t.Command != "repl" }
+
+// next is what to do about a run that stopped.
+func (t *tracker) next(b event.RunDone) (action, command string) {
+	switch {
+	case !t.resumable():
+		return "check what is left", "pxrun release" + t.SharedFlags
+	case t.opening.Urgent:
+		return "when the power is back, start the cluster", "pxrun apply cluster_start" + t.Flags
+	case t.began:
+		action, command = "resume", "pxrun resume "+t.id+t.SharedFlags
+	case t.scheduled(): // without a change the cluster has no record of it
+		action, command = "run it again", "pxrun schedule run "+t.Schedule+t.SharedFlags
+	default:
+		action, command = "resume", "pxrun resume "+t.id+t.Flags
+	}
+	if b.Status == event.Deferred {
+		return "wait for the next run, or " + action, command
+	}
+	if b.Status == event.Cancelled {
+		return action, command
+	}
+	if t.rejected != "" && t.began {
+		return action + " to be asked again", command
+	}
+	return "fix the cause, then " + action, command
+}
+
+// state says what temporary changes mean for the cluster; "" if there are none.
+func state(left []module.Undo) string {
+	var states []string
+	for _, u := range left {
+		if u.State != "" && !u.Minor {
+			states = including(states, u.State)
+		}
+	}
+	if len(states) == 0 && len(left) > 0 {
+		return "temporary changes are in place"
+	}
+	return list(states, 3)
+}
+
+// chore is something that a run leaves for a person. topic is for the subject.
+type chore struct{ topic, text string }
+
+func (t *tracker) chores(b event.RunDone) []chore {
+	var reboots, files []chore
+	if succeeded(b.Status) || b.Status == event.Deferred { // after a failure, resuming sees to them
+		hosts := slices.Sorted(maps.Keys(t.rebootDue))
+		for _, host := range hosts {
+			reboots = append(reboots, chore{"reboot " + list(hosts, 3), fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, gist(t.rebootDue[host]))})
+		}
+	}
+	for f, hosts := range t.kept {
+		files = append(files, chore{"review kept configuration files", fmt.Sprintf("%s was kept on %s, and its package has a new version. Compare them there: %s",
+			f.Path, list(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
+	}
+	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
+	versions := t.leftOut()
+	if len(versions) == 0 {
+		versions = t.diverged()
+	}
+	return slices.Concat(reboots, versions, files)
+}
+
+// diverged are the differences in package versions that arose during the run, as after an upgrade by hand.
+func (t *tracker) diverged() []chore {
+	differ := map[string]string{}
+	for _, task := range slices.Sorted(maps.Keys(t.found)) {
+		maps.Copy(differ, t.found[task])
+	}
+	for _, expected := range t.expected {
+		maps.DeleteFunc(differ, func(name, _ string) bool { return expected[name] != "" })
+	}
+	if len(differ) == 0 || len(t.expected) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(differ))
+	return []chore{{"package versions differ", fmt.Sprintf("the nodes now differ in %s (%s: %s). "+
+		"See who installed it in /var/log/apt/history.log, and upgrade again.", list(names, maxItems), names[0], gist(differ[names[0]]))}}
+}
+
+// leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.
+func (t *tracker) leftOut() (chores []chore) {
+	has := func(key event.TaskHost, name string) bool {
+		return slices.ContainsFunc(t.packages.Sets[key], func(v module.Version) bool { return v.Package == name })
+	}
+	keys := slices.Collect(maps.Keys(t.shown))
+	for key, shown := range t.shown {
+		names := slices.DeleteFunc(slices.Clone(shown), func(name string) bool {
+			return has(key, name) || !slices.ContainsFunc(keys, func(k event.TaskHost) bool { return k.Task == key.Task && has(k, name) })
+		})
+		if len(names) > 0 {
+			chores = append(chores, chore{"package versions differ", fmt.Sprintf(
+				"%s did not get what the other hosts get: %s. Look there: apt-mark showhold", key.Host, list(names, maxItems))})
+		}
+	}
+	slices.SortFunc(chores, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
+	return chores
+}
+
+// progress says how far the run got.
+func (t *tracker) progress(b event.RunDone) (lines []string) {
+	changes := t.earlier.changes
+	var open []string
+	for _, step := range b.Summary.Steps {
+		for _, h := range step.Hosts {
+			changes += len(h.Done)
+			if !succeeded(h.Status) && !slices.Contains(t.nodesDone, h.Host) {
+				open = including(open, h.Host)
+			}
+		}
+	}
+	if len(t.nodesDone) > 0 {
+		lines = append(lines, "Nodes done: "+list(slices.Sorted(slices.Values(t.nodesDone)), maxItems)+".")
+	}
+	if len(open) > 0 {
+		lines = append(lines, "Not done: "+list(open, maxItems)+".")
+	}
+	if changes > 0 || t.reverted == 0 {
+		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), (t.earlier.took+b.Duration).Round(time.Second)))
+	}
+	if t.reverted > 0 {
+		lines = append(lines, fmt.Sprintf("Temporary changes reverted: %d.", t.reverted))
+	}
+	return lines
+}
+
+func list(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+func capped(lines []string) []string {
+	if len(lines) <= maxItems {
+		return lines
+	}
+	return append(lines[:maxItems:maxItems], fmt.Sprintf("… and %d more.", len(lines)-maxItems))
+}
+
+// gist is the first line of an error, with what a refusal saw: its first line only names the gate.
+func gist(text string) string {
+	first, rest, _ := strings.Cut(text, "\n")
+	if saw, ok := strings.CutPrefix(rest, "  saw: "); ok {
+		saw, _, _ = strings.Cut(saw, "\n")
+		first += ": " + saw
+	}
+	if runes := []rune(first); len(runes) > maxError {
+		return string(runes[:maxError]) + "…"
+	}
+	return first
+}

@@ -1,0 +1,55 @@
+package report
+
+import (
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// notInEffect is the list of findings below a heading, as every command shows it.
+func (l Look) notInEffect(all []finding.Finding, remark string) []string {
+	if len(all) == 0 {
+		return nil
+	}
+	lines := []string{"", l.paint(strong, "Declared and not in effect") + l.paint(dim, remark) + ":"}
+	for _, f := range all {
+		mark := l.paint(caution, "!")
+		if f.Severity == finding.Critical {
+			mark = l.paint(bad, l.pick("✗", "x"))
+		}
+		for _, line := range wrap(Clean(f.Line()), l.Width-2) {
+			lines, mark = append(lines, mark+" "+line), " "
+		}
+	}
+	return lines
+}
+
+func (v *planView) notInEffect() {
+	for i, line := range v.Look.notInEffect(v.plan.Findings, "") {
+		if i == 0 {
+			v.paragraph()
+		} else {
+			v.line("%s", line)
+		}
+	}
+}
+
+// unchanged is what follows "No changes."
+func unchanged(all []finding.Finding, part *event.Partial) string {
+	if len(all) == 0 && part != nil {
+		return "The selected tasks match the configuration."
+	}
+	if len(all) == 0 {
+		return "Everything matches the configuration."
+	}
+	return Count(len(all), "finding") + " that apply does not fix."
+}
+
+// declared is the list as status has it: from the last comparison, with its age.
+func (l Look) declared(d *health.Declared) []string {
+	if d == nil || len(d.Findings) == 0 {
+		return nil
+	}
+	lines := l.notInEffect(d.Findings, ", as of "+Duration(d.Age)+" ago")
+	return append(lines, l.paint(dim, "To look again: pxrun drift"))
+}

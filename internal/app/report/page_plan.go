@@ -1,0 +1,135 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+)
+
+// PlanPage is what Plan shows, laid out for PageTemplates.
+type PlanPage struct {
+	Total, Problems string
+	Lists           PlanLists
+	Findings        []finding.Finding
+	// Rollouts have the order of the nodes and their evacuation.
+	Rollouts []pageSection
+	Tasks    []pagePlanTask
+}
+
+type pagePlanTask struct {
+	Name, Module string
+	Remark       pageField
+	Changes      []pagePlanChange
+	// Conditions are the answers of its gates, and the hosts that are planned later.
+	Conditions []string
+}
+
+type pagePlanChange struct {
+	Symbol         pageField
+	Hosts, Summary string
+	Notes          []pageField
+	Detail         []string
+}
+
+// PlanOutlook is the part of a plan's page that is lost when the plan is saved.
+type PlanOutlook struct {
+	// Rows say what happens, how long it takes, what stops, and what cannot be undone.
+	Rows     []outlookRow
+	Warnings []string
+}
+
+type outlookRow struct{ Label, Text, Mark string }
+
+// NewPlanOutlook needs the plan as it was made. The texts may hold secrets.
+func NewPlanOutlook(p *engine.Plan) PlanOutlook {
+	var o PlanOutlook
+	for line := range strings.Lines(planText(p, (*planView).warnings)) {
+		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
+	}
+	if p.Blocked() == nil {
+		outlookOf(p).rows(math.MaxInt, func(label string, r role, text string) {
+			o.Rows = append(o.Rows, outlookRow{label, Clean(strings.ReplaceAll(text, hard, " ")), r.class()})
+		})
+	}
+	return o
+}
+
+// NewPlanPage lays out a plan that may have been saved.
+func NewPlanPage(p *engine.Plan) PlanPage {
+	page := PlanPage{Total: planText(p, (*planView).total), Problems: planText(p, (*planView).problems), Lists: ListsOf(p)}
+	page.Findings = p.Findings
+	for _, t := range p.Tasks {
+		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))
+	}
+	for i, b := range p.Blocks {
+		if len(b.Order)+len(b.Idle) == 0 && b.Showing == nil {
+			continue
+		}
+		showing := cmp.Or(b.Showing, &module.Showing{Lead: []string{"Order: " + cmp.Or(strings.Join(b.Order, ", "), "no host")}})
+		page.Rollouts = append(page.Rollouts, pageSection{
+			ID: fmt.Sprintf("rollout-%d", i+1), Title: cmp.Or(showing.Title, b.Name), Lead: showing.Lead, Tables: pageTables(*showing, false),
+			Notes: slices.AppendSeq(slices.Clone(showing.Notes), strings.Lines(planText(p, func(v *planView) { v.idle(b) }))),
+		})
+	}
+	return page
+}
+
+// planText is a part of a plan in the terminal's words, without colour or wrapping.
+func planText(p *engine.Plan, write func(*planView)) string {
+	v := planView{Look: Look{Unicode: true, Whole: true}, plan: p, saved: true}
+	write(&v)
+	return strings.TrimSpace(v.String())
+}
+
+func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
+	changes := taskChanges(t)
+	task := pagePlanTask{Name: stepName(t.Step, p.Runbook), Module: t.Module, Remark: pageRemark(t, len(changes))}
+	task.Conditions = slices.Collect(strings.Lines(planText(p, func(v *planView) {
+		v.gates(t)
+		v.deferred(t)
+	})))
+	for _, g := range groupChanges(changes) {
+		mark, r := symbol(g.Change)
+		task.Changes = append(task.Changes, pagePlanChange{
+			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "),
+			Summary: strings.Join(summaryLines(g.Change), "\n"), Notes: pageNotes(g.Change),
+			Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
+		})
+	}
+	return task
+}
+
+// pageNotes draws the eye only to the notes on a change's risk.
+func pageNotes(c module.Change) (notes []pageField) {
+	risks := changeNotes(module.Change{Risk: c.Risk})
+	for _, text := range changeNotes(c) {
+		note := pageMarked(text, "dim")
+		if slices.Contains(risks, text) {
+			note.Mark = "warn"
+		}
+		notes = append(notes, note)
+	}
+	return notes
+}
+
+func pageRemark(t engine.TaskPlan, changes int) pageField {
+	switch {
+	case t.Skipped != "":
+		return pageMarked("skipped: "+t.Skipped, "dim")
+	case t.Deferred != "":
+		return pageMarked(deferredText(t.Deferred), "warn")
+	case changes > 0:
+		return pageText(Count(changes, "change"))
+	case hasErrors(t):
+		return pageMarked(whyNotPlanned(t), "bad")
+	case len(deferredHosts(t)) > 0:
+		return pageMarked("not known yet", "warn")
+	}
+	return pageMarked("nothing to do", "dim")
+}

@@ -1,0 +1,307 @@
+package schedule
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+)
+
+// Format is the version of a stored Board.
+const Format = 1
+
+// Board is what the controllers of one cluster share. It is replaced as a whole, and only by one who has seen its last revision.
+type Board struct {
+	Format    int               `json:"format"`
+	Revision  string            `json:"revision"`
+	Schedules map[string]*Entry `json:"schedules,omitempty"`
+	// Digest is the due time of the last weekly digest that was sent.
+	Digest time.Time `json:"digest,omitzero"`
+	// Outbox has the messages about the cluster, of schedules and of runs.
+	Outbox outbox.Box `json:"outbox,omitzero"`
+}
+
+// Entry is the state of one schedule.
+type Entry struct {
+	// Settled is the last firing that has an outcome.
+	Settled  time.Time `json:"settled,omitzero"`
+	Pause    *Pause    `json:"pause,omitempty"`
+	Question *Question `json:"question,omitempty"`
+	Claim    *Claim    `json:"claim,omitempty"`
+	Green    *Green    `json:"green,omitempty"`
+	History  []Outcome `json:"history,omitempty"` // oldest first
+	// Forgotten is the end of the newest firing that History no longer holds.
+	Forgotten time.Time `json:"forgotten,omitzero"`
+	// ResumedBy lifted the last pause.
+	ResumedBy string `json:"resumed_by,omitempty"`
+	// Obstacle is why the pending firing has not started.
+	Obstacle *Obstacle `json:"obstacle,omitempty"`
+	// Definitions are by controller. Timing is that of the one that came last.
+	Definitions map[string]Definition `json:"definitions,omitempty"`
+	Timing      string                `json:"timing,omitempty"`
+	Conflict    *Conflict             `json:"conflict,omitempty"`
+}
+
+// Obstacle keeps a firing from starting for now.
+type Obstacle struct {
+	Due    time.Time `json:"due"`
+	Reason string    `json:"reason"`
+	// Locked is the host on which another run has the lease; "" for other obstacles.
+	Locked string `json:"locked,omitempty"`
+}
+
+// Pause keeps firings from starting.
+type Pause struct {
+	By     string    `json:"by"`
+	Until  time.Time `json:"until,omitzero"` // zero: until it is resumed
+	Reason string    `json:"reason,omitempty"`
+}
+
+// Covers reports whether the pause holds at t. A nil pause never does.
+func (p *Pause) Covers(t time.Time) bool { return p != nil && (p.Until.IsZero() || t.Before(p.Until)) }
+
+// Describe says who paused the schedule, until when and why.
+func (p *Pause) Describe(s Schedule) string {
+	text := "paused by " + p.By
+	if !p.Until.IsZero() {
+		text += " until " + s.Stamp(p.Until)
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return text
+}
+
+// Question is the request for an approval of one firing.
+type Question struct {
+	Due   time.Time `json:"due"`
+	Until time.Time `json:"until"`
+	By    string    `json:"by,omitempty"` // "" while nobody has answered
+	Yes   bool      `json:"yes,omitempty"`
+	// Terms are what is asked about, and AskedBy is the controller that asked. Both are "" in questions of older versions.
+	Terms   string `json:"terms,omitempty"`
+	AskedBy string `json:"asked_by,omitempty"`
+	// Message is the ID of the request in the outbox; "" if no notify block gets it.
+	Message string `json:"message,omitempty"`
+	// Resend is set by versions without an outbox while the request has not been delivered.
+	Resend time.Time `json:"resend,omitzero"`
+	// Tries counts how often the request was put into the outbox, or sent by such a version.
+	Tries int `json:"tries,omitempty"`
+}
+
+// Covers reports whether the question is about what a schedule would do.
+func (q *Question) Covers(s Schedule) bool { return q.Terms == "" || q.Terms == s.Terms() }
+
+// QuestionPrefix begins the ID of every request for the approval of a firing.
+const QuestionPrefix = "approval/"
+
+// Firing says who started what.
+type Firing struct {
+	Due        time.Time `json:"due"`
+	StartedBy  string    `json:"started_by,omitempty"` // a person; "" for the timer
+	ApprovedBy string    `json:"approved_by,omitempty"`
+	Controller string    `json:"controller,omitempty"`
+	// Run is set before the run changes anything.
+	Run       string `json:"run,omitempty"`
+	Takeovers int    `json:"takeovers,omitempty"`
+}
+
+// Claim is a firing that one process works on.
+type Claim struct {
+	Firing
+	Token    string    `json:"token"` // identifies the process
+	Expires  time.Time `json:"expires"`
+	Deadline time.Time `json:"deadline,omitzero"`
+	// Failure is why the holder could not go on with the run.
+	Failure string `json:"failure,omitempty"`
+	// HandedOver says that the holder has given the claim up for a shutdown. Handovers counts such among the Takeovers.
+	HandedOver bool `json:"handed_over,omitempty"`
+	Handovers  int  `json:"handovers,omitempty"`
+	// Restart says that the run itself restarts the holder's machine. It is then still under way, so a pause does not hold it.
+	Restart bool `json:"restart,omitempty"`
+	// AfterFailure says that the firing before did not end well.
+	AfterFailure bool `json:"after_failure,omitempty"`
+}
+
+// A claim lasts for ClaimTTL, by the nodes' clock, and its holder renews it every RenewEvery.
+const (
+	ClaimTTL   = 2 * time.Minute
+	RenewEvery = 30 * time.Second
+)
+
+// Successor is the claim for the controller that goes on with an expired one.
+func (c *Claim) Successor() Claim {
+	next := *c
+	if next.Takeovers++; c.HandedOver {
+		next.Handovers++
+	}
+	next.Failure, next.HandedOver, next.Restart = "", false, false
+	return next
+}
+
+// Live reports whether the claim holds at now. A nil claim never does.
+func (c *Claim) Live(now time.Time) bool { return c != nil && now.Before(c.Expires) }
+
+// Green is an unbroken series of successful runs that left the same package versions.
+type Green struct {
+	Since    time.Time `json:"since"`
+	Versions string    `json:"versions,omitempty"` // see Fingerprint
+}
+
+// Outcome is how a firing ended: with the status of its run, or with one of those below.
+type Outcome struct {
+	Firing
+	Ended  time.Time    `json:"ended"`
+	Status event.Status `json:"status"`
+	Reason string       `json:"reason,omitempty"`
+	// Versions is the fingerprint of the packages after a successful run, if another schedule depends on them.
+	Versions string `json:"-"`
+}
+
+// The outcomes that no run has.
+const (
+	Missed      event.Status = "missed"
+	LeftOut     event.Status = "left out"
+	Interrupted event.Status = "interrupted"
+)
+
+// Succeeded reports whether the firing's run did everything.
+func (o Outcome) Succeeded() bool { return o.Status == event.OK || o.Status == event.Changed }
+
+// Limits that keep a board far below the size of a file in /etc/pve.
+const (
+	historyLength = 20
+	reasonLength  = 400
+	maxOutcomes   = 400 // of all schedules together
+)
+
+// Trim shortens the histories of a board with many schedules.
+func (b *Board) Trim() {
+	for _, e := range b.Schedules {
+		e.keepLast(max(1, maxOutcomes/len(b.Schedules)))
+	}
+}
+
+// TrimOutbox drops the messages that are not to be sent any more.
+func (b *Board) TrimOutbox(now time.Time) {
+	open := map[string]bool{}
+	for _, e := range b.Schedules {
+		if q := e.Question; q != nil && q.By == "" {
+			open[q.Message] = true
+		}
+	}
+	b.Outbox.Waiting = slices.DeleteFunc(b.Outbox.Waiting, func(i outbox.Item) bool {
+		return strings.HasPrefix(i.ID, QuestionPrefix) && !open[i.ID]
+	})
+	b.Outbox.Trim(now)
+}
+
+func (e *Entry) keepLast(n int) {
+	if extra := len(e.History) - n; extra > 0 {
+		e.Forgotten, e.History = e.History[extra-1].Ended, e.History[extra:]
+	}
+}
+
+// Entry returns the state of a schedule, and adds it first if there is none.
+func (b *Board) Entry(name string) *Entry {
+	if b.Schedules == nil {
+		b.Schedules = map[string]*Entry{}
+	}
+	if b.Schedules[name] == nil {
+		b.Schedules[name] = &Entry{}
+	}
+	return b.Schedules[name]
+}
+
+// driftPrefix cannot begin the name of a schedule.
+const driftPrefix = "drift@"
+
+// Drift is the stored state of a schedule's comparisons: see drift.State.
+func (b *Board) Drift(name string) string {
+	if e := b.Schedules[driftPrefix+name]; e != nil && e.Pause != nil {
+		return e.Pause.Reason
+	}
+	return ""
+}
+
+// SetDrift stores the state as the pause of an entry that no schedule has. Every released version keeps that when it
+// writes the board, and would drop a new field.
+func (b *Board) SetDrift(name, state string) {
+	b.Entry(driftPrefix + name).Pause = &Pause{Reason: state}
+}
+
+// Settle records the outcome of a firing.
+func (e *Entry) Settle(o Outcome) {
+	if e.Claim != nil && e.Claim.Due.Equal(o.Due) && e.Claim.StartedBy == o.StartedBy {
+		e.Claim = nil
+	}
+	if o.StartedBy == "" && o.Due.After(e.Settled) {
+		e.Settled = o.Due
+	}
+	if e.Question != nil && !e.Question.Due.After(e.Settled) {
+		e.Question = nil
+	}
+	if e.Obstacle != nil && !e.Obstacle.Due.After(e.Settled) {
+		e.Obstacle = nil
+	}
+	switch {
+	case o.Status == event.Skipped, o.Status == Missed, o.Status == LeftOut: // nothing ran
+	case !o.Succeeded():
+		e.Green = nil
+	case e.Green == nil || e.Green.Versions != o.Versions:
+		e.Green = &Green{Since: o.Ended, Versions: o.Versions}
+	}
+	o.Reason = fmt.Sprintf("%.*s", reasonLength, o.Reason)
+	e.History = append(e.History, o)
+	e.keepLast(historyLength)
+}
+
+// lastTried is the index in History of the last firing that had a run, or failed to start one; -1 if there is none.
+func (e *Entry) lastTried() int {
+	for i, o := range slices.Backward(e.History) {
+		if o.Run != "" || o.Status == event.Failed {
+			return i
+		}
+	}
+	return -1
+}
+
+// failedLast reports whether the last firing that was tried did not end well.
+func (e *Entry) failedLast() bool {
+	i := e.lastTried()
+	return i >= 0 && !e.History[i].Succeeded() && e.History[i].Status != event.Deferred
+}
+
+// OpenRun is the last run of the schedule if it has neither succeeded nor a controller; else "".
+func (e *Entry) OpenRun(now time.Time) string {
+	if e.Claim != nil && e.Claim.Run != "" {
+		if e.Claim.Live(now) {
+			return ""
+		}
+		return e.Claim.Run
+	}
+	if i := e.lastTried(); i >= 0 && !e.History[i].Succeeded() {
+		return e.History[i].Run
+	}
+	return ""
+}
+
+// Amend gives the firing of OpenRun the outcome with which that run has ended since. Of o's Firing only Run counts.
+func (e *Entry) Amend(o Outcome) {
+	i := e.lastTried()
+	switch {
+	case e.Claim != nil && e.Claim.Run == o.Run:
+		o.Firing = e.Claim.Firing
+		e.Settle(o)
+	case i >= 0 && e.History[i].Run == o.Run:
+		later, claim := slices.Clone(e.History[i+1:]), e.Claim
+		o.Firing, e.History = e.History[i].Firing, slices.Clone(e.History[:i])
+		e.Settle(o)
+		if e.History, e.Claim = append(e.History, later...), claim; claim != nil {
+			claim.AfterFailure = e.failedLast()
+		}
+	}
+}

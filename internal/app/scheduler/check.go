@@ -1,0 +1,177 @@
+package scheduler
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// Finding is one result of Check.
+type Finding struct {
+	Status  string `json:"status"`
+	Subject string `json:"subject"`
+	Detail  string `json:"detail"`
+	Fix     string `json:"fix,omitempty"`
+}
+
+// The statuses of a Finding.
+const (
+	CheckOK      = "ok"
+	CheckWarning = "warning"
+	CheckFailed  = "failed"
+)
+
+// checkAtOnce bounds the schedules that are checked at once, and the logins of each.
+const checkAtOnce = 8
+
+func passed(subject, detail string) Finding { return Finding{CheckOK, subject, detail, ""} }
+
+// Failed reports whether one of the findings keeps a schedule from running.
+func Failed(all []Finding) bool {
+	return slices.ContainsFunc(all, func(f Finding) bool { return f.Status == CheckFailed })
+}
+
+// Check proves that this process has what the enabled schedules need. It applies nothing and sends no message. The
+// findings are not redacted.
+func Check(ctx context.Context, c *controller.Controller, site controller.Request) (all []Finding, err error) {
+	s, err := Load(ctx, c, site)
+	if err != nil {
+		return []Finding{{CheckFailed, "files", "the site does not load",
+			"correct the files, or let this user read them. A service has its own /tmp, and needs --var-file or --env-file in place of your environment"}}, err
+	}
+	enabled, _ := s.Schedules() // no name, so no unknown one
+	if len(enabled) == 0 {
+		return nil, controller.Invalid("the site has no schedule block.\nSee docs/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
+	}
+	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
+	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {
+		return append(all, Finding{CheckWarning, "schedules", "none is enabled", "check again when one is"}), nil
+	}
+	strict := site
+	for _, sch := range enabled {
+		strict.SecretsOf = append(strict.SecretsOf, sch.Runbook)
+	}
+	if _, err := c.Load(ctx, strict, true); err != nil {
+		return append(all, Finding{CheckFailed, "secrets", "not all can be read without your terminal and environment",
+			"let this user read them, or use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
+	}
+	if s, err = Open(ctx, c, site); err != nil {
+		return all, err
+	}
+	all = append(append(all, passed("secrets", "all that the schedules need can be read")), s.checkNotifies()...)
+	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
+	for _, h := range s.doc.Site.Hosts {
+		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
+	}
+	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding { return k.checkSchedule(ctx, *sch) })
+	for _, f := range slices.Concat(found...) {
+		if !slices.Contains(all, f) { // schedules share hosts and boards
+			all = append(all, f)
+		}
+	}
+	return all, errors.Join(context.Cause(ctx), s.Close())
+}
+
+func (s *Scheduler) checkState() Finding {
+	state, _ := s.c.StateDir() // folder fails with it
+	own, err := s.folder()
+	for _, dir := range []string{state, own} {
+		if err == nil {
+			probe := dir + "/.check-" + rand.Text()
+			err = errors.Join(os.WriteFile(probe, []byte("\n"), 0o600), os.RemoveAll(probe))
+		}
+	}
+	if err != nil {
+		return Finding{CheckFailed, "state folder", err.Error(), "give it to this user with chown -R, or name another one with --state-dir"}
+	}
+	return passed("state folder", state)
+}
+
+func (s *Scheduler) checkNotifies() (all []Finding) {
+	heard := false
+	for _, n := range s.doc.Notifies {
+		f := passed("notify "+n.Name, "the URL is valid; pxrun notify test sends a message")
+		if err := (notify.Target{URL: n.URL}).Validate(); err != nil {
+			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/notifications.md shows the URL of each service"}
+		}
+		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
+	}
+	for _, d := range s.doc.Schedules {
+		if d.Ping == nil || !d.Enabled {
+			continue
+		}
+		f := passed("ping of "+d.Name, "the URL is valid")
+		if err := notify.ValidatePing(*d.Ping); err != nil {
+			f = Finding{CheckFailed, f.Subject, err.Error(), "let this user read the secret, and copy the URL from the monitor"}
+		}
+		all = append(all, f)
+	}
+	if !heard {
+		all = append(all, Finding{CheckWarning, "notify", "nobody hears of a failed run", `add a notify block, or "failed" to its on`})
+	}
+	return all
+}
+
+// checker logs in to each host once: sshd locks an address out after a few refusals.
+type checker struct {
+	*Scheduler
+	logins map[string]func() Finding
+}
+
+func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
+	subject := "schedule " + sch.Name
+	all := k.checkCluster(ctx, sch.Cluster)
+	if sch.After != nil {
+		if other, err := k.find(sch.After.Schedule); err == nil {
+			all = append(all, k.checkCluster(ctx, other.Cluster)...)
+		}
+	}
+	if Failed(all) {
+		return append(all, Finding{Status: CheckWarning, Subject: subject, Detail: "not planned, because of the failures above"})
+	}
+	quiet := *k.c
+	quiet.View = quietView{k.c.View}
+	plan, err := quiet.Plan(ctx, k.Request(sch), "", controller.NewInterrupts())
+	see := "see " + k.command("schedule plan", sch.Name)
+	if err != nil {
+		return append(all, Finding{CheckFailed, subject, transport.Explain(err), see})
+	}
+	for _, task := range plan.Tasks {
+		all = append(all, k.checkHosts(task.On)...)
+	}
+	next := sch.Next(k.c.Now())
+	switch blocked := plan.Blocked(); {
+	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
+		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + blocked.Error(), see})
+	case blocked != nil:
+		return append(all, Finding{CheckFailed, subject, blocked.Error(), see})
+	case next.IsZero():
+		return append(all, Finding{CheckWarning, subject, "it never fires", "correct its cron"})
+	}
+	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next firing %s", sch.Runbook, sch.Stamp(next))))
+}
+
+// quietView shows nothing of a plan.
+type quietView struct{ controller.View }
+
+func (v quietView) Report(*journal.Run) event.Sink          { return v }
+func (quietView) Plan(*engine.Plan) error                   { return nil }
+func (quietView) Problems(diag.List) error                  { return nil }
+func (quietView) Handle(context.Context, event.Event) error { return nil }
+func (quietView) Close() error                              { return nil }

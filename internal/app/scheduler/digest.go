@@ -1,0 +1,104 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+const (
+	digestCron = "0 8 * * MON"
+	// digestPrefix cannot begin the name of a schedule.
+	digestPrefix = "digest@"
+)
+
+func isDigest(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
+
+// digests time the weekly digest of each cluster that has schedules, if anybody asks for it.
+func (s *Scheduler) digests() []schedule.Schedule {
+	if !slices.ContainsFunc(s.doc.Notifies, func(n runbooks.Notify) bool { return slices.Contains(n.On, event.MomentDigest) }) {
+		return nil
+	}
+	var all []schedule.Schedule
+	seen := map[string]bool{}
+	for _, d := range s.doc.Schedules {
+		if !seen[d.Cluster] {
+			seen[d.Cluster] = true
+			all = append(all, schedule.Schedule{Name: digestPrefix + d.Cluster, Cluster: d.Cluster, Cron: digestCron, Location: d.Location, Enabled: true, CatchUp: true})
+		}
+	}
+	return all
+}
+
+// digest sends the digest of a week, unless another controller has.
+func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, error) {
+	if w.sch.TooLate(due, w.c.Now()) {
+		return schedule.Decision{Action: schedule.Done}, nil
+	}
+	for _, d := range w.doc.Schedules {
+		if d.Cluster == w.sch.Cluster {
+			w.amendOther(ctx, d.Name)
+		}
+	}
+	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		if !due.After(b.Digest) {
+			return nil
+		}
+		b.Digest = due
+		var week []Status
+		for _, d := range w.doc.Schedules {
+			if d.Cluster == w.sch.Cluster {
+				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now})
+			}
+		}
+		m := digestOf(week, due.AddDate(0, 0, -7), w.command("runs"))
+		m.ID = w.firingID(due)
+		post(m)
+		return nil
+	})
+	if err != nil {
+		return schedule.Decision{Action: schedule.Wait}, err
+	}
+	return schedule.Decision{Action: schedule.Done}, nil
+}
+
+// digestOf tells what the schedules of one cluster have done since a time. runs is the command that lists their runs.
+func digestOf(week []Status, since time.Time, runs string) notify.Message {
+	var body strings.Builder
+	firings, succeeded, which, interrupted := 0, 0, "", false
+	for _, s := range week {
+		fmt.Fprintf(&body, "\n%s (%s)\n", s.Name, s.Runbook)
+		if s.Forgotten.After(since) {
+			which = "the last "
+			fmt.Fprintf(&body, "  earlier runs: %s\n", runs)
+		}
+		interrupted = interrupted || s.Claim != nil && !s.Claim.Live(s.Now)
+		for _, o := range s.History {
+			if o.Ended.After(since) {
+				if firings++; o.Succeeded() {
+					succeeded++
+				}
+				fmt.Fprintf(&body, "  %s\n", s.Describe(o))
+			}
+		}
+		if word, detail := s.State(); word != "idle" {
+			fmt.Fprintf(&body, "  now: %s\n", cmp.Or(detail, word))
+		}
+		if next := s.NextRun(); !next.IsZero() {
+			fmt.Fprintf(&body, "  next: %s\n", s.Stamp(next))
+		}
+	}
+	verdict, advice := fmt.Sprintf("%d of %s%d firings succeeded", succeeded, which, firings), "Nothing to do."
+	if succeeded < firings || interrupted {
+		advice = "See why below, and: " + runs
+	}
+	return notify.Message{Moment: event.MomentDigest, Subject: "pxrun: the week" + on(week[0].Cluster) + ": " + verdict, Body: verdict + ". " + advice + "\n" + body.String()}
+}

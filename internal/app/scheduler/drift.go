@@ -1,0 +1,102 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+)
+
+// compare is the work of a drift schedule's claim. The outcome has no status if it was interrupted.
+func (w *worker) compare(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
+	o := schedule.Outcome{Firing: claim.Firing}
+	found, err := w.c.Drift(ctx, w.request(claim), w.sch.Undeclared, w.signals)
+	if ctx.Err() != nil || controller.ExitCode(err) == engine.ExitInterrupted {
+		return o, err
+	}
+	if err != nil {
+		found = &drift.Report{}
+		found.AddUnknown(drift.Place{}, err, w.c.Secrets.Redact)
+	}
+	if other := w.lease(ctx, claim); other != nil && claim.StartedBy == "" { // a run began meanwhile, and is half done
+		return o, &lockedOut{other}
+	}
+	w.found, o.Status, o.Reason = found, event.OK, found.Summary()
+	if len(found.Unknown) > 0 {
+		o.Status, o.Reason = event.Failed, o.Reason+": "+found.Unknown[0].Reason
+		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, o.Reason))
+	}
+	if claim.StartedBy != "" {
+		w.c.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), found.Summary(), w.command("schedule plan", w.sch.Name)))
+	}
+	return o, err
+}
+
+// storeDrift puts a comparison on the board, and posts what is new. Both are one write, under the claim, so that
+// neither a takeover nor a second controller repeats a message.
+func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
+	before, err := drift.ParseState(b.Drift(w.sch.Name))
+	if err != nil {
+		before = drift.State{} // all is reported anew
+	}
+	state, news := before.After(w.found, now)
+	b.SetDrift(w.sch.Name, state.Encode())
+	see := "To see all: " + w.command("schedule plan", w.sch.Name)
+	tell := func(id, moment, what string, body ...string) {
+		post(notify.Message{ID: w.firingID(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
+	}
+	if len(news.New)+len(news.NewFindings) > 0 {
+		caveats := lines(state.Caveats, func(text string) string { return "May declare some of these: " + text })
+		tell("drift", event.MomentDrift, "found drift", lines(news.New, drift.Difference.Text), caveats,
+			lines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
+			"Nothing was changed. Now: ", state.Summary(), ". ", see)
+	}
+	if len(news.Gone)+len(news.GoneFindings)+news.MoreGone > 0 {
+		more := ""
+		if news.MoreGone > 0 {
+			more = fmt.Sprintf("%d more are gone.\n", news.MoreGone)
+		}
+		gone := lines(news.Gone, func(d drift.Difference) string { return "Gone: " + d.Text() }) +
+			lines(news.GoneFindings, func(f finding.Finding) string { return "Gone: " + f.Line() })
+		tell("drift-gone", event.MomentDrift, "found that drift is gone", gone, more, "Now: ", state.Summary(), ".")
+	}
+	if news.Unreadable {
+		tell("drift-unknown", string(event.Failed), "could not compare everything", lines(state.Unknown, unknownText), see)
+	}
+	if news.Readable {
+		tell("drift-known", event.MomentRecovered, "compares everything again", "Now: ", state.Summary(), ".")
+	}
+}
+
+func unknownText(u drift.Unknown) string { return u.Label() + ": " + oneLine(u.Reason) }
+
+// lines lists the first items.
+func lines[T any](items []T, text func(T) string) string {
+	const most = 30
+	var b strings.Builder
+	for _, item := range items[:min(len(items), most)] {
+		b.WriteString(text(item) + "\n")
+	}
+	if len(items) > most {
+		fmt.Fprintf(&b, "and %d more\n", len(items)-most)
+	}
+	return b.String()
+}
+
+// driftOf is the stored state of a drift schedule; nil before its first firing.
+func driftOf(b *schedule.Board, sch schedule.Schedule) *drift.State {
+	state, err := drift.ParseState(b.Drift(sch.Name))
+	if !sch.Drift || err != nil || state.Checked.IsZero() {
+		return nil
+	}
+	return &state
+}

@@ -1,0 +1,58 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/controller"
+)
+
+const (
+	// giveUpWithin bounds the wait for claims to be given up after their runs have stopped.
+	giveUpWithin = 20 * time.Second
+	giveUpPoll   = 100 * time.Millisecond
+)
+
+// HandOver is Controller.HandOver, and also waits until the claims of scheduled runs are given up. That needs the network too.
+func HandOver(ctx context.Context, c *controller.Controller) ([]string, error) {
+	ids, err := c.HandOver(ctx)
+	if err != nil {
+		return ids, err
+	}
+	store, err := c.Store()
+	if err != nil {
+		return ids, err
+	}
+	state, err := c.StateDir()
+	if err != nil {
+		return ids, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, giveUpWithin)
+	defer cancel()
+	for _, id := range ids {
+		if run, unread := store.Info(id); unread == nil && run.Schedule != "" {
+			err = errors.Join(err, awaitWorkers(ctx, state, run.Schedule))
+		}
+	}
+	return ids, err
+}
+
+// awaitWorkers waits until no process of a state folder works on a schedule of that name.
+func awaitWorkers(ctx context.Context, state, name string) error {
+	sites, _ := os.ReadDir(filepath.Join(state, "schedules")) // none before the first tick
+	for _, site := range sites {
+		lock := workLock(filepath.Join(state, "schedules", site.Name()), name)
+		if _, err := os.Stat(lock.Path()); err != nil {
+			continue
+		}
+		_, err := lock.TryRLockContext(ctx, giveUpPoll)
+		if err = errors.Join(err, lock.Close()); err != nil {
+			return fmt.Errorf("schedule %s has not given its claim up, so a takeover may wait until it expires: %w", name, err)
+		}
+	}
+	return nil
+}

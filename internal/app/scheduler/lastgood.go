@@ -1,0 +1,135 @@
+package scheduler
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+)
+
+// lastGood is the site as a tick last loaded it. When the files break, it still says whom to tell; nothing is ever run from it.
+// The time of its file is that of the last tick.
+type lastGood struct {
+	Files map[string][]byte `json:"files"`
+	// ReportAt is when broken files are reported next; zero while they load.
+	ReportAt time.Time `json:"report_at,omitzero"`
+}
+
+const (
+	lastGoodFile = "last-good"
+	// brokenGrace leaves somebody who edits the files time to finish.
+	brokenGrace  = 10 * time.Minute
+	brokenRetry  = time.Hour
+	brokenRepeat = 24 * time.Hour
+	// tickedWithin is how recent a tick must be to show that a timer is installed.
+	tickedWithin = 5 * tickEvery
+)
+
+// load reads the site for a tick, and reports files that stay broken.
+func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
+	s, err := Load(ctx, t.Controller, t.Site)
+	var trouble error
+	if err == nil {
+		trouble = s.keepLastGood()
+	} else if ctx.Err() == nil {
+		trouble = (&Scheduler{c: t.Controller, site: t.Site}).reportBroken(ctx, err)
+	}
+	if trouble != nil {
+		t.Controller.View.Warn(trouble.Error())
+	}
+	return s, err
+}
+
+func (s *Scheduler) keepLastGood() error {
+	dir, err := s.folder()
+	if err != nil {
+		return err
+	}
+	paths, err := controller.Absolute(s.doc.Names)
+	if err != nil {
+		return err
+	}
+	good := lastGood{Files: map[string][]byte{}}
+	for i, name := range s.doc.Names {
+		good.Files[paths[i]] = s.doc.Files[name].Bytes
+	}
+	return good.save(dir, s.c.Now())
+}
+
+func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
+	dir, err := s.folder()
+	if err != nil {
+		return err
+	}
+	good, ok := loadLastGood(dir)
+	now := s.c.Now()
+	switch {
+	case !ok:
+		return nil
+	case good.ReportAt.IsZero():
+		good.ReportAt = now.Add(brokenGrace)
+	case !now.Before(good.ReportAt):
+		good.ReportAt = now.Add(brokenRetry)
+		if err := good.save(dir, now); err != nil { // first, or a full disk would send a message every minute
+			return err
+		}
+		if err := s.sendBroken(ctx, good, cause); err != nil {
+			return err
+		}
+		good.ReportAt = now.Add(brokenRepeat)
+	}
+	return good.save(dir, now)
+}
+
+func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
+	r := s.site
+	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
+	doc, _, err := s.c.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
+	if err != nil {
+		return err
+	}
+	return s.c.Notify(ctx, doc, notify.Message{
+		Moment: event.MomentMissed, Subject: "pxrun: no schedule runs on " + s.c.Owner + ", fix the site's files",
+		Body: fmt.Sprintf("%s cannot load the site, and starts nothing until it can. To see why, run there: %s\n%s", s.c.Owner, s.command("schedule check"), cause),
+	})
+}
+
+func loadLastGood(dir string) (good lastGood, ok bool) {
+	text, err := os.ReadFile(filepath.Join(dir, lastGoodFile))
+	ok = err == nil && json.Unmarshal(text, &good) == nil && len(good.Files) > 0
+	return good, ok
+}
+
+func (g lastGood) save(dir string, now time.Time) error {
+	file := filepath.Join(dir, lastGoodFile)
+	text, err := json.Marshal(g)
+	if old, _ := os.ReadFile(file); err == nil && !bytes.Equal(old, text) {
+		err = safefile.WriteFile(file, text, 0o600)
+	}
+	return errors.Join(err, os.Chtimes(file, now, now))
+}
+
+// Ticked reports whether a recent tick with this state folder has read a file, given by its absolute path.
+func Ticked(stateDir, file string, now time.Time) bool {
+	sites, _ := os.ReadDir(filepath.Join(stateDir, "schedules")) // none before the first tick
+	return slices.ContainsFunc(sites, func(site os.DirEntry) bool {
+		dir := filepath.Join(stateDir, "schedules", site.Name())
+		info, err := os.Stat(filepath.Join(dir, lastGoodFile))
+		if err != nil || now.Sub(info.ModTime()) > tickedWithin {
+			return false
+		}
+		good, _ := loadLastGood(dir)
+		return good.Files[file] != nil
+	})
+}

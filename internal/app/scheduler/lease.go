@@ -1,0 +1,46 @@
+package scheduler
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+)
+
+// lockedOut says that a firing has changed nothing, because another run has the lease.
+type lockedOut struct{ *engine.LockedError }
+
+// lease is that of another run on the hosts of a firing; nil if none is seen. A cluster's lease shows on each node. Of
+// other hosts only the one is asked at which the firing was locked out before.
+func (w *worker) lease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
+	b, _, err := w.board.read(ctx)
+	if err != nil {
+		return nil //nolint:nilerr // the run finds the lease by itself then
+	}
+	if w.sch.Cluster != "" {
+		return w.c.Lease(ctx, w.net, w.board.Hosts()[0])
+	}
+	if o := b.Entry(w.sch.Name).Obstacle; o != nil && o.Due.Equal(claim.Due) && o.Locked != "" {
+		return w.c.Lease(ctx, w.net, o.Locked)
+	}
+	return nil
+}
+
+// standBack gives a claim up, so that the firing waits for another run. It is planned anew when that has ended.
+func (w *worker) standBack(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
+	reason := fmt.Sprintf("run %s of %s (%s) has the lease on %s", other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Host)
+	w.c.View.Info("schedule " + w.sch.Name + " waits: " + reason)
+	return w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		e, err := w.held(b)
+		if err != nil {
+			return err
+		}
+		e.Claim, e.Obstacle = nil, &schedule.Obstacle{Due: claim.Due, Reason: reason, Locked: other.Host}
+		if w.sch.CatchUp && !now.Before(w.sch.LatestStart(claim.Due)) {
+			post(w.late(claim.Due, reason))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,175 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/input"
+)
+
+// edit changes the entry of a schedule.
+func (s *Scheduler) edit(ctx context.Context, name string, change func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error) (status Status, err error) {
+	sch, err := s.find(name)
+	if err != nil {
+		return status, err
+	}
+	st := s.store(sch.Cluster)
+	defer st.close()
+	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
+		err := change(sch, b.Entry(name), now)
+		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now, Found: driftOf(b, sch)}
+		return err
+	})
+	return status, err
+}
+
+var errNotAsked = errors.New("is not waiting for an approval")
+
+// Each edits a schedule, or all that a block with several clusters makes. A cluster that fails keeps none of the
+// others from it. An answer is for those that have asked.
+func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (edited []Status, err error) {
+	all, err := s.Schedules(name)
+	for _, sch := range all {
+		status, failed := edit(sch.Name)
+		switch {
+		case sch.Name == name && failed != nil:
+			return nil, failed
+		case failed == nil:
+			edited = append(edited, status)
+		case !errors.Is(failed, errNotAsked):
+			err = errors.Join(err, fmt.Errorf("cluster %s: %w", sch.Cluster, failed))
+		}
+	}
+	if edited == nil && err == nil {
+		err = controller.Invalid("schedule %s %w", name, errNotAsked)
+	}
+	return edited, err
+}
+
+// Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
+// is under way goes on.
+func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Status, error) {
+	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) (err error) {
+		e.ResumedBy = ""
+		e.Pause = &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)}
+		if until != "" {
+			e.Pause.Until, err = parseUntil(until, now.In(sch.Location))
+		}
+		return err
+	})
+}
+
+func parseUntil(text string, now time.Time) (until time.Time, _ error) {
+	until, _ = input.Time(text, now.Location()) // zero if it is none
+	if d, err := input.Duration(text); err == nil {
+		until = now.Add(d)
+	}
+	switch {
+	case until.IsZero():
+		return until, controller.Invalid(`invalid --until %q: use a date (2027-01-06), a time ("2027-01-06 18:00") or a duration (36h, 14d)`, text)
+	case !until.After(now):
+		return until, controller.Invalid("--until %s is in the past", text)
+	}
+	return until.In(now.Location()), nil
+}
+
+// Resume lifts a pause.
+func (s *Scheduler) Resume(ctx context.Context, name string) (Status, error) {
+	return s.edit(ctx, name, func(_ schedule.Schedule, e *schedule.Entry, _ time.Time) error {
+		if e.Pause != nil {
+			e.Pause, e.ResumedBy = nil, s.c.Owner
+		}
+		return nil
+	})
+}
+
+// Approve answers the open question of a schedule. An approval can be withdrawn until the run starts.
+func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status, error) {
+	return s.ApproveOnly(ctx, name, time.Time{}, yes)
+}
+
+// ApproveOnly is Approve for the firing that is due at a time; the zero time stands for any.
+func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
+	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error {
+		q := e.Question
+		switch {
+		case !due.IsZero() && (q == nil || !q.Due.Equal(due)):
+			return refused("schedule %s is not waiting for an approval of %s", name, sch.Stamp(due))
+		case q == nil:
+			return controller.Invalid("schedule %s %w", name, errNotAsked)
+		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
+			return refused("the run has started already, approved by %s", q.By)
+		case yes && !q.Covers(sch):
+			return refused("the request is for %s, but these files say %s\nUse the files that %s has, or reject it", q.Terms, sch.Terms(), q.AskedBy)
+		case yes && !now.Before(q.Until):
+			return refused("the time for an approval ended %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
+		case q.By != "" && !q.Yes && q.By != s.c.Owner:
+			if !yes {
+				return nil // the rejection stays theirs to withdraw
+			}
+			return refused("%s has rejected it", q.By)
+		}
+		q.By, q.Yes = s.c.Owner, yes
+		return nil
+	})
+}
+
+// Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause, an
+// after block and the waves.
+func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *controller.Interrupts) error {
+	sch, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	if !s.site.AutoApprove && s.c.Prompter == nil && !sch.Drift {
+		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
+	}
+	w := s.worker(sch, signals)
+	defer w.board.close()
+	w.forced, w.chosen = force, []string{sch.Cluster}
+	heldBack := func(reason string) error {
+		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
+	}
+	if !force {
+		if sch.After != nil {
+			s.amendOther(ctx, sch.After.Schedule)
+		}
+		if reason, _ := w.unmet(ctx); reason != "" {
+			return heldBack(reason)
+		}
+	}
+	var claim schedule.Claim
+	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		e := b.Entry(name)
+		if other := b.Busy(now); other != "" {
+			return refused("schedule %s has the cluster\nSee: %s", other, s.command("schedule list"))
+		}
+		if reason := sch.Blocked(e, now); reason != "" && !force {
+			return heldBack(reason)
+		}
+		if dead := e.Claim; dead != nil {
+			e.Settle(schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped"})
+		}
+		claim = e.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.c.Owner}, Deadline: sch.Deadline(now, now)}, now, s.me)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
+		defer w.outbox.Flush(ctx)
+	}
+	if err = w.perform(ctx, claim); err == nil && w.passed != nil {
+		return heldBack(w.passed.Reason)
+	}
+	return err
+}
+
+func refused(format string, args ...any) error {
+	return controller.Fail(engine.ExitRefused, fmt.Errorf(format, args...))
+}

@@ -1,0 +1,200 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// command is a command line that works on the site.
+func (s *Scheduler) command(words ...string) string {
+	return "pxrun " + strings.Join(words, " ") + s.c.Hint(s.site)
+}
+
+func on(cluster string) string {
+	if cluster == "" {
+		return ""
+	}
+	return " on " + cluster
+}
+
+func (w *worker) subject(what string) string {
+	return "pxrun: schedule " + w.sch.Name + on(w.sch.Cluster) + " " + what
+}
+
+// firingID begins the IDs of the messages about a firing.
+func (w *worker) firingID(due time.Time) string { return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix()) }
+
+// items routes a message to the blocks that ask for its moment, or to those that only names.
+func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
+	if w.site.Lab {
+		m.Subject = "[lab] " + m.Subject
+	}
+	to := notify.Recipients(w.outbox.Targets, m.Moment)
+	if len(only) > 0 {
+		to = slices.DeleteFunc(slices.Clone(w.outbox.Targets), func(t notify.Target) bool { return !slices.Contains(only, t.Name) })
+	}
+	return w.outbox.Items(m, to)
+}
+
+// post puts a message into the outbox of a board, and reports whether any block gets it.
+type post func(m notify.Message, only ...string) bool
+
+// decide changes the board. The messages that change posts are stored in the same write, so no decision is without its
+// message. They are logged here, and sent by the next flush. The monitor hears of a firing that change settles.
+func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now time.Time, post post) error) error {
+	var posted []notify.Message
+	var settled *schedule.Outcome
+	waiting := false
+	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		posted, settled = nil, nil
+		e := b.Entry(w.sch.Name)
+		defer func(before time.Time) {
+			if waiting = len(b.Outbox.Waiting) > 0; e.Settled.After(before) {
+				settled = &e.History[len(e.History)-1]
+			}
+		}(e.Settled)
+		return change(b, now, func(m notify.Message, only ...string) bool {
+			items := w.items(m, only...)
+			b.Outbox.Add(items...)
+			posted = append(posted, m)
+			return len(items) > 0
+		})
+	})
+	if waiting {
+		w.outbox.Watch()
+	}
+	if err != nil {
+		return err
+	}
+	for _, m := range posted {
+		w.c.View.Info(m.Subject + "\n" + m.Body)
+	}
+	if settled != nil {
+		signal := notify.PingFailure
+		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
+		trouble = trouble || w.passed != nil && w.passed.Held // also on the nights after its message
+		if settled.Succeeded() || settled.Status == event.Skipped && !trouble {
+			signal = notify.PingSuccess
+		}
+		w.ping(ctx, signal, Status{Schedule: w.sch}.Describe(*settled))
+	}
+	return nil
+}
+
+// ping signals the schedule's monitor, if it has one. A ping is not kept: a late one would be wrong, and the monitor
+// alarms when it stays away.
+func (w *worker) ping(ctx context.Context, signal, text string) {
+	i := slices.IndexFunc(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
+	if i < 0 || w.doc.Schedules[i].Ping == nil {
+		return
+	}
+	if w.site.Lab {
+		text = "[lab] " + text
+	}
+	if err := w.c.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
+		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitor was not told of the %s: %v", w.sch.Name, signal, err))
+	}
+}
+
+// postHere logs a message and puts it into this machine's outbox, for when the board cannot be written.
+func (w *worker) postHere(m notify.Message) {
+	w.c.View.Info(m.Subject + "\n" + m.Body)
+	w.outbox.Post(w.items(m)...)
+}
+
+// ask posts the request for an approval.
+func (w *worker) ask(q *schedule.Question, post post) {
+	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
+	if w.sch.Wave != nil {
+		what += ", with the later waves after it,"
+	}
+	approve := w.command("schedule approve", name)
+	body := fmt.Sprintf("%s is due %s. To approve it: %s\nWithout an answer by %s it is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
+		what, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", name), approve)
+	m := notify.Message{
+		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
+		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
+	}
+	if post(m, w.sch.Approval.Ask...) {
+		q.Message = m.ID
+	}
+}
+
+// outcome is the message for an outcome that no run reports. moment may be "" for that of its status.
+func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
+	what, usual := "ended as "+string(o.Status), string(event.Failed)
+	switch {
+	case o.Status == event.Skipped:
+		what, usual = "was skipped", event.MomentSkipped
+	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, o.Status):
+		what, usual = "was "+string(o.Status), event.MomentMissed
+	}
+	body := fmt.Sprintf("%s of %s %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(o.Due), what)
+	if o.Reason != "" {
+		body += ": " + strings.TrimSuffix(oneLine(o.Reason), ".")
+	}
+	if o.Run == "" {
+		what += ", nothing was changed"
+		if o.Status == event.Skipped {
+			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
+		} else if w.removed == "" {
+			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
+		}
+	} else {
+		what += ", resume it"
+		body += fmt.Sprintf(". To finish it: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
+	}
+	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
+		body += "\nThe next firing is " + w.sch.Stamp(next) + "."
+	}
+	return notify.Message{ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Subject: w.subject(what), Body: body}
+}
+
+// reportUnknown tells of a firing whose time has passed while this controller could not read the board.
+func (w *worker) reportUnknown(due time.Time, cause error) {
+	if _, free := w.sch.Blackout.Covers(due); free {
+		return
+	}
+	body := fmt.Sprintf("%s could not reach the cluster for %s of %s. To see whether another controller ran it: %s\n%s",
+		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
+	w.postHere(notify.Message{
+		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
+	})
+}
+
+// late is the message for a firing whose window has passed, and that may still be started or taken over.
+func (w *worker) late(due time.Time, reason string) notify.Message {
+	body := fmt.Sprintf("%s of %s was not done within its window: %s. See: %s",
+		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
+	return notify.Message{ID: w.firingID(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
+}
+
+func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
+	return notify.Message{
+		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give them the same files"),
+		Body: "The controller that comes first runs a firing as its own files say.\n" + c.Text,
+	}
+}
+
+func (w *worker) takenOver(dead schedule.Claim) notify.Message {
+	body := fmt.Sprintf("%s stopped during %s, and %s goes on with it. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	if dead.HandedOver {
+		body = fmt.Sprintf("%s shut down during %s, and %s goes on with it. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	}
+	if dead.Failure != "" {
+		body = fmt.Sprintf("%s could not resume %s, and %s tries again. The cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
+	}
+	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
+	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
+}

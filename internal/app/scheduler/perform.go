@@ -1,0 +1,224 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/sourcegraph/conc"
+)
+
+var (
+	errClaimLost  = errors.New("another controller has taken the firing over")
+	errWindowOver = errors.New("the schedule's window ended before the run could start")
+)
+
+// settleWithin bounds what is done for a firing after its run, also after an interrupt.
+const settleWithin = 5 * time.Minute
+
+// perform starts or resumes the run of a claim that this process holds, and settles the firing.
+func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
+	holding, release := context.WithCancel(context.WithoutCancel(ctx))
+	var renewer conc.WaitGroup
+	renewer.Go(func() { w.keep(holding) })
+	defer renewer.Wait()
+	defer release()
+
+	o, moment, failure := w.run(ctx, claim)
+	w.ran = o.Run
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin)
+	defer cancel()
+	if locked, ok := errors.AsType[*lockedOut](failure); ok {
+		return w.standBack(ctx, claim, locked.LockedError)
+	}
+	handedOver := w.signals.HandingOver() && w.status(o.Run) == ""
+	if handedOver || o.Status == "" {
+		release()
+		renewer.Wait() // a renewal under way would bring the claim back
+	}
+	if handedOver {
+		w.restarting = controller.ExitCode(failure) == engine.ExitRestarting
+		err := w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+			e.Claim.Expires, e.Claim.HandedOver, e.Claim.Restart = now, true, w.restarting
+		})
+		if w.restarting && claim.StartedBy != "" {
+			return failure
+		}
+		return err
+	}
+	if o.Status == "" { // the claim expires, and the run gets another try
+		if failure == nil {
+			return nil
+		}
+		return errors.Join(failure, w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+			e.Claim.Expires, e.Claim.Failure = now, w.c.Secrets.Redact(transport.Explain(failure))
+		}))
+	}
+	if o.Succeeded() && !w.sch.Drift {
+		o.Versions = w.fingerprint(ctx)
+	}
+	o.Reason = w.c.Secrets.Redact(o.Reason)
+	report := moment != "" && claim.StartedBy == ""
+	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		e, err := w.held(b)
+		if err != nil {
+			return err
+		}
+		o.Ended = now
+		if w.passed != nil {
+			if news := e.SettleSkip(o); news && w.passed.speaks && claim.StartedBy == "" {
+				post(w.heldMessage(o))
+			}
+		} else if e.Settle(o); report {
+			post(w.outcome(o, moment))
+		}
+		if w.found != nil {
+			w.storeDrift(b, o.Due, now, post)
+		}
+		return nil
+	})
+	if report && err != nil && !errors.Is(err, errClaimLost) {
+		w.postHere(w.outcome(o, moment))
+	}
+	return cmp.Or(failure, err)
+}
+
+// request is what a claim asks of the controller.
+func (w *worker) request(claim schedule.Claim) controller.Request {
+	r := w.Request(w.sch)
+	if w.approved != nil && claim.Run == "" {
+		r = *w.approved
+	}
+	r.BeginBy = claim.Deadline.In(w.sch.Location)
+	if claim.StartedBy == "" {
+		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.firingID(claim.Due), claim.AfterFailure
+		r.Claim = claim.Token
+	}
+	return r
+}
+
+// run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
+func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
+	o.Firing, w.found, w.passed = claim.Firing, nil, nil
+	r := w.request(claim)
+	started := false
+	r.Starting = func(ctx context.Context, id string) error {
+		if claim.Run == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks
+			return errWindowOver
+		}
+		started = true
+		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
+	}
+	var locked *engine.LockedError // another run took the lease while this one was planned
+	r.Superseded = func(ctx context.Context) bool {
+		return locked != nil || errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
+	}
+	if claim.Run != "" {
+		r.Arguments, r.SpareArguments = nil, r.Arguments // the run keeps those that it began with
+		err = w.c.Resume(ctx, claim.Run, r, w.signals)
+		o.Status = w.status(o.Run)
+		return o, "", err
+	}
+	if claim.StartedBy == "" {
+		if other := w.lease(ctx, claim); other != nil {
+			return o, "", &lockedOut{other}
+		}
+		r.Locked = func(other *engine.LockedError) { locked = other }
+		if claim.AfterFailure && w.amend(ctx) == nil {
+			_ = w.holding(ctx, func(e *schedule.Entry, _ time.Time) { r.FailedBefore = e.Claim.AfterFailure }) // Starting reports a lost claim
+		}
+		if w.sch.After != nil {
+			w.amendOther(ctx, w.sch.After.Schedule)
+		}
+		if o.Reason, moment = w.unmet(ctx); o.Reason != "" {
+			o.Status = event.Skipped
+			return o, moment, nil
+		}
+	}
+	if w.sch.Wave != nil && !w.forced {
+		if err := w.awaitTurn(ctx, claim); err != nil {
+			return o, "", err
+		}
+		if w.passed != nil {
+			o.Status, o.Reason = event.Skipped, w.passed.Reason
+			return o, "", nil
+		}
+	}
+	if claim.StartedBy == "" {
+		w.ping(ctx, notify.PingStart, w.sch.Terms())
+	}
+	if w.sch.Drift {
+		o, err = w.compare(ctx, claim)
+		return o, "", err
+	}
+	r.Tested = w.tested
+	o.Run, err = w.c.Apply(ctx, r, w.signals)
+	if locked != nil {
+		return o, "", &lockedOut{locked}
+	}
+	switch o.Status = w.status(o.Run); {
+	case errors.Is(err, errWindowOver):
+		o.Status, o.Reason = schedule.Missed, err.Error()
+	case o.Run == "" && err != nil:
+		o.Status, o.Reason, moment = event.Failed, "it could not start: "+transport.Explain(err), string(event.Failed)
+	case !started && claim.StartedBy != "":
+		o.Status, o.Reason = event.Skipped, "the plan was not applied"
+	}
+	return o, moment, err
+}
+
+// status is how a run of this machine ended; "" if it has not, or that cannot be read.
+func (w *worker) status(id string) event.Status {
+	runs, err := w.c.Store()
+	if err != nil || id == "" {
+		return ""
+	}
+	record, err := runs.Load(id)
+	if err != nil || record.State != journal.Over {
+		return ""
+	}
+	return record.History.Status
+}
+
+// keep renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
+// the lease keeps it apart from its successor.
+func (w *worker) keep(ctx context.Context) {
+	for pause := schedule.RenewEvery; sleep(ctx, pause) == nil; {
+		switch err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
+		case errors.Is(err, errClaimLost):
+			return
+		case err != nil:
+			pause = watchEvery
+		default:
+			pause = schedule.RenewEvery
+		}
+	}
+}
+
+// holding changes the schedule's entry if this process still holds its claim.
+func (w *worker) holding(ctx context.Context, change func(e *schedule.Entry, now time.Time)) error {
+	return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		e, err := w.held(b)
+		if err == nil {
+			change(e, now)
+		}
+		return err
+	})
+}
+
+// held is the schedule's entry, if this process still holds its claim.
+func (w *worker) held(b *schedule.Board) (*schedule.Entry, error) {
+	e := b.Entry(w.sch.Name)
+	if e.Claim == nil || e.Claim.Token != w.me.Token {
+		return nil, errClaimLost
+	}
+	return e, nil
+}

@@ -1,0 +1,135 @@
+package scheduler
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// sweepPrefix cannot begin the name of a schedule.
+const sweepPrefix = "removed@"
+
+func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
+
+// sweepOf is the job that watches a cluster's claims of schedules that were renamed, removed or moved to another cluster.
+// It has no firings, and is due while its cursor exists.
+func sweepOf(cluster string) schedule.Schedule {
+	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
+}
+
+func (s *Scheduler) sweeps() (all []schedule.Schedule) {
+	for _, box := range s.outboxes() {
+		all = append(all, sweepOf(box.Cluster))
+	}
+	return all
+}
+
+func requestSweep(dir, cluster string, now time.Time) error {
+	_, err := loadCursor(dir, sweepOf(cluster), now)
+	return err
+}
+
+func (s *Scheduler) hasSchedule(name, cluster string) bool {
+	return slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == name && d.Cluster == cluster })
+}
+
+// dueSweeps replaces the cursors of removed schedules by sweeps, and lists all that are due. It connects to nothing.
+func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, error) {
+	files, err := os.ReadDir(dir)
+	for _, file := range files {
+		name, isCursor := strings.CutSuffix(file.Name(), ".json")
+		if !isCursor || strings.Contains(name, "@") {
+			continue
+		}
+		var c cursor
+		path := filepath.Join(dir, file.Name())
+		text, _ := os.ReadFile(path) // loadCursor reports it if the schedule exists
+		if json.Unmarshal(text, &c) != nil || s.hasSchedule(name, c.cluster()) {
+			continue
+		}
+		failed := requestSweep(dir, c.cluster(), now)
+		if failed == nil {
+			failed = removeCursor(dir, name)
+		}
+		err = errors.Join(err, failed)
+	}
+	return slices.DeleteFunc(s.sweeps(), func(sch schedule.Schedule) bool {
+		_, missing := os.Stat(filepath.Join(dir, sch.Name+".json"))
+		return missing != nil || len(s.hosts(sch.Cluster)) == 0
+	}), err
+}
+
+// cluster is the last but one word of the timing.
+func (c cursor) cluster() string {
+	words := strings.Split(c.Timing, " ")
+	return words[max(0, len(words)-2)]
+}
+
+func removeCursor(dir, name string) error {
+	if err := os.Remove(filepath.Join(dir, name+".json")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// removedClaims names the schedules that have a claim on the worker's board, but are not in the site.
+func (w *worker) removedClaims(b *schedule.Board) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Schedules)), func(name string) bool {
+		return b.Entry(name).Claim == nil || w.hasSchedule(name, w.sch.Cluster)
+	})
+}
+
+// sweep settles and reports the dead runs of removed schedules. It does not resume them: the site no longer asks for them.
+// It stays due while one of them has a claim.
+func (w *worker) sweep(ctx context.Context, dir string) error {
+	defer func() {
+		if w.outbox.Due() {
+			w.outbox.Flush(ctx)
+		}
+	}()
+	b, now, err := w.board.read(ctx)
+	if err != nil {
+		return err
+	}
+	names := w.removedClaims(b)
+	for _, name := range names {
+		if claim := b.Entry(name).Claim; claim.Abandoned(now) {
+			gone := *w
+			gone.sch.Name, gone.removed = name, "the site of "+w.c.Owner+" does not have this schedule any more"
+			_, failed := gone.takeOver(ctx, *claim)
+			err = errors.Join(err, failed)
+		}
+	}
+	if w.outbox.Shared == nil && len(names)+len(b.Outbox.Waiting) > 0 {
+		err = errors.Join(err, w.collectMessages(ctx))
+	}
+	if err != nil || len(names) > 0 {
+		return err
+	}
+	return removeCursor(dir, w.sch.Name)
+}
+
+// collectMessages moves the board's messages to this machine. Nothing else reads the board of hosts that have lost their
+// last schedule.
+func (w *worker) collectMessages(ctx context.Context) error {
+	var items []outbox.Item
+	err := w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+		items, b.Outbox.Waiting = b.Outbox.Waiting, nil
+		return nil
+	})
+	if err == nil {
+		w.outbox.Post(items...)
+	}
+	return err
+}

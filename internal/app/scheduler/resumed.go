@@ -1,0 +1,77 @@
+package scheduler
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// openRun is the record of the run that a schedule's entry leaves unfinished. A person may have resumed it since, on any
+// machine. It is nil if there is no such run, or the nodes cannot say.
+func (s *Scheduler) openRun(ctx context.Context, sch schedule.Schedule, e *schedule.Entry, now time.Time) *journal.Record {
+	id := e.OpenRun(now)
+	if id == "" {
+		return nil
+	}
+	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), id)
+	if err != nil {
+		return nil
+	}
+	return record
+}
+
+// resumedEnd is how a run ended that a person has resumed; ok is false if none has, or it has not ended.
+func resumedEnd(record *journal.Record) (o schedule.Outcome, ok bool) {
+	if record == nil || record.State != journal.Over || len(record.Resumed) == 0 {
+		return o, false
+	}
+	last := record.Resumed[len(record.Resumed)-1]
+	o.Run, o.Status, o.Ended, o.Reason = record.ID, record.History.Status, record.History.Last, "resumed by "+last.Controller
+	return o, last.Schedule == ""
+}
+
+// unchangedSince fails on a node whose packages were changed after a time: they are not what a run has left then.
+func unchangedSince(t time.Time) transport.Command {
+	return transport.Command{
+		Script: `[ "$(stat -c %Y /var/lib/dpkg/status)" -le "$1" ] || { echo 'they have changed since the run ended' >&2; exit 1; }`,
+		Argv:   []string{strconv.FormatInt(t.Add(time.Minute).Unix(), 10)}, // the node's clock may be ahead
+	}
+}
+
+// resumed is resumedEnd with the versions that the run has left.
+func (w *worker) resumed(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
+	o, ok := resumedEnd(record)
+	if ok && o.Succeeded() {
+		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
+	}
+	return o, ok
+}
+
+// amend brings the board up to date with the record of the schedule's last run.
+func (w *worker) amend(ctx context.Context) error {
+	b, now, err := w.board.read(ctx)
+	if err != nil {
+		return err
+	}
+	o, ok := w.resumed(ctx, w.openRun(ctx, w.sch, b.Entry(w.sch.Name), now))
+	if !ok {
+		return nil
+	}
+	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+		b.Entry(w.sch.Name).Amend(o)
+		return nil
+	})
+}
+
+// amendOther is amend for another schedule. Whoever reads its board next reports one that cannot be read.
+func (s *Scheduler) amendOther(ctx context.Context, name string) {
+	if sch, err := s.find(name); err == nil {
+		w := s.worker(sch, nil)
+		defer w.board.close()
+		_ = w.amend(ctx)
+	}
+}

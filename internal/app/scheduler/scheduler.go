@@ -1,0 +1,95 @@
+// Package scheduler runs schedules without a daemon. A tick looks at the clock and starts a process for each firing that needs
+// one. That process agrees with the other controllers through a board on the cluster, and runs the runbook if the firing is its own.
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Scheduler works on the schedules of one site.
+type Scheduler struct {
+	c    *controller.Controller
+	site controller.Request
+	doc  *runbooks.Document
+	me   schedule.Holder
+	net  controller.Network // nil unless opened
+}
+
+// Load reads a site, but no secrets. The scheduler cannot connect.
+func Load(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
+	doc, err := c.Load(ctx, site, false)
+	if err != nil {
+		return nil, err
+	}
+	return &Scheduler{c: c, site: site, doc: doc}, nil
+}
+
+// Open reads a site and prepares its connections. Close must be called.
+func Open(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
+	site.SecretsOf = []string{} // a run reads those of its runbook
+	doc, err := c.Load(ctx, site, true)
+	if err != nil {
+		return nil, err
+	}
+	if site.Lab && !c.LabRuns(ctx, doc) {
+		return nil, controller.Invalid("schedules keep their state on the cluster, so --lab needs a running lab.\nStart one with: pxrun lab up --detach")
+	}
+	network, err := c.Connect(ctx, doc, site, c.View.Warn)
+	if err != nil {
+		return nil, err
+	}
+	return &Scheduler{c: c, site: site, doc: doc, net: network, me: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
+}
+
+// Close closes the connections of an opened scheduler.
+func (s *Scheduler) Close() error { return s.net.Close() }
+
+// Schedules returns the named schedules, or all of them, in the order of the files. The name of a block with several
+// clusters stands for all of its schedules.
+func (s *Scheduler) Schedules(names ...string) ([]schedule.Schedule, error) {
+	var chosen []schedule.Schedule
+	var known []string
+	for _, d := range s.doc.Schedules {
+		family := cmp.Or(d.Family, d.Name)
+		known = append(known, d.Name, family)
+		if len(names) == 0 || slices.Contains(names, d.Name) || slices.Contains(names, family) {
+			chosen = append(chosen, d.Schedule)
+		}
+	}
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return nil, controller.Invalid("the site has no schedule %q.%s", name, diag.DidYouMean(name, known))
+		}
+	}
+	return chosen, nil
+}
+
+func (s *Scheduler) find(name string) (schedule.Schedule, error) {
+	found, err := s.Schedules(name)
+	if err != nil {
+		return schedule.Schedule{}, err
+	}
+	if found[0].Name != name {
+		return schedule.Schedule{}, controller.Invalid("schedule %s has several clusters. Name one: %s", name, found[0].Name)
+	}
+	return found[0], nil
+}
+
+// Request is what a schedule asks of the controller.
+func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
+	r := s.site
+	r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = sch.Runbook, sch.Cluster, sch.Arguments, true
+	return r
+}
+
+func sleep(ctx context.Context, d time.Duration) error { return engine.SystemClock().Sleep(ctx, d) }

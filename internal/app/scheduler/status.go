@@ -1,0 +1,154 @@
+package scheduler
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/sourcegraph/conc/pool"
+)
+
+// maxConnections bounds how many hosts are asked at once.
+const maxConnections = 32
+
+// Status is a schedule with its state on the cluster.
+type Status struct {
+	schedule.Schedule
+	schedule.Entry
+	Now time.Time
+	// Undelivered are the messages about the schedule's cluster that wait in the outbox.
+	Undelivered []outbox.Item
+	// Resuming names the person who works on its last run now.
+	Resuming string
+	// Asks is what its run waits for; "" if that has no open question.
+	Asks string
+	// Found is what a drift schedule has found; nil before its first firing.
+	Found *drift.State
+	// Err is why the state is not known.
+	Err error
+}
+
+// List reads the state of the named schedules, or of all. Each cluster is asked once, and again for the record of a
+// run that is under way or had not succeeded.
+func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error) {
+	schedules, err := s.Schedules(names...)
+	all, byCluster := make([]Status, len(schedules)), map[string][]*Status{}
+	for i, sch := range schedules {
+		all[i] = Status{Schedule: sch, Now: s.c.Now()}
+		byCluster[sch.Cluster] = append(byCluster[sch.Cluster], &all[i])
+	}
+	p := pool.New().WithMaxGoroutines(maxConnections)
+	for cluster, statuses := range byCluster {
+		p.Go(func() {
+			st := s.store(cluster)
+			defer st.close()
+			b, now, err := st.read(ctx)
+			if err != nil {
+				b = &schedule.Board{}
+			}
+			undelivered := s.c.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
+			for _, status := range statuses {
+				if status.Err, status.Undelivered = err, undelivered; err != nil {
+					continue
+				}
+				status.Found = driftOf(b, status.Schedule)
+				e := b.Entry(status.Name)
+				record := s.openRun(ctx, status.Schedule, e, now)
+				if o, ok := resumedEnd(record); ok {
+					e.Amend(o)
+				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
+					status.Resuming = record.LastBy()
+				}
+				status.Entry, status.Now, status.Asks = *e, now, s.asks(ctx, status.Schedule, e.Claim, now)
+			}
+		})
+	}
+	p.Wait()
+	return all, err
+}
+
+// asks is the open question of a live claim's run; "" if there is none, or the nodes cannot say.
+func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *schedule.Claim, now time.Time) string {
+	if !claim.Live(now) || claim.Run == "" {
+		return ""
+	}
+	if _, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
+		return ""
+	}
+	return s.c.Asks(claim.Run)
+}
+
+// State is one word for the state of the schedule, and a phrase with the details.
+func (s Status) State() (word, detail string) {
+	due, overdue := s.Overdue(&s.Entry, s.Now)
+	switch q := s.Question; {
+	case s.Err != nil:
+		return "unknown", transport.Explain(s.Err)
+	case s.Claim.Live(s.Now) && s.Asks != "":
+		return "running", "running on " + s.Claim.Controller + " as run " + s.Claim.Run + ", which waits: " + s.Asks
+	case s.Claim.Live(s.Now):
+		return "running", strings.TrimSuffix("running on "+s.Claim.Controller+" as run "+s.Claim.Run, " as run ")
+	case s.Resuming != "":
+		return "running", s.Resuming + " has resumed run " + s.OpenRun(s.Now)
+	case s.Claim != nil:
+		return "interrupted", strings.TrimSuffix(s.Claim.Controller+" stopped during run "+s.Claim.Run, " during run ")
+	case !s.Enabled:
+		return "disabled", ""
+	case s.Pause.Covers(s.Now):
+		return "paused", s.Pause.Describe(s.Schedule)
+	case overdue && s.TooLate(due, s.Now):
+		return "overdue", s.Stamp(due) + " has no outcome: no controller has come for it"
+	case s.Obstacle != nil:
+		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
+	case q != nil && q.By == "" && s.Now.Before(q.Until):
+		return "waiting", "waiting for an approval until " + s.Stamp(q.Until)
+	case q != nil && q.Yes:
+		return "approved", s.Stamp(q.Due) + " is approved by " + q.By
+	case q != nil && q.By != "":
+		return "rejected", s.Stamp(q.Due) + " is rejected by " + q.By
+	case overdue:
+		return "overdue", s.Stamp(due) + " has not started yet"
+	}
+	return "idle", ""
+}
+
+// lookAhead bounds the search for a firing that may run.
+const lookAhead = 1000
+
+// NextRun is the next firing outside of blackouts and the pause; the zero time if none is in sight.
+func (s Status) NextRun() time.Time {
+	due := s.Now
+	if s.Pause.Covers(due) {
+		if s.Pause.Until.IsZero() {
+			return time.Time{}
+		}
+		due = s.Pause.Until.Add(-time.Second)
+	}
+	for n := 0; s.Enabled && n < lookAhead; n++ {
+		if due = s.Next(due); due.IsZero() || s.Blocked(&s.Entry, due) == "" {
+			return due
+		}
+	}
+	return time.Time{}
+}
+
+// Describe tells an outcome of the schedule in one line.
+func (s Status) Describe(o schedule.Outcome) string {
+	parts := []string{s.Stamp(o.Due) + ": " + string(o.Status)}
+	for _, p := range [][2]string{{"", oneLine(o.Reason)}, {"started by ", o.StartedBy}, {"approved by ", o.ApprovedBy}, {"run ", o.Run}} {
+		if p[1] != "" {
+			parts = append(parts, p[0]+p[1])
+		}
+	}
+	if o.Takeovers > 0 {
+		parts = append(parts, "taken over by "+o.Controller)
+	}
+	return strings.Join(parts, ", ")
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -1,0 +1,93 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// OpenOrOffline is Open for work that must report its own failure. If the site's secrets or connections cannot be had,
+// the scheduler still sends messages, and every connection fails with that cause.
+func OpenOrOffline(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
+	s, cause := Open(ctx, c, site)
+	if cause == nil || ctx.Err() != nil {
+		return s, cause
+	}
+	s, err := Load(ctx, c, site)
+	if err != nil { // the tick reports broken files
+		return nil, cause
+	}
+	site.SecretsOf = []string{}
+	if doc, _, err := c.Read(ctx, site, true); err == nil && doc != nil { // with the secrets that can be read
+		s.doc.Notifies = doc.Notifies
+	}
+	s.net, s.me = offline{cause}, schedule.Holder{Controller: c.Owner}
+	return s, nil
+}
+
+// offline is a network that reaches nobody.
+type offline struct{ cause error }
+
+func (o offline) Dial(context.Context, inventory.Host) (transport.Conn, error) { return nil, o.cause }
+func (o offline) Open(context.Context, inventory.Host) (transport.Conn, error) { return nil, o.cause }
+func (o offline) Conn(context.Context, string) (transport.Conn, error)         { return nil, o.cause }
+func (offline) Close() error                                                   { return nil }
+
+// A tick that can store nothing does not remember what it has reported. It reports for stuckFor after the end of a
+// window, and the board drops the repetitions. Without a board it reports in the first tick only.
+const stuckFor = 10 * time.Minute
+
+// reportStuck is for a tick that cannot start processes, as on a full disk. It reports the firings whose window has just
+// ended, unless another controller has run them.
+func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
+	now := s.c.Now()
+	ended := func(sch schedule.Schedule) (due time.Time, ok bool) {
+		due = sch.Next(now.Add(-stuckFor - sch.LatestStart(now).Sub(now)))
+		return due, sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
+	}
+	all, _ := s.Schedules() // no name, so no unknown one
+	all = slices.DeleteFunc(all, func(sch schedule.Schedule) bool { _, ok := ended(sch); return !ok })
+	if len(all) == 0 {
+		return nil
+	}
+	open, err := OpenOrOffline(ctx, s.c, s.site)
+	if err != nil {
+		return err
+	}
+	reason := s.c.Secrets.Redact(fmt.Sprintf("%s cannot start it: %v", s.c.Owner, cause))
+	for _, sch := range all {
+		due, _ := ended(sch)
+		w := open.worker(sch, nil)
+		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+			w.giveUp(b, due, now, reason, post)
+			return nil
+		})
+		if err != nil && now.Sub(sch.LatestStart(due)) < tickEvery {
+			w.reportUnknown(due, errors.Join(cause, err))
+		}
+		w.outbox.Flush(ctx)
+		w.board.close()
+	}
+	return open.Close()
+}
+
+// giveUp reports a firing past its window that this controller cannot start. It takes no claim.
+func (w *worker) giveUp(b *schedule.Board, due, now time.Time, reason string, post post) {
+	e := b.Entry(w.sch.Name)
+	if !due.After(e.Settled) || e.Claim.Live(now) || now.Before(w.sch.LatestStart(due)) {
+		return
+	}
+	e.Obstacle = &schedule.Obstacle{Due: due, Reason: reason}
+	if e.Claim != nil || !w.sch.TooLate(due, now) {
+		post(w.late(due, reason))
+	} else if d := w.sch.Decide(b, due, now, w.me); d.Action == schedule.Drop {
+		post(w.outcome(d.Outcome, ""))
+	}
+}

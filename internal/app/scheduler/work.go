@@ -1,0 +1,270 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+)
+
+// worker follows one schedule in a process of its own.
+type worker struct {
+	*Scheduler
+	sch     schedule.Schedule
+	board   *store
+	outbox  *notify.Outbox
+	signals *controller.Interrupts
+	// tested is what unmet has found on the cluster of the after block, for the next run.
+	tested  *module.TestedPackages
+	failing time.Time // since when this machine cannot reach the board
+	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
+	removed    string
+	needsSweep bool
+	// restarting says that the run has ordered a restart of this machine.
+	restarting bool
+	// found is the comparison of the claim at hand; nil if there is none.
+	found *drift.Report
+
+	// members are the schedules of an upgrade in waves, this one included; nil without waves. chosen are the clusters
+	// that a person has asked for, and approved the request with the plan that they have seen.
+	members  []schedule.Schedule
+	chosen   []string
+	approved *controller.Request
+	// forced leaves the waves aside. passed is set if it was not the turn of the claim at hand.
+	forced bool
+	passed *passedOver
+	// ran is the run of the last claim.
+	ran string
+}
+
+// worker connects to nothing yet. Its board must be closed.
+func (s *Scheduler) worker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
+	st := s.store(sch.Cluster)
+	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
+	if sch.Wave != nil {
+		w.members, _ = s.Schedules(sch.Family) // Upgrade sets those of waves that have no schedule
+	}
+	return w
+}
+
+const (
+	// watchEvery and watchFor pace the watch over a claim that is about to expire, and over the lease of its run.
+	watchEvery = 5 * time.Second
+	watchFor   = 3 * time.Minute
+	// goingDown is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
+	goingDown = 45 * time.Second
+)
+
+// Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
+func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
+	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps())
+	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
+	if i < 0 {
+		return controller.Invalid("the site has no schedule %q", name)
+	}
+	dir, err := s.folder()
+	if err != nil {
+		return err
+	}
+	lock := workLock(dir, name)
+	if mine, err := lock.TryLock(); !mine {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	w := s.worker(all[i], signals)
+	defer w.board.close()
+	if isOutbox(w.sch) {
+		w.outbox.Flush(ctx)
+		return nil
+	}
+	if isSweep(w.sch) {
+		return w.sweep(ctx, dir)
+	}
+	follow := w.follow
+	if isDigest(w.sch) {
+		follow = w.digest
+	}
+	began := s.c.Now() // later firings are for later processes, which read the files anew
+	c, err := loadCursor(dir, w.sch, began)
+	for settled := true; settled && err == nil; {
+		due, ok := c.pending(w.sch, began)
+		if !ok {
+			break
+		}
+		var d schedule.Decision
+		w.failing = c.Failing
+		d, err = follow(ctx, due)
+		if c.Failing = w.failing; w.restarting {
+			d.Until = w.c.Now().Add(goingDown)
+		}
+		if w.outbox.Due() {
+			w.outbox.Flush(ctx)
+		}
+		if settled = d.Action == schedule.Done; settled {
+			c.Settled, c.NotBefore, c.Failing, c.Orphan = cmp.Or(due, c.Settled), time.Time{}, time.Time{}, false
+		} else if d.Until.After(c.NotBefore) {
+			c.NotBefore = d.Until
+		}
+		err = cmp.Or(c.save(dir, name), err)
+	}
+	if w.needsSweep {
+		err = errors.Join(err, requestSweep(dir, w.sch.Cluster, began))
+	}
+	return err
+}
+
+// follow acts on a firing until it is Done, or must wait for a later tick.
+func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, error) {
+	done, wait := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
+	watched := false // the claim's holder has had a chance to renew it while the board could be read
+	for began := w.c.Now(); ; {
+		var d schedule.Decision
+		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+			w.needsSweep = len(w.removedClaims(b)) > 0
+			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
+				post(w.differs(due, *e.Conflict))
+			}
+			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
+				w.ask(b.Entry(w.sch.Name).Question, post)
+			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
+				post(w.outcome(d.Outcome, ""))
+			}
+			return nil
+		})
+		if err != nil {
+			now := w.c.Now()
+			if w.failing.IsZero() || w.failing.After(now) {
+				w.failing = now
+			}
+			if ctx.Err() != nil || due.IsZero() || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
+				return wait, err
+			}
+			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started
+				if err := sleep(ctx, schedule.RenewEvery); err != nil {
+					return wait, err
+				}
+				continue
+			}
+			if w.reportUnknown(due, err); !w.sch.TooLate(due, now) { // it is caught up when the cluster is back
+				return wait, err
+			}
+			return done, err
+		}
+		w.failing = time.Time{}
+		pause := watchEvery
+		switch d.Action {
+		case schedule.Done, schedule.Wait, schedule.Ask:
+			return d, nil
+		case schedule.Drop:
+			return done, nil
+		case schedule.Start:
+			return wait, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
+		case schedule.Recover:
+			if !watched && !d.Claim.HandedOver { // it may have expired only because its host was restarted, or quorum was lost
+				pause = schedule.RenewEvery
+				break
+			}
+			claim, err := w.takeOver(ctx, d.Claim)
+			if claim != nil {
+				return wait, w.perform(ctx, *claim)
+			}
+			if err != nil {
+				return wait, err
+			}
+		case schedule.Watch:
+		}
+		if watched = true; w.c.Now().Sub(began) > watchFor {
+			return wait, nil
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return wait, err
+		}
+	}
+}
+
+// takeOver deals with an expired claim. It returns the claim if this process is to go on with it. It returns nil if the run still
+// lives, another controller was quicker, or the firing is settled now.
+func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *schedule.Claim, err error) {
+	record, unreadable := w.record(ctx, dead.Run)
+	if record != nil && record.State == journal.Running {
+		return nil, nil
+	}
+	versions := w.leftBy(ctx, record)
+	var stuck error
+	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		var settled *schedule.Outcome
+		taken, stuck = nil, nil
+		e := b.Entry(w.sch.Name)
+		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
+			return nil
+		}
+		switch reason := cmp.Or(w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
+		case record != nil && record.State == journal.Over:
+			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
+			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
+		case reason != "":
+			stopped := dead.Controller
+			if dead.Failure != "" { // the claim is that of a successor, which lives
+				stopped = "its controller"
+			}
+			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: stopped + " stopped, and " + reason}
+		case unreadable != nil && now.Before(w.sch.LatestStart(dead.Due)):
+			return unreadable
+		case unreadable != nil:
+			stuck = unreadable
+			post(w.late(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
+				dead.Controller, w.c.Owner, dead.Run, unreadable))))
+			return nil //nolint:nilerr // the message must be stored; stuck carries the error
+		default:
+			next := dead.Successor()
+			if record == nil {
+				next.Run = ""
+			}
+			taken = new(e.Take(next, now, w.me))
+			b.Outbox.Supersede(dead.Token, now)
+			post(w.takenOver(dead))
+			return nil
+		}
+		if record == nil && unreadable == nil {
+			settled.Run = ""
+		}
+		if e.Settle(*settled); settled.Status == schedule.Interrupted {
+			post(w.outcome(*settled, ""))
+		}
+		b.Outbox.Withdraw(notify.QuestionsOf(dead.Run), now)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return taken, stuck
+}
+
+// leftBy is the fingerprint of a run that has succeeded, although its controller did not live to say so.
+func (w *worker) leftBy(ctx context.Context, record *journal.Record) string {
+	if record == nil || record.State != journal.Over || !(schedule.Outcome{Status: record.History.Status}).Succeeded() {
+		return ""
+	}
+	return w.fingerprint(ctx, unchangedSince(record.History.Last))
+}
+
+// record is the newest record of a run; nil if the run has changed nothing, and so left none.
+func (w *worker) record(ctx context.Context, id string) (*journal.Record, error) {
+	if id == "" {
+		return nil, nil
+	}
+	record, err := w.c.Record(ctx, w.Request(w.sch), id)
+	if _, missing := errors.AsType[*journal.NotFoundError](err); missing {
+		return nil, nil
+	}
+	return record, err
+}

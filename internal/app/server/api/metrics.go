@@ -1,0 +1,127 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/webhook"
+)
+
+func (h handlers) metricsOperation() operation {
+	op := get("", "getMetrics", "Metrics in the Prometheus text format. A scrape contacts no cluster.")
+	op.Pattern, op.media = "GET /metrics", "text/plain"
+	return raw(op, func(w http.ResponseWriter, _ *http.Request, _ none) error {
+		var text bytes.Buffer
+		if err := h.gather(time.Now()).Write(&text); err != nil {
+			return err
+		}
+		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+		_, _ = text.WriteTo(w) // fails only if the client has left
+		return nil
+	})
+}
+
+type gauges struct {
+	*report.Gauges
+	now time.Time
+}
+
+func (h handlers) gather(now time.Time) gauges {
+	g := gauges{report.NewGauges(), now}
+	elsewhere := h.Fleet.Runs(fleet.RunQuery{Limit: 1}).ByStatus
+	schedules := h.Fleet.Schedules()
+	for _, site := range h.Fleet.Sites() {
+		runs := h.Fleet.Runs(fleet.RunQuery{Site: site.Name, Limit: 1}).ByStatus
+		for status, n := range runs {
+			elsewhere[status] = max(elsewhere[status]-n, 0) // a run may end between the two counts
+		}
+		g.site(site)
+		g.runs(site.Name, runs, schedules)
+	}
+	g.runs("", elsewhere, nil)
+	for _, c := range h.Fleet.Clusters() {
+		g.cluster(c)
+	}
+	for _, s := range schedules {
+		g.schedule(s)
+	}
+	for _, hook := range h.Webhooks.List() {
+		g.webhook(hook)
+	}
+	return g
+}
+
+func (g gauges) site(s fleet.Site) {
+	if s.Error != "" {
+		g.AddCluster(report.Cluster{Site: s.Name, Err: errors.New(s.Error)})
+	}
+	g.AddBool("site_tick_error", "Whether this server fails to start the site's schedules.", s.TickError != "", "site", s.Name)
+	g.AddBool("site_records_error", "Whether the runs of other controllers could not be read.", s.RecordsError != "", "site", s.Name)
+}
+
+func (g gauges) runs(site string, byStatus map[string]int, schedules []fleet.Schedule) {
+	// An alert on a rise needs the zero before it.
+	counts := map[string]int{string(journal.Running): 0, string(journal.Interrupted): 0, fleet.StatusWaiting: 0, string(event.Failed): 0}
+	maps.Copy(counts, byStatus)
+	for _, status := range slices.Sorted(maps.Keys(counts)) {
+		g.Add("runs", "Runs on record, by status.", float64(counts[status]), "site", site, "status", status)
+	}
+	waiting := counts[fleet.StatusWaiting]
+	for _, s := range schedules {
+		if q := s.Question; s.Site == site && q != nil && q.By == "" && q.Until.After(g.now) {
+			waiting++
+		}
+	}
+	g.Add("approvals_waiting", "Runs and schedules that wait for an approval.", float64(waiting), "site", site)
+}
+
+// cluster uses the last attempt, not the last good reading: a cluster that is gone must not look quorate.
+func (g gauges) cluster(c fleet.Cluster) {
+	if c.Checked.IsZero() {
+		return
+	}
+	latest := c.Latest
+	latest.Site, latest.Report.Cluster = c.Site, c.Name
+	g.AddCluster(latest)
+	labels := []string{"cluster", c.Name, "site", c.Site}
+	g.AddBool("cluster_reachable", "Whether a node answered the last attempt to read the cluster.", c.Health != fleet.HealthUnreachable, labels...)
+	g.age("cluster_reading_age_seconds", "Time since a node of the cluster last answered.", c.Read, labels...)
+}
+
+func (g gauges) schedule(s fleet.Schedule) {
+	labels := []string{"schedule", s.Name, "site", s.Site}
+	g.Add("schedule_state", "1 for the state that the schedule is in.", 1, append(labels, "state", s.State)...)
+	g.age("schedule_reading_age_seconds", "Time since the schedule's state was read.", s.Read, labels...)
+	g.timestamp("schedule_next_timestamp_seconds", "The next firing that is not skipped.", s.Next, labels...)
+	if len(s.History) > 0 {
+		last := s.History[0]
+		g.timestamp("schedule_last_timestamp_seconds", "The end of the last firing, with its status.", last.Ended, append(labels, "status", string(last.Status))...)
+	}
+}
+
+func (g gauges) webhook(hook webhook.Status) {
+	if i := slices.IndexFunc(hook.Deliveries, func(d webhook.Delivery) bool { return d.State != webhook.Superseded }); i >= 0 {
+		last := hook.Deliveries[i]
+		g.timestamp("webhook_last_timestamp_seconds", "The arrival of the last push, with its state.", last.Received, "site", hook.Site, "state", string(last.State))
+	}
+}
+
+func (g gauges) age(name, help string, t time.Time, labels ...string) {
+	if !t.IsZero() {
+		g.Add(name, help, max(g.now.Sub(t), 0).Seconds(), labels...)
+	}
+}
+
+func (g gauges) timestamp(name, help string, t time.Time, labels ...string) {
+	if !t.IsZero() {
+		g.Add(name, help, float64(t.Unix()), labels...)
+	}
+}

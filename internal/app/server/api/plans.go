@@ -1,0 +1,63 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+)
+
+type planList struct {
+	Plans []fleet.Plan `json:"plans"`
+}
+
+func (h handlers) planOperations() []operation {
+	return []operation{
+		typed(get("/plans", "listPlans", "The plans that the server holds, without their changes, newest first."),
+			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
+		typed(post("/plans", "createPlan", "plan.create", "Start to plan a runbook or a schedule. Arguments are NAME=VALUE, and need the role administer.").async(), h.createPlan),
+		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and its evacuation."), h.readPlan),
+		typed(post("/plans/{plan}/apply", "applyPlan", "plan.apply", "Apply a plan that is ready, once.").needs(access.Administer).async(),
+			func(r *http.Request, _ none) (fleet.Plan, error) {
+				plan, err := h.Fleet.Apply(caller(r), r.PathValue("plan"))
+				notePlan(r.Context(), plan)
+				return plan, err
+			}),
+	}
+}
+
+func (h handlers) createPlan(r *http.Request, in fleet.PlanRequest) (fleet.Plan, error) {
+	if len(in.Arguments) > 0 {
+		if err := needAdminister(r, "arguments"); err != nil {
+			return fleet.Plan{}, err
+		}
+	}
+	plan, err := h.Fleet.StartPlan(caller(r), in)
+	notePlan(r.Context(), plan)
+	return plan, err
+}
+
+func notePlan(ctx context.Context, p fleet.Plan) {
+	for key, value := range map[string]string{"plan": p.ID, "site": p.Site, "runbook": p.Runbook, "cluster": p.Cluster} {
+		if value != "" {
+			access.Note(ctx, key, value)
+		}
+	}
+}
+
+type planQuery struct {
+	Wait int `json:"wait,omitempty" min:"0" max:"25" doc:"Seconds to wait while the state is queued, planning or starting."`
+}
+
+func (h handlers) readPlan(r *http.Request, q planQuery) (fleet.Plan, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(q.Wait)*time.Second)
+	defer cancel()
+	plan, err := h.Fleet.AwaitPlan(ctx, r.PathValue("plan"))
+	if errors.Is(err, context.DeadlineExceeded) {
+		return plan, nil
+	}
+	return plan, err
+}

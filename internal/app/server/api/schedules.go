@@ -1,0 +1,76 @@
+package api
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+)
+
+type scheduleList struct {
+	Schedules []fleet.Schedule `json:"schedules"`
+}
+
+type rolloutList struct {
+	Rollouts []fleet.Rollout `json:"rollouts"`
+}
+
+func (h handlers) scheduleOperations() []operation {
+	const one = "/sites/{site}/schedules/{schedule}"
+	return []operation{
+		typed(get("/schedules", "listSchedules", "All schedules with their next and past firings."),
+			func(*http.Request, none) (scheduleList, error) { return scheduleList{h.Fleet.Schedules()}, nil }),
+		typed(get("/rollouts", "listRollouts", "The upgrades in waves: versions, stages, what is next and what holds them."),
+			func(*http.Request, none) (rolloutList, error) { return rolloutList{h.Fleet.Rollouts()}, nil }),
+		typed(get(one, "getSchedule", "One schedule."),
+			func(r *http.Request, _ none) (fleet.Schedule, error) {
+				return h.Fleet.Schedule(r.PathValue("site"), r.PathValue("schedule"))
+			}),
+		typed(post(one+"/pause", "pauseSchedule", "schedule.pause", "Skip firings on all controllers."), h.pauseSchedule),
+		typed(post(one+"/resume", "resumeSchedule", "schedule.resume", "Lift a pause."),
+			func(r *http.Request, _ none) (fleet.Schedule, error) {
+				return h.Fleet.ResumeSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"))
+			}),
+		typed(post(one+"/answer", "answerSchedule", "schedule.answer", "Approve or refuse one firing."), h.answerSchedule),
+		typed(post(one+"/start", "startSchedule", "schedule.start", "Run a schedule now.").async(), h.startSchedule),
+	}
+}
+
+type schedulePause struct {
+	Until  string `json:"until,omitempty" doc:"A date, a time or a duration. Without it, the pause lasts until it is lifted."`
+	Reason string `json:"reason,omitempty"`
+}
+
+func (h handlers) pauseSchedule(r *http.Request, in schedulePause) (fleet.Schedule, error) {
+	access.Note(r.Context(), "until", in.Until)
+	return h.Fleet.PauseSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"), in.Until, in.Reason)
+}
+
+type scheduleAnswer struct {
+	Due     time.Time `json:"due" doc:"The schedule's question.due."`
+	Approve bool      `json:"approve"`
+}
+
+func (h handlers) answerSchedule(r *http.Request, in scheduleAnswer) (fleet.Schedule, error) {
+	access.Note(r.Context(), "due", in.Due.Format(time.RFC3339))
+	access.Note(r.Context(), "approve", strconv.FormatBool(in.Approve))
+	return h.Fleet.AnswerSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"), in.Due, in.Approve)
+}
+
+type scheduleStart struct {
+	Force bool `json:"force,omitempty" doc:"Override a blackout, a pause and an after block. Needs the role administer."`
+}
+
+func (h handlers) startSchedule(r *http.Request, in scheduleStart) (fleet.Started, error) {
+	if in.Force {
+		access.Note(r.Context(), "force", "true")
+		if err := needAdminister(r, "force"); err != nil {
+			return fleet.Started{}, err
+		}
+	}
+	started, err := h.Fleet.StartSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"), in.Force)
+	access.Note(r.Context(), "run", started.Run)
+	return started, err
+}

@@ -1,0 +1,54 @@
+package fleet
+
+import (
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/background"
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// continueWithin is how long after a shutdown the server goes on with a run by itself. Later a person decides.
+const continueWithin = time.Hour
+
+// continueHandedOver goes on with the runs that people started, and that this machine's last shutdown stopped. Those of schedules
+// are taken over by the tick.
+func (f *Fleet) continueHandedOver() {
+	runs, err := f.store.List()
+	if err != nil {
+		return // Ready reports it
+	}
+	for _, info := range runs {
+		h := info.HandedOver
+		if h == nil || h.Unit || info.State != journal.Interrupted || info.Remote != nil || f.now().Sub(h.At) > continueWithin {
+			continue
+		}
+		order, err := f.resumeOrder(info.ID)
+		if err == nil {
+			order.Request.Takeover, order.Request.BeginBy = true, h.BeginBy
+			err = f.launch("pxrun serve", "run "+info.ID, order, func(string, error) {})
+		}
+		if err != nil {
+			f.cfg.Log.Warn("a run that was handed over cannot be resumed", "run", info.ID, "error", err)
+		}
+	}
+}
+
+// resumeOrder continues a run as it was approved: nobody sees a new plan here.
+func (f *Fleet) resumeOrder(id string) (background.Order, error) {
+	run, err := f.Run(id)
+	if err != nil {
+		return background.Order{}, err
+	}
+	s, err := f.sites.find(run.Site)
+	if err != nil || !run.CanResume {
+		return background.Order{}, fail(ErrConflict,
+			"run %s (%s) cannot be resumed here: only an approved, unfinished runbook of this server's sites can", id, run.Status)
+	}
+	info, err := f.store.Info(id)
+	if err != nil {
+		return background.Order{}, f.public(err)
+	}
+	r := resumeRequest(s.request, info.Meta)
+	r.KeepSources = true
+	return background.Order{Request: r, Resume: true, Run: id}, nil
+}

@@ -1,0 +1,26 @@
+// Package httpstatus gives the fleet's errors the same status on the pages and in the API.
+package httpstatus
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+)
+
+// Of returns the status for an error of the fleet, and 500 for any other.
+func Of(err error) int {
+	switch {
+	case errors.Is(err, fleet.ErrNotFound):
+		return http.StatusNotFound
+	case errors.Is(err, fleet.ErrInvalid):
+		return http.StatusBadRequest
+	case errors.Is(err, fleet.ErrConflict):
+		return http.StatusConflict
+	case errors.Is(err, fleet.ErrBusy):
+		return http.StatusTooManyRequests
+	case errors.Is(err, fleet.ErrUnreachable):
+		return http.StatusBadGateway
+	}
+	return http.StatusInternalServerError
+}

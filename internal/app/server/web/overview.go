@@ -1,0 +1,80 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+)
+
+// shortList is the length of a list that is not the subject of its page.
+const shortList = 8
+
+// interruptedFor is how long an interrupted run asks for attention. Many are never resumed, because a later run has done their work.
+const interruptedFor = 7 * 24 * time.Hour
+
+type overviewData struct {
+	// Attention counts Waiting, Interrupted, Asking, Plans and the Rollouts that are held.
+	Attention            int
+	Waiting, Interrupted fleet.RunPage
+	Asking, Upcoming     []fleet.Schedule
+	Plans                []fleet.Plan
+	Rollouts             []fleet.Rollout
+	Sites                []fleet.Site
+	Clusters             []fleet.Cluster
+	Runs                 []fleet.Run
+}
+
+func (p *Pages) overview(*http.Request) (view, error) {
+	d := overviewData{
+		Waiting:     p.fleet.Runs(fleet.RunQuery{Status: fleet.StatusWaiting}),
+		Interrupted: p.fleet.Runs(fleet.RunQuery{Status: string(journal.Interrupted), Limit: 3}),
+		Plans:       slices.DeleteFunc(p.fleet.Plans(), func(plan fleet.Plan) bool { return plan.State != fleet.PlanReady }),
+		Sites:       p.fleet.Sites(), Clusters: worstFirst(p.fleet.Clusters()), Runs: p.recentRuns(fleet.RunQuery{}),
+	}
+	d.Interrupted.Runs = slices.DeleteFunc(d.Interrupted.Runs, func(r fleet.Run) bool { return time.Since(r.Created) > interruptedFor })
+	for _, s := range p.fleet.Schedules() {
+		if s.State == fleet.StatusWaiting {
+			d.Asking = append(d.Asking, s)
+		}
+	}
+	d.Rollouts = p.fleet.Rollouts()
+	d.Upcoming = slices.DeleteFunc(outside(d.Rollouts, p.fleet.Schedules()), func(s fleet.Schedule) bool { return s.Next.IsZero() })
+	slices.SortStableFunc(d.Upcoming, func(a, b fleet.Schedule) int { return a.Next.Compare(b.Next) })
+	d.Upcoming = d.Upcoming[:min(len(d.Upcoming), shortList)]
+	title, questions := "Overview", d.Waiting.Total+len(d.Asking)
+	if questions > 0 {
+		title = fmt.Sprintf("(%d) %s", questions, title)
+	}
+	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Plans)
+	for _, r := range d.Rollouts {
+		if r.Held != "" {
+			d.Attention++
+		}
+	}
+	return view{template: "overview", Tab: "overview", Title: title, Data: d}, nil
+}
+
+func worstFirst(clusters []fleet.Cluster) []fleet.Cluster {
+	order := []fleet.Health{fleet.HealthUnreachable, fleet.HealthCritical, fleet.HealthWarning, fleet.HealthUnknown, fleet.HealthOK}
+	return slices.SortedStableFunc(slices.Values(clusters), func(a, b fleet.Cluster) int {
+		return cmp.Compare(slices.Index(order, a.Health), slices.Index(order, b.Health))
+	})
+}
+
+// recentRuns are those that are running, however old, and then the newest others.
+func (p *Pages) recentRuns(q fleet.RunQuery) []fleet.Run {
+	active := q
+	active.Status, q.Limit = string(journal.Running), shortList
+	runs := p.fleet.Runs(active).Runs
+	for _, run := range p.fleet.Runs(q).Runs {
+		if !slices.ContainsFunc(runs, func(r fleet.Run) bool { return r.ID == run.ID }) {
+			runs = append(runs, run)
+		}
+	}
+	return runs
+}

@@ -1,0 +1,78 @@
+package web
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+)
+
+func (p *Pages) plans(r *http.Request) (view, error) {
+	query := r.URL.Query()
+	sites := slices.DeleteFunc(p.fleet.Sites(), func(s fleet.Site) bool { return query.Has("site") && s.Name != query.Get("site") })
+	return view{template: "plans", Tab: "plans", Title: "Plans", Data: struct {
+		Plans   []fleet.Plan
+		Sites   []fleet.Site
+		Cluster string
+	}{p.fleet.Plans(), sites, query.Get("cluster")}}, nil
+}
+
+func (p *Pages) plan(r *http.Request) (view, error) {
+	plan, err := p.fleet.Plan(r.PathValue("plan"))
+	return view{template: "plan", Tab: "plans", Title: fmt.Sprintf("%s: plan of %s", plan.State, plan.Runbook), Data: plan, Busy: plan.State.Busy()}, err
+}
+
+func (p *Pages) createPlan(r *http.Request, person string) (destination, error) {
+	noted := func(field string) string {
+		value := r.PostForm.Get(field)
+		if value != "" {
+			access.Note(r.Context(), field, value)
+		}
+		return value
+	}
+	wanted := fleet.PlanRequest{Site: noted("site"), Runbook: noted("runbook"), Cluster: noted("cluster"), Schedule: noted("schedule")}
+	site, _ := p.fleet.Site(wanted.Site) // the fleet refuses what does not exist
+	book, _ := site.Runbook(wanted.Runbook)
+	values := postedValues(r.PostForm, book.Arguments)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
+	}
+	if len(wanted.Arguments) > 0 && !access.PersonOf(r.Context()).May(access.Administer) {
+		return destination{path: "/plans"}, requestError{http.StatusForbidden, "Passing arguments needs the role administer."}
+	}
+	again := func(problems map[string]string, err error) (destination, error) {
+		if book.Name == "" {
+			return destination{path: "/plans"}, err
+		}
+		return destination{form: new(launchView(site, book, wanted.Cluster, values, problems))}, err
+	}
+	problems, err := p.fleet.CheckArguments(r.Context(), wanted)
+	if err == nil && len(problems) > 0 {
+		err = requestError{http.StatusBadRequest, "Nothing was planned. Correct " + strings.Join(slices.Sorted(maps.Keys(problems)), ", ") + "."}
+	}
+	if err != nil {
+		return again(problems, err)
+	}
+	plan, err := p.fleet.StartPlan(person, wanted)
+	if err != nil {
+		return again(nil, err)
+	}
+	access.Note(r.Context(), "plan", plan.ID)
+	if len(plan.Arguments) > 0 {
+		access.Note(r.Context(), "arguments", strings.Join(plan.Arguments, " ")) // without their values
+	}
+	return destination{path: pathOf("plans", plan.ID)}, nil
+}
+
+func (p *Pages) applyPlan(r *http.Request, person string) (destination, error) {
+	plan, err := p.fleet.Apply(person, r.PathValue("plan"))
+	if err == nil {
+		access.Note(r.Context(), "site", plan.Site)
+		access.Note(r.Context(), "runbook", plan.Runbook)
+	}
+	return destination{path: pathOf("plans", r.PathValue("plan"))}, err
+}

@@ -1,0 +1,137 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+type runsData struct {
+	fleet.RunPage
+	Query fleet.RunQuery
+	// AnyStatus counts what the other filters match.
+	AnyStatus fleet.RunPage
+	Sites     []fleet.Site
+	Clusters  []string
+	Filtered  bool
+}
+
+// With is the address of the list's first page with one parameter changed.
+func (d runsData) With(key, value string) string {
+	q := d.Query
+	query := url.Values{"q": {q.Text}, "site": {q.Site}, "cluster": {q.Cluster}, "schedule": {q.Schedule}, "status": {q.Status}}
+	query.Set(key, value)
+	return withQuery("/runs", query)
+}
+
+func (p *Pages) runs(r *http.Request) (view, error) {
+	get := r.URL.Query().Get
+	q := fleet.RunQuery{Text: get("q"), Site: get("site"), Cluster: get("cluster"), Schedule: get("schedule"), Status: get("status"), Before: get("before")}
+	d := runsData{RunPage: p.fleet.Runs(q), Query: q, Sites: p.fleet.Sites(), Filtered: q != fleet.RunQuery{}}
+	if d.AnyStatus = d.RunPage; q.Status != "" {
+		q.Status = ""
+		d.AnyStatus = p.fleet.Runs(q)
+	}
+	if waiting := d.AnyStatus.ByStatus[fleet.StatusWaiting]; waiting > 0 { // as the filter counts them
+		d.AnyStatus.ByStatus[string(journal.Running)] += waiting
+	}
+	for _, s := range d.Sites {
+		d.Clusters = append(d.Clusters, s.Clusters...)
+	}
+	slices.Sort(d.Clusters)
+	d.Clusters = slices.Compact(d.Clusters)
+	return view{template: "runs", Tab: "runs", Title: "Runs", Data: d}, nil
+}
+
+type runData struct {
+	fleet.RunDetail
+	Report report.PageView
+	Logs   []fleet.HostLog
+	Output fleet.Output
+	// Reading is the last of its cluster, which an approval should take into account.
+	Reading *fleet.Cluster
+}
+
+// Concerns are the problems of Reading, but for notes and for what only tells of this run.
+func (d runData) Concerns() []pve.Finding {
+	if d.Reading.Error != "" {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.Reading.Report.Findings), func(f pve.Finding) bool {
+		return f.Severity == pve.Info || f.Severity == pve.Warning && strings.Contains(f.Saw, d.ID)
+	})
+}
+
+// Commanded reports whether the run has commands of its author's own. The output of others, such as apt, is folded.
+func (d runData) Commanded() bool {
+	return d.Command != "apply" || slices.ContainsFunc(d.Report.Page.Tasks, func(t report.PageTask) bool {
+		return t.Module == "command" || t.Module == "script" || t.Module == "lua"
+	})
+}
+
+func (p *Pages) run(r *http.Request) (view, error) {
+	run, err := p.fleet.Run(r.PathValue("run"))
+	if err != nil {
+		return view{}, err
+	}
+	page, err := p.fleet.Report(run.ID)
+	if err != nil {
+		return view{}, err
+	}
+	output, err := p.fleet.Output(run.ID)
+	if err != nil {
+		return view{}, err
+	}
+	logs, err := p.fleet.Logs(run.ID)
+	d := runData{RunDetail: run, Report: page.LiveView(), Logs: logs, Output: output}
+	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil && !c.Checked.IsZero() {
+		d.Reading = &c
+	}
+	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}
+	if run.State == journal.Running {
+		v.follow = run.ID
+	}
+	return v, err
+}
+
+func (p *Pages) runPlan(r *http.Request) (view, error) {
+	run, err := p.fleet.Run(r.PathValue("run"))
+	if err != nil {
+		return view{}, err
+	}
+	plan, err := p.fleet.RunPlan(run.ID)
+	if err != nil {
+		return view{}, err
+	}
+	return view{template: "run-plan", Tab: "runs", Title: "Plan of " + cmp.Or(run.Runbook, run.Command), static: true, Data: struct {
+		Run  fleet.Run
+		Plan report.PlanPage
+	}{run.Run, report.NewPlanPage(plan)}}, nil
+}
+
+func (p *Pages) answerRun(r *http.Request, person string) (destination, error) {
+	id, question := r.PathValue("run"), r.PostForm.Get("question")
+	access.Note(r.Context(), "question", question)
+	return answer(r, pathOf("runs", id), func(yes bool) error { return p.fleet.Answer(r.Context(), person, id, question, yes) })
+}
+
+func (p *Pages) cancelRun(r *http.Request, person string) (destination, error) {
+	id, now := r.PathValue("run"), r.PostForm.Get("now") == "true"
+	if now {
+		access.Note(r.Context(), "now", "true")
+	}
+	return destination{path: pathOf("runs", id), notice: cancelled}, p.fleet.Cancel(r.Context(), person, id, now)
+}
+
+func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
+	started, err := p.fleet.Resume(r.Context(), person, r.PathValue("run"))
+	return afterStart(r, started, pathOf("runs", r.PathValue("run"))), err
+}

@@ -1,0 +1,176 @@
+package siteimport
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/existing"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// otherFiles say what the files of /etc/pve hold that have no task. The first pattern that matches counts. "" stands
+// for a file that is imported, or that Proxmox VE keeps for itself. A file that is not listed is named by its path.
+var otherFiles = []struct{ patterns, holds string }{
+	{"firewall/* nodes/*/host.fw", ""},
+	{"priv/realm/*", "bind passwords of realms"},
+	{"priv/tfa.cfg", "second factors"},
+	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
+	{"domains.cfg notifications.cfg status.cfg mapping/*", ""},
+	{"sdn/*", "SDN"},
+	{"virtual-guest/*", "custom CPU models"},
+	{"ha/fence.cfg", "fence devices"},
+	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and those that no node uses"},
+	{"nodes/*/pveproxy-ssl.key", "keys of certificates"},
+	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
+	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
+}
+
+// sectionKeys are the keys that are imported from each section config; nil stands for all.
+var sectionKeys = map[string][]string{
+	"storage.cfg":      nil,
+	"jobs.cfg":         nil,
+	"replication.cfg":  {"target", "schedule", "rate", "comment", "disable", "source", "remove_job"},
+	"ha/resources.cfg": {"state", "max_restart", "max_relocate", "failback", "group", "comment"},
+	"ha/groups.cfg":    {"nodes", "restricted", "nofailback", "comment"},
+	"ha/rules.cfg":     {"resources", "nodes", "strict", "affinity", "disable", "comment"},
+}
+
+// lineFiles are files of lines, each with the pattern of the lines that are imported, or that every node has. NODE is its name.
+var lineFiles = []struct{ path, known string }{
+	{"/etc/pve/user.cfg", `(token|group|pool|role|acl):|user(:[^:]*){1,7}:*$`},
+	{"/etc/pve/datacenter.cfg", `[\w-]+\s*:`},
+	{"/etc/resolv.conf", `;|(nameserver|search|domain)\s`},
+	{"/etc/hosts", `127\.|::1\s|f[ef]0\d::|.*\sNODE\b`},
+	{"/etc/vzdump.conf", `$`},
+}
+
+// otherLines notes the lines of lineFiles that nothing stands for. It gives their numbers, since a line may hold a secret.
+func otherLines(ctx context.Context, n existing.Node, first bool) (notes []string) {
+	var reads []frame.Read
+	for _, f := range lineFiles {
+		if shared := strings.HasPrefix(f.path, "/etc/pve/"); first || !shared {
+			reads = append(reads, frame.Read{Name: f.path, Seconds: 10, Command: "cat " + f.path, Pmxcfs: shared})
+		}
+	}
+	answers, err := frame.Ask(ctx, n.Conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	if err != nil {
+		return []string{fmt.Sprintf("reading the files of %s failed, so more may be left out than is named here: %v", n.Name, err)}
+	}
+	for _, f := range lineFiles {
+		known := regexp.MustCompile(`^(#|$|` + strings.ReplaceAll(f.known, "NODE", regexp.QuoteMeta(n.Name)) + `)`)
+		var numbers []string
+		for i, line := range strings.Split(string(answers.Text(f.path)), "\n") {
+			if !known.MatchString(strings.TrimSpace(line)) {
+				numbers = append(numbers, strconv.Itoa(i+1))
+			}
+		}
+		if numbers != nil {
+			notes = append(notes, fmt.Sprintf("not imported from %s on %s: line %s", f.path, n.Name, some(numbers)))
+		}
+	}
+	return notes
+}
+
+// some lists the first few names.
+func some(names []string) string {
+	const few = 5
+	if len(names) > few {
+		names = append(names[:few:few], fmt.Sprintf("%d more", len(names)-few))
+	}
+	return strings.Join(names, ", ")
+}
+
+// fileList is the read that names the files with content.
+const fileList = "files"
+
+// readRest reads what is needed to name the configuration that an import leaves out.
+func readRest(ctx context.Context, conn transport.Conn) (frame.Answers, error) {
+	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
+	reads := []frame.Read{{Name: fileList, Seconds: frame.GuestSeconds, Command: list, Pmxcfs: true}}
+	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron") {
+		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
+	}
+	const limit = (30 + frame.GuestSeconds) * time.Second
+	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: limit})
+}
+
+// rest notes the configuration that no task stands for.
+func (w *writer) rest() {
+	text := map[string][]byte{}
+	for _, name := range slices.Sorted(maps.Keys(maps.Collect(w.Rest.All()))) {
+		var why string
+		if text[name], why = w.Rest.Get(name).Found(); why != "" {
+			w.note("reading %s in /etc/pve failed, so more may be left out than is named here: %s", name, why)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(sectionKeys)) {
+		w.restOfSections(name, text[name])
+	}
+	w.note("not imported: the settings of root@pam")
+	for line := range strings.Lines(string(text["vzdump.cron"])) {
+		if strings.Contains(line, " vzdump ") && !strings.HasPrefix(line, "# ") {
+			w.note("not imported: the backup jobs in /etc/pve/vzdump.cron")
+		}
+	}
+	w.restOfFiles(string(text[fileList]))
+	asked := slices.ContainsFunc(w.Objects, func(l existing.Listing) bool { return makesGuests(l.Module) })
+	if n := len(w.Storage.Guests); n > 0 && !asked {
+		w.note("not imported: guests (%d); --guests writes them", n)
+	} else if n > 0 {
+		w.note("not imported: the guests' data, nodes, power states and UUIDs, and the storages of their cloud-init drives")
+	}
+	if w.Ceph != nil {
+		w.note("not imported: Ceph's CRUSH rules, users and further options")
+	}
+	w.note("not imported: further settings of the nodes, such as packages and files, and tuning in corosync.conf")
+}
+
+func (w *writer) restOfSections(file string, text []byte) {
+	sections, ignored := config.ParseSections(text)
+	for _, why := range ignored {
+		why, _, _ = strings.Cut(why, ": ") // the line itself may be a password
+		w.note("not imported from /etc/pve/%s: %s", file, why)
+	}
+	for _, s := range sections {
+		if file == "jobs.cfg" && s.Type != "vzdump" {
+			w.note("job %s is of type %s, which pxrun does not know", s.ID, s.Type)
+		}
+		for _, key := range sorted(s, sectionKeys[file]...) {
+			if sectionKeys[file] != nil {
+				w.note("not imported from /etc/pve/%s: %s of %s:%s", file, key, s.Type, s.ID)
+			}
+		}
+	}
+}
+
+func (w *writer) restOfFiles(list string) {
+	files := map[string][]string{}
+	for line := range strings.Lines(list) {
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "/etc/pve/"); ok && holds(name) != "" {
+			files[holds(name)] = append(files[holds(name)], name)
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(files)) {
+		w.note("not imported: %s (in /etc/pve: %s)", what, some(slices.Compact(slices.Sorted(slices.Values(files[what])))))
+	}
+}
+
+func holds(file string) string {
+	for _, kind := range otherFiles {
+		for pattern := range strings.FieldsSeq(kind.patterns) {
+			if ok, _ := path.Match(pattern, file); ok { // the patterns are valid
+				return kind.holds
+			}
+		}
+	}
+	return "other files"
+}

@@ -1,0 +1,188 @@
+// Package claim lets a task say what it manages, also when it has nothing to change. Modules make claims while they
+// plan, and the engine compares those of all tasks. The package makes no calls.
+package claim
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
+)
+
+// Sheet takes the claims of one task for one host and item.
+type Sheet struct {
+	Claims   []Claim
+	Naturals []Natural
+}
+
+// Keeper is a Target that takes claims. It has no sheet while a plan is carried out.
+type Keeper interface{ Sheet() *Sheet }
+
+// Work is implemented by the arguments of a task that does work which it cannot declare, such as a command. A value may
+// be set for the time of such a task.
+type Work interface{ Works() }
+
+// Object is something that tasks manage.
+type Object struct {
+	// ID is the same in all modules: the path in the API, where there is one. Name is for messages.
+	ID, Name string
+	// Same, if set, reports whether two spellings mean the same. It is enough that one of two claims says so.
+	Same func(field, a, b string) bool
+	// Hidden values are not shown. Sole says that two tasks of one module cannot manage it one after the other.
+	Hidden, Sole bool
+	// Fix, if set, says how to end a contradiction with a later task.
+	Fix string
+
+	sheet *Sheet
+}
+
+// Claim is the value that a task wants for a field. An empty one must not be set.
+type Claim struct {
+	Object
+	Field, Value string
+	// Part, if set, names the part of the field that Value is for: a property, or a line of a file.
+	Part   string
+	broken func(by Claim) bool
+}
+
+// Of is an object of the task's cluster.
+func Of(t module.Target, id, name string) Object {
+	o := Object{ID: id, Name: name}
+	if k, ok := t.(Keeper); ok {
+		o.sheet = k.Sheet()
+	}
+	return o
+}
+
+// OnHost is an object of the task's host.
+func OnHost(t module.Target, name string) Object { return Of(t, t.Host().Name+": "+name, name) }
+
+// Guest is a VM or container.
+func Guest(t module.Target, id any) Object {
+	return Of(t, fmt.Sprint("/guests/", id), fmt.Sprint("guest ", id))
+}
+
+const existence, absent = "ensure", "absent"
+
+// Ensure claims that the object exists, unless the word is "absent". It reports whether it is to exist.
+func (o Object) Ensure(word string) bool {
+	if word != absent {
+		word = "present"
+	}
+	o.Hidden = false
+	o.Set(existence, word)
+	return word != absent
+}
+
+// Removes reports whether the claim is that its object does not exist.
+func (c Claim) Removes() bool { return c.Field == existence && c.Value == absent }
+
+func (o Object) add(c Claim) {
+	if c.Object = o; o.sheet != nil {
+		o.sheet.Claims = append(o.sheet.Claims, c)
+	}
+}
+
+// Set claims a field.
+func (o Object) Set(field, value string) { o.add(Claim{Field: field, Value: value}) }
+
+// SetAll claims fields, and that those in unset are not set.
+func (o Object) SetAll(values map[string]string, unset ...string) {
+	for field, value := range values {
+		o.Set(field, value)
+	}
+	for _, field := range unset {
+		o.Set(field, "")
+	}
+}
+
+// Part claims a part of a field. broken reports whether another claim of the field, or of a part of it, contradicts it.
+func (o Object) Part(field, part, value string, broken func(by Claim) bool) {
+	o.add(Claim{Field: field, Part: part, Value: value, broken: broken})
+}
+
+// Property claims one property of a field. parse takes the field's whole value apart.
+func (o Object) Property(field, name, value string, parse func(string) map[string]string) {
+	o.Part(field, name, value, func(by Claim) bool {
+		if by.Part == "" {
+			by.Part, by.Value = name, parse(by.Value)[name]
+		}
+		return by.Part == name && !o.same(by, value)
+	})
+}
+
+// Arguments claims those of the named arguments that are given, as fields of the same names. A list counts as a set,
+// and each key of a map as a field.
+func (o Object) Arguments(args any, names ...string) {
+	all := reflect.ValueOf(args)
+	for _, f := range reflect.VisibleFields(all.Type()) {
+		name, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")
+		if v := all.FieldByIndex(f.Index); slices.Contains(names, name) && !v.IsZero() {
+			o.argument(name, reflect.Indirect(v))
+		}
+	}
+}
+
+func (o Object) argument(field string, v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Map:
+		for key, value := range v.Seq2() {
+			o.argument(field+"."+key.String(), value)
+		}
+	case reflect.Slice:
+		var elements []string
+		for _, element := range v.Seq2() {
+			elements = append(elements, fmt.Sprint(element))
+		}
+		slices.Sort(elements)
+		o.Set(field, strings.Join(slices.Compact(elements), ","))
+	default:
+		o.Set(field, fmt.Sprint(v))
+	}
+}
+
+func (o Object) same(other Claim, value string) bool {
+	says := func(same func(_, _, _ string) bool) bool { return same != nil && same(other.Field, other.Value, value) }
+	return other.Value == value || says(o.Same) || says(other.Same)
+}
+
+// Contradicts reports whether two claims of one object cannot both hold.
+func (c Claim) Contradicts(other Claim) bool {
+	switch {
+	case c.Field != other.Field:
+		return false
+	case c.broken == nil && other.broken == nil:
+		return !c.same(other, c.Value)
+	}
+	return c.broken != nil && c.broken(other) || other.broken != nil && other.broken(c)
+}
+
+// longestShown is the length up to which a message has a value.
+const longestShown = 60
+
+// String is the claim for people: state = "stopped".
+func (c Claim) String() string {
+	what := c.Field
+	if c.Part != "" {
+		what += " (" + c.Part + ")"
+	}
+	switch {
+	case c.Hidden || len(c.Value) > longestShown || strings.Contains(c.Value, "\n"),
+		strings.Contains(c.Value, "://"), secret.ByName(c.Field, c.Value): // a URL may hold a password
+		return "its own " + what
+	case c.Value == "":
+		return "no " + what
+	}
+	return what + " = " + strconv.Quote(c.Value)
+}
+
+// Compare orders claims by object and field. Existence comes first.
+func Compare(a, b Claim) int {
+	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existence) }
+	return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Part, b.Part))
+}

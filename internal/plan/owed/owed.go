@@ -1,0 +1,94 @@
+// Package owed stores on hosts that a task has changed something, until the tasks that follow it up have run.
+//
+// A Note is one line of JSON in a file of /var/lib/pxrun/owed. A debt is appended to TOKEN.owed before the change is
+// made. A payment is appended to TOKEN.paid, on any host, when a follow-up has succeeded. A token stands for the changes
+// of one task in one process, so a payment never covers a change that came after it.
+package owed
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Note is a debt, or a payment if By is set.
+type Note struct {
+	Token string `json:"token"`
+	// Step is the path of the task that changed something, and Run the run in which it did.
+	Step string `json:"step"`
+	Run  string `json:"run,omitempty"`
+	// By is the path of the task that has followed it up.
+	By string `json:"by,omitempty"`
+	// Host and Item are those of Step in a debt, and of By in a payment. Host is "" for a task that runs once.
+	Host string `json:"host,omitempty"`
+	Item string `json:"item,omitempty"`
+	// At is where the change was made, and Limit the hosts to which its run was limited.
+	At    string   `json:"at,omitempty"`
+	Limit []string `json:"limit,omitempty"`
+}
+
+// Payment is the note that says that a task has followed a debt up for one of its hosts and items.
+func (debt Note) Payment(by, host, item string) Note {
+	return Note{Token: debt.Token, Step: debt.Step, By: by, Host: host, Item: item}
+}
+
+// Within reports whether a run with this limit has all hosts that the debt's own run had.
+func (debt Note) Within(limit []string) bool {
+	outside := func(host string) bool { return !slices.Contains(limit, host) }
+	return len(limit) == 0 || len(debt.Limit) > 0 && !slices.ContainsFunc(debt.Limit, outside)
+}
+
+const (
+	timeout = 20 * time.Second
+	folder  = "if [ -O /var ]; then d=/var/lib/pxrun/owed; else d=$HOME/.local/state/pxrun/owed; fi\n"
+)
+
+// Read is the command whose output Parse takes.
+var Read = transport.Command{Timeout: timeout, Script: "# read which follow-ups are due\n" + folder +
+	`for f in "$d"/*; do if [ -e "$f" ]; then cat "$f" && echo || exit; fi; done`}
+
+// Parse returns the notes. A line that a power cut has torn is none: its change was not begun.
+func Parse(output string) (notes []Note) {
+	for line := range strings.Lines(output) {
+		var n Note
+		if json.Unmarshal([]byte(line), &n) == nil && isToken(n.Token) {
+			notes = append(notes, n)
+		}
+	}
+	return notes
+}
+
+// isToken reports whether a text can be part of a file's name.
+func isToken(text string) bool { return text != "" && !strings.ContainsAny(text, "/\x00") }
+
+// Write is the command that appends notes to their files. They are on the disk when it ends.
+func Write(notes ...Note) transport.Command {
+	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# note what a change owes\n" + folder +
+		`set -e; [ -d "$d" ] || mkdir -p "$d"; umask 077
+while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2; done`}
+	for _, n := range notes {
+		line, _ := json.Marshal(n) //nolint:errchkjson // only strings
+		file := n.Token + Debts
+		if n.By != "" {
+			file = n.Token + Payments
+		}
+		c.Argv = append(c.Argv, file, string(line))
+	}
+	return c
+}
+
+// The endings of the two files of a token. All its debts must be removed before any payment, or they are due again.
+const (
+	Debts    = ".owed"
+	Payments = ".paid"
+)
+
+// Remove is the command that removes one file of each token.
+func Remove(ending string, tokens []string) transport.Command {
+	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{ending}, tokens...),
+		Script: "# clear what was owed\n" + folder +
+			`e=$1; shift; for t in "$@"; do rm -f "$d/$t$e" || exit; done; rmdir "$d" 2>/dev/null; true`}
+}

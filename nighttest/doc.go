@@ -1,2 +1,0 @@
-// Package nighttest tests schedules through the command line: several controllers share one lab, in simulated time.
-package nighttest

@@ -1,0 +1,200 @@
+package kinds_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/disk"
+	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/lab/vfs"
+	"github.com/stretchr/testify/require"
+)
+
+// need is something that not every cluster has.
+type need struct {
+	nodes int
+	// probe runs on each node of a real cluster, and succeeds if the node has it. It prints the names of what it has found.
+	probe string
+	// name is what scripts call it. It stands for the first name that all nodes print.
+	name string
+	// first says that only the first node must have it.
+	first bool
+	// fit gives it to a node of the lab, form to the whole lab, and start to the lab when it runs.
+	fit   func(*lab.HostSpec, *lab.Formed)
+	form  fitting
+	start func(*site, []lab.HostSpec)
+}
+
+// activeStorages prints the storages of a node whose type, content and sharing match.
+func activeStorages(kind, content string, shared int) string {
+	return fmt.Sprintf(`pvesh get /nodes/localhost/storage --output-format json | perl -MJSON -0777 -ne '
+		print "$_->{storage}\n" for sort { $a->{storage} cmp $b->{storage} }
+		grep { $_->{active} && $_->{type} =~ /%s/ && $_->{content} =~ /%s/ && $_->{shared} == %d } @{decode_json $_}'`,
+		kind, content, shared)
+}
+
+func addStorage(f *lab.Formed, section string) {
+	if f.Files == nil {
+		f.Files = map[string]string{}
+	}
+	if f.Files["storage.cfg"] == "" {
+		f.Files["storage.cfg"] = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\n" +
+			"lvmthin: local-lvm\n\tthinpool data\n\tvgname pve\n\tcontent rootdir,images\n"
+	}
+	if !strings.Contains(f.Files["storage.cfg"], section) {
+		f.Files["storage.cfg"] += "\n" + section
+	}
+}
+
+const spareLUN = "36001405a1b2c3d4e5f60718293a4b5c6"
+
+var needs = map[string]need{
+	"two nodes":   {nodes: 2},
+	"three nodes": {nodes: 3},
+	"bridge": {
+		name:  "vmbr0",
+		probe: `ip -o route show default | sed -n 's/.* dev \(vmbr[0-9]*\) .*/\1/p'; ls /sys/class/net | grep -x 'vmbr[0-9]*'`,
+	},
+	"disk storage": {name: "local-lvm", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 0)},
+	"thin pool":    {name: "local-lvm", probe: activeStorages("lvmthin", "images", 0)},
+	"shared storage": {
+		name: "shared-disks", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 1),
+		fit: func(_ *lab.HostSpec, f *lab.Formed) {
+			addStorage(f, "dir: shared-disks\n\tpath /srv/shared-disks\n\tshared 1\n\tcontent images,rootdir\n")
+		},
+		start: func(s *site, hosts []lab.HostSpec) {
+			shared := vfs.NewMem(time.Now)
+			for _, h := range hosts {
+				s.shellOn(h.Name, "mkdir -p /srv/shared-disks")
+				require.NoError(s.t, s.lab.Machine(h.Name).FS.Mount("/srv/shared-disks", shared))
+			}
+		},
+	},
+	"ZFS": {
+		name: "local-zfs", probe: activeStorages("zfspool", "images", 0),
+		fit: func(h *lab.HostSpec, f *lab.Formed) {
+			h.Pools = append(h.Pools, "tank")
+			addStorage(f, "zfspool: local-zfs\n\tpool tank\n\tcontent images,rootdir\n")
+		},
+	},
+	"ZFS pool": {
+		name: "tank", probe: "zpool list -H -o name",
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Pools = append(h.Pools, "tank") },
+	},
+	"spare NIC": {
+		name: "nic1",
+		probe: `for n in /sys/class/net/*; do
+			[ -e $n/device ] || [ "$(cat $n/iflink)" != "$(cat $n/ifindex)" ] || continue
+			[ -e $n/master ] || [ -n "$(ip -o addr show dev ${n##*/} scope global)" ] || echo ${n##*/}
+		done`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.NICs = append(h.NICs, hardware.NIC{Name: "nic1"}) },
+	},
+	"containers": {
+		name: "tiny.tar.zst", probe: "ls -Sr /var/lib/vz/template/cache",
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			if h.Files == nil {
+				h.Files = map[string]string{}
+			}
+			h.Files["/var/lib/vz/template/cache/tiny.tar.zst"] = "an archive"
+		},
+	},
+	"spare disk": {
+		name: "ata-SPARE", first: true,
+		probe: `pvesh get /nodes/localhost/disks/list --type unused --skipsmart 1 --output-format json |
+			grep -o '/dev/disk/by-id/[^"]*' | cut -d/ -f5`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Disks = append(h.Disks, disk.Spec{ID: "ata-SPARE"}) },
+	},
+	"multipath-tools, and a spare iSCSI LUN on two paths": {
+		name: spareLUN, first: true,
+		probe: `[ -x /usr/sbin/multipathd ] && [ -z "$(multipath -l)" ] || exit 1
+			lsblk -dnrpo TRAN,NAME | sed -n 's/^iscsi //p' | xargs -rn1 /lib/udev/scsi_id -g -u -d | sort | uniq -d`,
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			h.Disks = append(h.Disks, disk.Spec{LUN: spareLUN}, disk.Spec{LUN: spareLUN})
+			h.Packages = append(h.Packages, "multipath-tools")
+		},
+	},
+	"one corosync link": {
+		nodes: 2,
+		probe: `grep -q "ring0_addr: $(hostname -i)$" /etc/pve/corosync.conf && ! grep 'ring[1-7]_addr' /etc/pve/corosync.conf`,
+	},
+	"Proxmox VE 8": {
+		probe: `pveversion | grep ^pve-manager/8`,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.4.1" },
+	},
+	"Proxmox VE before 8.4": {
+		probe: `pveversion | grep '^pve-manager/8.[0-3]'`,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.3.5" },
+	},
+	"directory mappings": {probe: `pvesh get /cluster/mapping/dir`},
+	"PCI": {
+		probe: `[ -e /sys/bus/pci/devices/0000:00:00.0/subsystem_vendor ]`,
+		start: func(s *site, hosts []lab.HostSpec) {
+			for _, h := range hosts {
+				s.shellOn(h.Name, `d=0000:00:00.0; mkdir -p /sys/bus/pci/devices/$d /sys/kernel/iommu_groups/3/devices/$d
+					cd /sys/bus/pci/devices/$d; echo 0x8086 >vendor; echo 0x29c0 >device
+					echo 0x1af4 >subsystem_vendor; echo 0x1100 >subsystem_device`)
+			}
+		},
+	},
+	"Proxmox VE 9":  {probe: `pveversion | grep ^pve-manager/9`},
+	"Ceph":          {nodes: 3, probe: `timeout 20 ceph osd stat | grep -E ': ([3-9]|[1-9][0-9]+) up'`, form: withCeph},
+	"VLANs":         {probe: `modinfo 8021q`},
+	"downloads":     {probe: `command -v wget && python3 -c 'import http.server'`},
+	"chrony":        {probe: `chronyc tracking`},
+	"sudo":          {probe: `command -v visudo`},
+	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
+	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
+}
+
+// implied are needs that a script has by using a name.
+var implied = map[string]string{
+	"pve2": "two nodes", "192.0.2.12": "two nodes", "pve3": "three nodes", "vmbr0": "bridge", "local-lvm": "disk storage",
+	"shared-disks": "shared storage",
+}
+
+// newSiteFor builds a lab that has what a script needs.
+func newSiteFor(t *testing.T, wanted []string) *site {
+	t.Helper()
+	nodes := 2
+	for _, name := range wanted {
+		_, known := needs[name]
+		require.True(t, known || strings.HasPrefix(name, "lab: "), "there is no need %q", name)
+		nodes = max(nodes, needs[name].nodes)
+	}
+	var hosts []lab.HostSpec
+	s := newSiteWith(t, 0, nodes, func(spec *lab.Spec, f *lab.Formed) {
+		for _, name := range wanted {
+			if form := needs[name].form; form != nil {
+				form(spec, f)
+			}
+			for i := range spec.Hosts {
+				if fit := needs[name].fit; fit != nil {
+					fit(&spec.Hosts[i], f)
+				}
+			}
+		}
+		hosts = spec.Hosts
+	})
+	for _, name := range wanted {
+		if start := needs[name].start; start != nil {
+			start(s, hosts)
+		}
+	}
+	return s
+}
+
+// systemDisk is the disk of a VM that obeys a shutdown. Its boot sector does nothing else, on QEMU's default machine.
+func systemDisk() string {
+	const code = "\x66\xb8\x40\x0b\x00\x80\xba\xf8\x0c\x66\xef" + // select the ACPI base register of the PCI device 0:1.3
+		"\xb2\xfc\xed\x24\xc0\x89\xc2" + // read the base port into dx
+		"\x42\x42\xb8\x00\x01\xef\x4a\x4a" + // enable the power button's event
+		"\xfb\xf4\xed\xf6\xc4\x01\x74\xf8" + // sleep until its status bit is set
+		"\x83\xc2\x04\xb8\x00\x20\xef\xeb\xfe" // power off
+	disk := make([]byte, 1<<20)
+	copy(disk, code)
+	copy(disk[510:], "\x55\xaa")
+	return string(disk)
+}

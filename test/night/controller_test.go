@@ -1,0 +1,239 @@
+package night_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/modules/ceph"
+	"github.com/pxrun/pxrun/modules/cluster"
+	"github.com/pxrun/pxrun/modules/ha"
+	"github.com/pxrun/pxrun/modules/major"
+	"github.com/pxrun/pxrun/modules/system"
+	"github.com/pxrun/pxrun/modules/upgrade"
+	"github.com/sourcegraph/conc"
+	"github.com/stretchr/testify/require"
+)
+
+var builtIn = registryWith(upgrade.All())
+
+func registryWith(upgrades []module.Module) module.Registry {
+	return module.NewRegistry(slices.Concat(ceph.All(), cluster.All(), ha.All(), major.All(), system.All(), upgrades)...)
+}
+
+// controller is a machine with its own user, copy of the site and state folder.
+type controller struct {
+	n                 *night
+	user, site, state string
+	timer             bool
+	flags             []string     // of its ticks
+	onLine            func(string) // sees the output of its processes; may be nil
+	on                *computer    // nil outside the cluster
+	processes         conc.WaitGroup
+
+	mu          sync.Mutex
+	dead, mute  bool
+	unreachable string // a prefix of addresses; "" for none
+	conns       []net.Conn
+	signals     map[chan<- os.Signal]bool
+}
+
+// laptop adds a controller without a timer.
+func (n *night) laptop(user string) *controller {
+	dir := n.t.TempDir()
+	c := &controller{n: n, user: user, site: filepath.Join(dir, "site.hcl"), state: filepath.Join(dir, "state"), signals: map[chan<- os.Signal]bool{}}
+	require.NoError(n.t, os.WriteFile(c.site, []byte(n.site), 0o600))
+	n.controllers = append(n.controllers, c)
+	return c
+}
+
+// server adds a controller that ticks now, and then every minute.
+func (n *night) server(user string) *controller {
+	c := n.laptop(user)
+	c.startTimer()
+	return c
+}
+
+// startTimer ticks once. When it returns, the tick's workers have read the site, which the test may then change.
+func (c *controller) startTimer() {
+	c.timer = true
+	c.must("schedule", "tick")
+	synctest.Wait()
+}
+
+func (n *night) servers(users ...string) {
+	for _, user := range users {
+		n.server(user)
+	}
+}
+
+// run runs a command line on the site.
+func (c *controller) run(args ...string) (int, string) {
+	var out transcript
+	code := c.main(append(args, "-i", c.site), io.MultiWriter(&out, c))
+	return code, out.String()
+}
+
+func (c *controller) must(args ...string) string {
+	c.n.t.Helper()
+	code, out := c.run(args...)
+	require.Zero(c.n.t, code, out)
+	return out
+}
+
+func (c *controller) main(args []string, out io.Writer) int {
+	streams := cli.Streams{
+		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
+		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
+		Now:     time.Now, Dial: c.dial, Send: c.send, Spawn: c.spawn, Signals: c.listen,
+	}
+	if m := c.on; m != nil {
+		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name
+	}
+	return cli.Main(args, streams)
+}
+
+// Write adds to the log that a failed test prints.
+func (c *controller) Write(p []byte) (int, error) {
+	for line := range strings.Lines(string(p)) {
+		if c.onLine != nil {
+			c.onLine(line)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.dead {
+		for line := range strings.Lines(string(p)) {
+			_, _ = fmt.Fprintf(&c.n.log, "%s %s | %s", time.Now().UTC().Format(time.TimeOnly), c.user, line)
+		}
+	}
+	return len(p), nil
+}
+
+func (c *controller) spawn(args []string, _ string) (func() error, error) {
+	exit := make(chan int, 1)
+	c.processes.Go(func() { exit <- c.main(args, c) })
+	return func() error {
+		if code := <-exit; code != 0 {
+			return fmt.Errorf("exit status %d", code)
+		}
+		return nil
+	}, nil
+}
+
+func (c *controller) listen(to chan<- os.Signal) (stop func()) {
+	c.set(func() { c.signals[to] = true })
+	return func() { c.set(func() { delete(c.signals, to) }) }
+}
+
+func (c *controller) signal(sig os.Signal) {
+	c.set(func() {
+		for to := range c.signals {
+			if len(to) < cap(to) {
+				to <- sig
+			}
+		}
+	})
+}
+
+func (c *controller) set(change func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+}
+
+func (c *controller) send(_ context.Context, url secret.String, subject, body string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.dead || c.mute {
+		return errors.New("the mail server does not answer")
+	}
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	to := filepath.Base(url.Reveal())
+	c.n.inbox[to] = append(c.n.inbox[to], subject+"\n"+body)
+	return nil
+}
+
+func (c *controller) dial(_ context.Context, network, address string) (net.Conn, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unreachable != "" && strings.HasPrefix(address, c.unreachable) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", syscall.ENETUNREACH)}
+	}
+	near, far, ended := distance.Pipe(time.Millisecond)
+	c.processes.Go(ended)
+	host, _, _ := net.SplitHostPort(address)
+	if err := c.n.labOf(host).Accept(address, far); err != nil {
+		return nil, errors.Join(err, near.Close(), far.Close())
+	}
+	c.conns = append(c.conns, near)
+	return near, nil
+}
+
+// cut breaks all connections, and refuses new ones to the addresses with a prefix.
+func (c *controller) cut(prefix string) {
+	c.set(func() {
+		for _, conn := range c.conns {
+			_ = conn.Close()
+		}
+		c.unreachable, c.conns = prefix, nil
+	})
+}
+
+// kill is kill -9 as far as others can see: the controller reaches nobody from now on. It returns the same machine with the files
+// that it had at that moment, and with its timer off.
+func (c *controller) kill() *controller {
+	synctest.Wait()
+	next := c.n.laptop(c.user)
+	next.site = c.site
+	require.NoError(c.n.t, os.CopyFS(next.state, os.DirFS(c.state)))
+	require.NoError(c.n.t, os.Chmod(next.state, 0o700))
+	_, _ = fmt.Fprintln(c, "KILLED")
+	c.stop()
+	return next
+}
+
+func (c *controller) stop() {
+	c.set(func() { c.dead, c.timer = true, false })
+	c.cut(subnet)
+	c.set(func() {
+		for to := range c.signals {
+			for range cap(to) - len(to) {
+				to <- os.Interrupt
+			}
+		}
+	})
+}
+
+// transcript collects the output of several goroutines.
+type transcript struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (t *transcript) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text.Write(p)
+}
+
+func (t *transcript) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text.String()
+}

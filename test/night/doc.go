@@ -1,0 +1,2 @@
+// Package night tests schedules through the command line: several controllers share one lab, in simulated time.
+package night

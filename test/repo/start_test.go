@@ -1,0 +1,50 @@
+package repo
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+func TestLazyExpressionsAreValid(t *testing.T) {
+	require.NotEmpty(t, lazy.All())
+	for _, r := range lazy.All() {
+		_, err := regexp.Compile(r.String())
+		require.NoError(t, err)
+	}
+}
+
+// Every command pays for the variables of every package.
+func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
+	limit := 3 << 20
+	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		limit += limit / 2 // the race detector turns off the allocator's packing, and pools
+	}
+	program, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), program, "-test.run=^$") //nolint:gosec // this test's own program
+	cmd.Dir = "test/repo"
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err)
+	sum := 0
+	for line := range strings.Lines(string(out)) {
+		var name string
+		var at, took float64
+		var size int
+		if _, err := fmt.Sscanf(line, "init %s @%f ms, %f ms clock, %d bytes", &name, &at, &took, &size); err == nil && strings.HasPrefix(name, self) {
+			sum += size
+		}
+	}
+	require.Positive(t, sum)
+	require.Less(t, sum, limit, "build large values on first use, with lazy.Compile or sync.OnceValue:\n%s", out)
+}

@@ -1,0 +1,28 @@
+package rolling_test
+
+import (
+	"os"
+	"runtime/debug"
+	"strconv"
+	"syscall"
+	"testing"
+)
+
+// TestMain lets garbage lie for longer, up to a limit: a lab in a bubble makes much of it and keeps little.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1600)
+	debug.SetMemoryLimit(1 << 30)
+	debug.SetTraceback("all") // an upgrade that hangs ends in a panic of its watch
+	giveWay()
+	os.Exit(m.Run())
+}
+
+// giveWay leaves the processors to the tests of other packages, which wait for real time: time in a bubble stands still while these wait.
+func giveWay() {
+	threads, _ := os.ReadDir("/proc/self/task") // there are none elsewhere
+	for _, t := range threads {
+		if id, err := strconv.Atoi(t.Name()); err == nil {
+			_ = syscall.Setpriority(syscall.PRIO_PROCESS, id, 10) // the tests only take longer without it
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package rolling_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	seedFlag  = flag.Uint64("seed", 0, "run only the mix of this seed")
+	mixesFlag = flag.Int("mixes", 0, "how many mixes of faults are run, each of which takes about two seconds of one processor; 0 is 24 with -short and 500 without")
+	firstFlag = flag.Uint64("first", 1, "the seed of the first mix")
+	forFlag   = flag.Duration("for", 0, "run mixes for this long, instead of a number of them")
+)
+
+// atOnce are the mixes between two looks at the clock.
+const atOnce = 16
+
+// TestScenarioMixes upgrades clusters in which several things go wrong, drawn from a seed. One of them again:
+//
+//	go test ./test/rolling -run TestScenarioMixes -seed N
+func TestScenarioMixes(t *testing.T) {
+	if raceDetector() && *seedFlag == 0 {
+		t.Skip(tooSlowWithRace)
+	}
+	if *seedFlag > 0 {
+		mixes(t, *seedFlag, 1)
+		return
+	}
+	if *forFlag > 0 {
+		next := *firstFlag
+		for began := time.Now(); time.Since(began) < *forFlag; next += atOnce {
+			t.Run(fmt.Sprintf("from %d", next), func(t *testing.T) { mixes(t, next, atOnce) })
+		}
+		t.Logf("%d mixes, from seed %d", next-*firstFlag, *firstFlag)
+		return
+	}
+	n := *mixesFlag
+	switch {
+	case n > 0:
+	case testing.Short():
+		n = 24
+	default:
+		n = 500
+	}
+	mixes(t, *firstFlag, n)
+}
+
+// TestScenarioMixesThatOnceFailed keeps the seeds that found faults.
+func TestScenarioMixesThatOnceFailed(t *testing.T) {
+	if raceDetector() {
+		t.Skip(tooSlowWithRace)
+	}
+	mixes(t, 20247897, 1)  // without HA, a resume must still begin with the node that has noout
+	mixes(t, 705978311, 1) // one clock jumps twice, and both faults are cleared
+	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
+	for seed, advice := range map[uint64]string{
+		20247963:  `guests={"103"="shutdown"}`,    // HA returns a VM to a half upgraded node whose agent is down
+		451043188: "pxrun release",                // the power fails during the one boot of a new kernel
+		20248247:  "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
+	} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			// A seed fixes the faults, but not the order of what happens in one instant. Each play must end well, and
+			// one of them must take the course that needs the advice.
+			var needed []string
+			for play := 0; play < 20 && needed == nil; play++ {
+				needed = mixOf(t, seed).advice
+			}
+			require.Equal(t, []string{advice}, needed)
+		})
+	}
+}
+
+// mixes runs those of n seeds, several at once.
+func mixes(t *testing.T, first uint64, n int) {
+	t.Helper()
+	for i := range uint64(n) {
+		seed := first + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("again: go test ./test/rolling -run TestScenarioMixes -seed %d", seed)
+				}
+			})
+			mixOf(t, seed)
+		})
+	}
+}
+
+// mixOf runs the mix of a seed.
+func mixOf(t *testing.T, seed uint64) ended {
+	t.Helper()
+	r := rand.New(rand.NewPCG(seed, 1))
+	s := draw(r)
+	return upgradeWith(t, s, seed, drawTroubles(r, s)...)
+}
