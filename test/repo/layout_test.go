@@ -49,7 +49,7 @@ func packages(t *testing.T) []imported {
 // Names that several rules use. Some stand for several packages.
 const (
 	above      = "internal/app/… runbooks modules/…"
-	ssh        = "internal/remote/sshx golang.org/x/crypto/ssh"
+	ssh        = "internal/remote/sshx"
 	hcl        = "github.com/hashicorp/hcl/v2/…"
 	controller = "internal/app/controller"
 )
@@ -70,10 +70,10 @@ var rules = []struct {
 	{"internal/app/…", []string{ssh, "github.com/spf13/…"}, "only cli knows flags, and how hosts are reached"},
 
 	// The released packages.
-	{"engine/…", []string{"internal/pve/…", ssh, above, "github.com/spf13/…", hcl}, "the engine knows no HCL, SSH, terminal or Proxmox"},
+	{"engine/…", []string{"internal/pve/…", ssh, "golang.org/x/crypto/ssh", above, "github.com/spf13/…", hcl}, "the engine knows no HCL, SSH, terminal or Proxmox"},
 	{"engine/module", []string{"engine", "engine/event"}, "the contract of modules knows no engine"},
 	{"engine/event", []string{"engine"}, "events know nobody who makes or reads them"},
-	{"modules/…", []string{"engine", "engine/event", ssh, above, hcl}, "a module knows only its contract and Proxmox"},
+	{"modules/…", []string{"engine", "engine/event", ssh, "golang.org/x/crypto/ssh", above, hcl}, "a module knows only its contract and Proxmox"},
 	{"inventory", []string{"engine/…", "internal/pve/…", ssh, above, hcl}, "the inventory is plain data"},
 	{"runbooks", []string{"modules/…", "internal/pve/…", ssh, "internal/app/report", "internal/app/journal"}, "the language connects to nothing and knows no module"},
 	{"lua/…", []string{"engine", "engine/module", "inventory", "internal/pve/…", ssh, above}, "a script's host is an interface"},
