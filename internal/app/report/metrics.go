@@ -5,9 +5,8 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -23,10 +22,10 @@ func Metrics(w io.Writer, clusters ...Cluster) error {
 }
 
 // Gauges collects the metrics of clusters, and others beside them.
-type Gauges struct{ families map[string]*dto.MetricFamily }
+type Gauges struct{ families map[string][]byte } // the lines of each gauge, by its name
 
 // NewGauges returns an empty collection.
-func NewGauges() *Gauges { return &Gauges{map[string]*dto.MetricFamily{}} }
+func NewGauges() *Gauges { return &Gauges{map[string][]byte{}} }
 
 // AddCluster adds all metrics of a cluster.
 func (g *Gauges) AddCluster(c Cluster) { (&metrics{families: g.families}).cluster(c) }
@@ -44,7 +43,7 @@ func (g *Gauges) AddBool(name, help string, value bool, labels ...string) {
 // Write writes the gauges in the text format of Prometheus, sorted by name.
 func (g *Gauges) Write(w io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(g.families)) {
-		if _, err := expfmt.MetricFamilyToText(w, g.families[name]); err != nil {
+		if _, err := w.Write(g.families[name]); err != nil {
 			return fmt.Errorf("metrics: %w", err)
 		}
 	}
@@ -53,7 +52,7 @@ func (g *Gauges) Write(w io.Writer) error {
 
 type metrics struct {
 	labels   []string // of the cluster that is being added
-	families map[string]*dto.MetricFamily
+	families map[string][]byte
 }
 
 func (m *metrics) cluster(c Cluster) {
@@ -82,18 +81,25 @@ func (m *metrics) cluster(c Cluster) {
 // set adds a value of a gauge. labels are names and values in turn; every value has the cluster too.
 func (m *metrics) set(name, help string, value float64, labels ...string) {
 	name = "pxrun_" + name
-	family := m.families[name]
-	if family == nil {
-		family = &dto.MetricFamily{Name: &name, Help: &help, Type: dto.MetricType_GAUGE.Enum()}
-		m.families[name] = family
+	text := m.families[name]
+	if text == nil {
+		text = fmt.Appendf(nil, "# HELP %s %s\n# TYPE %[1]s gauge\n", name, helpEscaper.Replace(help))
 	}
-	metric := &dto.Metric{Gauge: &dto.Gauge{Value: &value}}
-	labels = slices.Concat(m.labels, labels)
-	for i := 0; i+1 < len(labels); i += 2 {
-		metric.Label = append(metric.Label, &dto.LabelPair{Name: &labels[i], Value: &labels[i+1]})
+	var pairs []string
+	for pair := range slices.Chunk(slices.Concat(m.labels, labels), 2) {
+		pairs = append(pairs, pair[0]+`="`+labelEscaper.Replace(pair[1])+`"`)
 	}
-	family.Metric = append(family.Metric, metric)
+	sample := name
+	if len(pairs) > 0 {
+		sample += "{" + strings.Join(pairs, ",") + "}"
+	}
+	m.families[name] = fmt.Appendf(text, "%s %g\n", sample, value)
 }
+
+var (
+	helpEscaper  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
+	labelEscaper = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+)
 
 func truth(b bool) float64 {
 	if b {
