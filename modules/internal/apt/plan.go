@@ -47,6 +47,12 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	todo, asListed := decide(have, r), r
 	asListed.UpdateCache = false // that the lists are old is no drift
+	// Lists that cannot be refreshed do not know the latest version, however young a failed attempt has left them.
+	latest := r.State == Latest && r.UpdateCache
+	if len(todo.names) == 0 && latest {
+		_, err := judgeUnpaid(ctx, t, host, work{names: r.Names}.summary(r), true)
+		return nil, err
+	}
 	if len(todo.names) == 0 || module.SituationOf(t).Comparing && len(decide(have, asListed).names) == 0 {
 		return nil, nil
 	}
@@ -58,7 +64,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	coming := ""
 	if r.UpdateCache && r.State != Absent {
-		if coming, err = judgeUnpaid(ctx, t, host, todo.summary(r), todo.refresh); err != nil {
+		if coming, err = judgeUnpaid(ctx, t, host, todo.summary(r), todo.refresh || latest); err != nil {
 			return nil, err
 		}
 	}
