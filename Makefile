@@ -23,12 +23,20 @@ MANY  := -p 4 -parallel 8
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to. Scripts that
 # run into their limits have one goroutine, and take the detector a minute.
 CONCURRENT := ./engine/... ./internal/remote/sshx ./internal/remote/transport/... ./internal/remote/detach ./internal/app/journal ./internal/pve/lease ./internal/app/records ./lua/... ./internal/app/server/...
+# Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
+# and crashes when two threads use it at once.
 RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
 
 # The linter looks at packages that have changed since the first release, and tells of the lines that have.
 RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
 CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
 LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+
+# Scripts for nodes have no first line with #!, and no directives: their bytes are stored and compared. They are parts of longer
+# scripts, and share variables with the other parts. They split words and expand patterns on purpose.
+SCRIPTS   = $(shell git grep -l '^\#!' -- '*.sh' .ci/run tools/pack/debian)
+FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
+EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 
 # The Go API stays compatible with this commit.
 API_RELEASE := fe67627
@@ -58,14 +66,16 @@ scenarios: ## run the long scenarios of the command line on the lab
 	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -run '^TestScenario' $(SCENARIOS)
 
 race: ## run the quick tests of what has goroutines, with the race detector
-	$(RACE) $(GO) $(TEST) -race -short $(MANY) -timeout 15m -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
+	$(RACE) $(GO) $(TEST) -race -cpu 1 -short $(MANY) -timeout 15m -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
 
-soak: ## run everything, as long as it takes or FOR=30m: all tests with the race detector, new mixes of faults, fuzzing
+soak: ## run everything, as long as it takes or FOR=30m: all tests, most with the race detector, new mixes of faults, fuzzing
 	$(RACE) PLAIN='$(PLAIN)' GO='$(GO)' tools/soak.sh $(FOR)
 
-lint: ## check formatting and suspicious code, in what is new since the first release
+lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted:"; echo "$$unformatted"; exit 1; fi
+	shellcheck --severity=warning $(SCRIPTS)
+	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
 	$(PLAIN) $(GO) run $(LINTER) run $(CHANGED)
 	cd bench && $(PLAIN) $(GO) run $(LINTER) run
 

@@ -19,6 +19,7 @@ finish() {
   trap '' HUP INT TERM PIPE
   set +e
   exec >/dev/null 2>&1
+  # shellcheck disable=SC2046 # a word for each process
   kill -9 $(for child in $(pgrep -P $$); do tree "$child"; done)
   wait
   as admin lab down
@@ -114,6 +115,7 @@ timer ctl3
 installing() { victim=$(cd "$work" && grep -ls 'packages.*upgraded' ctl?.log); }
 await installing
 victim=${victim%.log}
+# shellcheck disable=SC2046 # a word for each process
 kill -9 $(tree "$(cat "$work/$victim.pid")") 2>/dev/null || true
 say "kill -9: $victim is dead, in the middle of a node."
 show laptop schedule list

@@ -1,5 +1,5 @@
 #!/bin/bash
-# What takes long: whole upgrades with mixes of faults that nobody has seen yet, every test of every package with the race detector, all chains of kills
+# What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
 # among them, and fuzzing. `make soak` calls it.
 #
 #   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, 1,000 drawn sites, all packages, a minute for each fuzz target. It takes hours.
@@ -7,7 +7,7 @@
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
 
 go=${GO:-go} plain=${PLAIN:-CGO_ENABLED=0} failures=()
 
@@ -44,19 +44,19 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
 fi
 
-# Upgrades in bubbles of time are too much for the race detector: those tests run without it.
+# The race detector gets one processor; the Makefile says why. Whole upgrades and sites are too slow for it. So is the command line,
+# when time is limited.
 begun=0 packages=$("$go" list ./... | shuf)
 for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */test/rolling | */test/night) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
-    */cli)
-      run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package"
-      run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'
+    */test/rolling | */test/night | */test/kinds | */cli)
+      run $plain "$go" test -vet=off -timeout 0 -parallel 8 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere'
+      [[ -n $total || $package != */cli ]] && continue
       ;;
-    *) run "$go" test -race -vet=off -timeout 0 -parallel 4 "$package" ;;
   esac
+  run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package"
 done
 echo "== $begun of $(wc -w <<<"$packages") packages had their turn"
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/hex"
 	"fmt"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -23,33 +25,10 @@ const confBackups = "/var/backups/pxrun"
 // confScript replaces the cluster's corosync.conf by standard input, as a whole, under the lock that Proxmox's own tools
 // take. $1 is the digest of the file that it must still be, $2 that of the new one, $3 where the old one is kept, $4 where a
 // copy of the new one is kept while it is on its way: what a run that was cut off has left behind is known by it.
-const confScript = `# replace corosync.conf
-cd / || exit 1
-kept=$4
-` + newFile + `l=/etc/pve/priv/lock/file-corosync_conf
-say() { echo "$1" >&2; exit 1; }
-sum() { sha256sum <"$1" | cut -d ' ' -f 1; }
-new=$(cat; echo x)
-new=${new%x}
-mkdir -p /etc/pve/priv/lock 2>/dev/null
-n=0
-until mkdir "$l" 2>/dev/null; do
-	n=$((n + 1))
-	[ "$n" -lt 130 ] || say "somebody holds the lock $l"
-	touch -d @0 "$l" 2>/dev/null
-	sleep 1
-done
-trap 'rmdir "$l" 2>/dev/null' EXIT
-[ "$(sum "$f")" = "$1" ] || say "$f was changed by somebody else meanwhile"
-if foreign >&2; then say "$f.new is there and is not of an earlier run: somebody else is changing the configuration"; fi
-mkdir -p "${3%/*}" && cat "$f" >"$3" && [ "$(sum "$3")" = "$1" ] || say "the old file could not be kept as $3"
-if [ -e "$f.new" ]; then cat "$f.new" >"$kept.found" && rm -f "$f.new"; fi
-printf '%s' "$new" >"$kept" || say "$kept could not be written"
-printf '%s' "$new" >"$f.new" || { rm -f "$f.new"; say "$f.new could not be written"; }
-[ "$(sum "$f.new")" = "$2" ] || { rm -f "$f.new"; say "$f.new was not written whole"; }
-mv "$f.new" "$f" || { rm -f "$f.new"; say "$f could not be replaced"; }
-rm -f "$kept"
-`
+var confScript = shellfile.Fill(confFile, "newFile", strings.TrimSuffix(newFile, "\n")) + "\n"
+
+//go:embed link_conf.sh
+var confFile string
 
 // applyLink makes one link different. Everything is looked at again first; what is not as it should be stops it with the
 // old file in place.

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -186,31 +188,10 @@ func (e emptying) taken() module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-const leaveScript = quorateScript + haManagerScript + `node=$1
-look() { status=$(tr -d ' \n' </etc/pve/ha/manager_status) || exit 1; }
-has() { printf '%s\n' "$status" | grep -q "$1"; }
-asked() {
-	grep -q "maintenance.* $node\$" /etc/pve/ha/crm_commands 2>/dev/null && return 0
-	look
-	has "\"node_request\":{.*\"$node\":{\"maintenance\":1}"
-}
-up() { grep -q "\"$node\": *{.*\"online\": *1" /etc/pve/.members; }
-lingers() { has "\"$node\":\"maintenance\"" || grep -qs '"mode" *: *"maintenance"' "/etc/pve/nodes/$node/lrm_status"; }
-moving() { printf '%s\n' "$status" | tr '}' '\n' | grep -E '"state":"(migrate|relocate)"' | grep -qE "\"(target|maintenance_node)\":\"$node\""; }
-if asked; then ha_manager crm-command node-maintenance disable "$node" || exit 1; fi
-i=0
-while asked || { lingers && up; }; do
-	i=$((i+1))
-	if [ $i -gt 60 ]; then echo "the HA manager has not ended the maintenance of $node (look: ha-manager status; systemctl status pve-ha-lrm on $node)" >&2; exit 1; fi
-	sleep 2
-done
-i=0
-while moving && up; do
-	i=$((i+1))
-	if [ $i -gt 150 ]; then echo "` + module.UndoCaveat + `HA guests are still moving (look: ha-manager status)"; break; fi
-	sleep 2
-	look
-done`
+var leaveScript = quorateScript + haManagerScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat)
+
+//go:embed drain_leave.sh
+var leaveFile string
 
 // maintain asks for maintenance, and follows the guests under HA to where they truly are. more says that other guests move afterwards.
 func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change {
@@ -321,27 +302,10 @@ const endedScript = `ended() {
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
-const bringBackScript = endedScript + quorateScript + haStateScript + olderScript + `kind=qemu; [ "$1" = pct ] && kind=lxc
-conf=$([ "$kind" = lxc ] && echo lxc || echo qemu-server)
-ended "pxrun-back-$2" || exit 1
-grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
-[ -e "/etc/pve/nodes/$4/$conf/$2.conf" ] && exit 0
-[ -e "/etc/pve/nodes/$3/$conf/$2.conf" ] || { echo "` + module.UndoCaveat + `$2 is no longer on $3, and is left where it is"; exit 0; }
-grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is locked" >&2; exit 1; }
-if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
-id=$2 from=$3 to=$4; shift 4
-case $kind in lxc) sid="ct:$id";; *) sid="vm:$id";; esac
-managed=$(ha_state "$sid") || exit 1
-[ "${managed:-ignored}" = ignored ] || { echo "` + module.UndoCaveat + `$id is under HA now, and stays on $from"; exit 0; }
-timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
-if [ "$kind" = qemu ]; then
-	why=$(older "$to" "$from") || { echo "the versions of $to and $from cannot be read: $id stays on $from" >&2; exit 1; }
-	[ -z "$why" ] || { echo "` + module.UndoCaveat + `$id stays on $from: $why, and live migrations go to newer versions only"; exit 0; }
-fi
-log=/run/pxrun-back-$id.log
-systemd-run --quiet --collect --wait --unit="pxrun-back-$id" /bin/sh -c 'log=$1; shift; exec "$@" >"$log" 2>&1' sh "$log" pvesh create "/nodes/$from/$kind/$id/migrate" --target "$to" "$@"
-cat "$log"; rm -f "$log"
-[ -e "/etc/pve/nodes/$to/$conf/$id.conf" ] || { echo "$id did not come back to $to" >&2; exit 1; }`
+var bringBackScript = endedScript + quorateScript + haStateScript + olderScript + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
+
+//go:embed drain_bring_back.sh
+var bringBackFile string
 
 // stop shuts a guest down for the time that the node is away.
 func (e emptying) stop(g guest.Guest) module.Change {

@@ -1,9 +1,11 @@
 package boot
 
 import (
+	_ "embed"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
@@ -17,36 +19,10 @@ edited() { for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}"
 const interfaceFiles = "/etc/network/interfaces /etc/network/interfaces.d /etc/network/interfaces.d/*"
 
 // stagedScript finds settings that only a boot puts into effect. It starts no interpreter: status runs it too.
-const stagedScript = editedFunc + `unit=$(systemctl is-enabled networking.service 2>/dev/null)
-echo "unit $unit"
-[ "$unit" = enabled ] || for u in systemd-networkd NetworkManager; do
-	if [ "$(systemctl is-enabled $u.service 2>/dev/null)" = enabled ]; then echo "manager $u"; fi
-done
-i=/etc/network/interfaces
-if [ -f $i.new ] && ! cmp -s $i $i.new; then echo pending; fi
-if edited ` + interfaceFiles + `; then echo "edited network"; fi
-if edited /var/lib/dpkg/info/grub-*.list; then echo "edited grub"; fi
-if [ -e /lib/systemd/system/pve-sdn-commit.service ]; then echo commits; fi
-echo "hostname $(hostname)"
-if [ -f /etc/hostname ]; then awk 'NF && $1 !~ /^#/ { print "nextname", $1; exit }' /etc/hostname; fi
-case $(systemctl is-enabled ssh.service 2>/dev/null) in disabled|masked)
-	if systemctl is-active -q ssh.service && ! systemctl is-enabled -q ssh.socket 2>/dev/null; then echo nossh; fi;;
-esac
-if edited /etc/ssh/sshd_config /etc/ssh/sshd_config.d/* && command -v sshd >/dev/null && ! o=$(sshd -t 2>&1); then
-	printf '%s\n' "$o" | sed 's/^/sshd /'
-fi
-[ -f /etc/fstab ] || exit 0
-awk 'NF > 2 && $1 !~ /^#/ && $3 != "swap" && $4 !~ /(^|,)(noauto|nofail|_netdev|x-systemd.automount)(,|$)/ {
-	gsub(/"/, "", $1); print $1, $2 }' /etc/fstab | while read -r device at; do
-	case $device in
-	UUID=*) p=/dev/disk/by-uuid/${device#*=};;
-	LABEL=*|PARTUUID=*|PARTLABEL=*) p=;;
-	/dev/*) p=$device;;
-	*) continue;;
-	esac
-	[ -e "$p" ] || { [ "$p" != "$device" ] && findfs "$(printf %b "$device")" >/dev/null 2>&1; } ||
-		printf 'absent %s %s\n' "$at" "$device"
-done`
+var stagedScript = editedFunc + shellfile.Fill(stagedFile, "interfaceFiles", interfaceFiles)
+
+//go:embed staged.sh
+var stagedFile string
 
 // sharedRead finds what pve-firewall-commit and pve-sdn-commit would activate. Comparing times spares five calls of
 // pvesh; an edit that was rolled back counts too.

@@ -2,6 +2,7 @@ package major
 
 import (
 	"crypto/sha256"
+	_ "embed"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -89,27 +91,16 @@ cp -RPp `+StagingDir+`/lists/*_* `+liveLists+`/
 // RestoreScript reverts SwitchScript. It fails while unit, the upgrade's job, runs. Once a package was replaced, the sources of 8
 // would only keep the node from going on: it then prints a line that starts with caveat, and leaves them.
 func RestoreScript(unit, caveat string) string {
-	return `# restore the sources of bookworm
-set -e
-backup=` + SourcesBackup + `
-[ -e ` + switchedFile + ` ] || exit 0
-case $(systemctl show -p SubState --value ` + shellescape.Quote(unit) + `) in
-running | start) echo "the upgrade is still running" >&2; exit 1 ;;
-esac
-now=$(` + listPackages + `)
-if printf '%s\n' "$now" | grep -qvxFf ` + switchedFile + `; then
-	echo ` + shellescape.Quote(caveat+"packages were installed since, so the sources stay on trixie; run the upgrade again to finish it") + `
-	exit 0
-fi
-cd /etc/apt
-cp -Rp "$backup"/sources.list* .
-for f in sources.list.d/*.sources; do
-	[ -e "$backup/$f" ] || rm -f "$f"
-done
-rm -f ` + liveLists + `/*_` + newSuite + `*
-touch -c -d @0 ` + liveLists + `
-sync -f /etc/apt
-rm ` + switchedFile + `
-rm -rf "$backup"
-`
+	return shellfile.Fill(restoreFile,
+		"SourcesBackup", SourcesBackup,
+		"switchedFile", switchedFile,
+		"unit", shellescape.Quote(unit),
+		"listPackages", listPackages,
+		"caveat", shellescape.Quote(caveat+"packages were installed since, so the sources stay on trixie; run the upgrade again to finish it"),
+		"liveLists", liveLists,
+		"newSuite", newSuite,
+	) + "\n"
 }
+
+//go:embed restore.sh
+var restoreFile string
