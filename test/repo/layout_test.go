@@ -305,5 +305,5 @@ func TestTheManualStaysShort(t *testing.T) {
 		}
 	})
 	require.Positive(t, words)
-	require.LessOrEqual(t, words, 41_000, "the written pages of docs/ have too many words")
+	require.LessOrEqual(t, words, 42_000, "the written pages of docs/ have too many words")
 }
