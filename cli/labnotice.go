@@ -85,7 +85,7 @@ func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines 
 		lines = append(lines, labsite.AssumedNote(l.access.Assumed))
 	}
 	if l.running && (status == event.Refused || status == event.Failed) && l.access.Outgrown(l.doc) {
-		lines = append(lines, "The site has changed since the lab got its hardware. To fit it anew: pxrun lab down, pxrun lab up")
+		lines = append(lines, "The site has changed since the lab got its hardware. To rebuild it: pxrun lab down, pxrun lab up")
 	}
 	return append(lines, l.notTried(ctx)...)
 }

@@ -156,11 +156,11 @@ func (v *view) Outcome(parts []*controller.Part) error {
 		switch {
 		case p.Request.Rehearsal:
 		case p.Ready():
-			row.Result, row.Next = "not begun", "the same command again"
+			row.Result, row.Next = "not started", "repeat this command"
 		case p.Run != "" && (p.Code() == exitPartly || p.Code() == exitInterrupted):
 			row.Next = "pxrun resume " + p.Run + v.stateFlag()
 		case p.Code() != exitOK || p.Held != "":
-			row.Next = "the same command again"
+			row.Next = "repeat this command"
 		}
 		rows = append(rows, row)
 	}
@@ -194,7 +194,7 @@ func (a *app) row(p *controller.Part) report.Row {
 	case p.Plan != nil:
 		row.Result = report.PlanResult(p.Plan)
 	default:
-		row.Result = "not begun"
+		row.Result = "not started"
 	}
 	if row.Result = a.secrets.Redact(row.Result); p.Run != "" {
 		row.Result += " (run " + p.Run + ")"

@@ -56,11 +56,11 @@ runbook "work" {
 	out, code := p.run("apply", site, "--lab", "--auto-approve")
 	require.NotZero(t, code, out)
 	require.NotContains(t, out, server.URL)
-	require.Equal(t, []string{"[lab] pxrun: work began", "[lab] pxrun: work failed at a; fix the cause, then resume"}, since(), out)
+	require.Equal(t, []string{"[lab] pxrun: work started", "[lab] pxrun: work failed at a; fix the cause, then resume"}, since(), out)
 
 	p.must("exec", "-q", "-i", site, "all", "--lab", "--", "touch /root/ready")
 	out = p.must("resume", "--auto-approve")
-	require.Equal(t, []string{"[lab] pxrun: work began", "[lab] pxrun: work works again"}, since(), out)
+	require.Equal(t, []string{"[lab] pxrun: work started", "[lab] pxrun: work works again"}, since(), out)
 
 	// Who does not answer holds nothing up.
 	server.Close()

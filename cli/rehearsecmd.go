@@ -337,7 +337,7 @@ func (a *app) announce(o rehearseOptions, r rehearsal, notes []string, lost bool
 		b.WriteString(" In the simulation it is gone: there are new machines of its size, your site and the backups.")
 	}
 	if faults > 0 {
-		fmt.Fprintf(&b, " %s will go wrong.", count(faults, "thing"))
+		fmt.Fprintf(&b, " %s will go wrong.", report.Count(faults, "thing"))
 	}
 	if b.WriteString("\n"); !o.announced {
 		b.WriteString("\nA simulation cannot show\n  - " + strings.Join(limits, "\n  - ") + "\n")

@@ -157,7 +157,7 @@ func nextFirings(schedules []schedule.Schedule, now time.Time, count int) []firi
 
 func (a *app) showFirings(firings []firingObject) error {
 	if len(firings) == 0 {
-		a.note("no enabled schedule has a firing ahead")
+		a.note("no enabled schedule has an upcoming run")
 	}
 	var rows [][]string
 	for _, f := range firings {

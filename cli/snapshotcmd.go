@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -120,18 +121,11 @@ func runSnapshot(ctx context.Context, a *app, o snapshotOptions) error {
 
 // contents says how much is in a snapshot.
 func contents(s *snapshot.Snapshot) string {
-	parts := []string{count(len(s.Nodes), "node"), count(len(s.Guests), "guest")}
+	parts := []string{report.Count(len(s.Nodes), "node"), report.Count(len(s.Guests), "guest")}
 	if s.Ceph != nil {
-		parts = append(parts, "Ceph with "+count(len(s.Ceph.OSDs), "OSD"))
+		parts = append(parts, "Ceph with "+report.Count(len(s.Ceph.OSDs), "OSD"))
 	}
 	return strings.Join(parts, ", ")
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // observe reads the cluster of a site that is loaded already or from the options, or that of a host. Notes are told.

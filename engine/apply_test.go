@@ -250,7 +250,7 @@ func TestTimeoutOfATask(t *testing.T) {
 		w.machines["a"].onSet = func(ctx context.Context, _, _ string) error { <-ctx.Done(); return nil }
 		s, err := w.engine(t).apply(t, w.runbook(task("one", kv{Key: "x", Value: "1"}, func(t *engine.Task) { t.Timeout = time.Minute })))
 		require.Error(t, err)
-		require.Contains(t, s.Steps[0].Hosts[0].Error, "timed out after 1m0s")
+		require.Contains(t, s.Steps[0].Hosts[0].Error, "timed out after 1m")
 		require.Equal(t, event.Failed, s.Steps[0].Hosts[0].Status)
 	})
 }
@@ -271,7 +271,7 @@ func TestWaitsSeeThePresent(t *testing.T) {
 		m.onSet = noEffect
 		s, err := w.engine(t).apply(t, w.runbook(task("one", kv{Key: "x", Value: "2", Wait: true})))
 		require.Error(t, err)
-		require.Contains(t, s.Steps[0].Hosts[0].Error, `timed out after 1m0s waiting until x is there: x is "1"`)
+		require.Contains(t, s.Steps[0].Hosts[0].Error, `timed out after 1m waiting until x is there: x is "1"`)
 	})
 }
 

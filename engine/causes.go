@@ -68,7 +68,7 @@ func followed(s event.Status) string {
 	case event.Refused:
 		return "was refused for the same reason"
 	case event.Unreachable:
-		return "could not reach it either"
+		return "could not reach the host either"
 	default:
 		return "failed for the same reason"
 	}

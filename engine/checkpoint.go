@@ -108,11 +108,11 @@ func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 	var lines []string
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
-			lines = append(lines, t.Step+", planned when its turn comes")
+			lines = append(lines, t.Step+", planned just before it runs")
 		}
 		for _, h := range t.Hosts {
 			if h.Deferred != "" {
-				lines = append(lines, fmt.Sprintf("%s on %s, planned when its turn comes", t.Step, h.Host))
+				lines = append(lines, fmt.Sprintf("%s on %s, planned just before it runs", t.Step, h.Host))
 			}
 			for _, change := range h.Changes {
 				lines = append(lines, withRisk(change))

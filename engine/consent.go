@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // RejectedError is the answer no to a question of Config.Consent.
@@ -162,7 +163,7 @@ func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
 	}
 	waiting, stop := g.r.untilStopped(ctx)
 	defer stop()
-	expired := errors.New("no approval within " + g.b.pauseLimit().String())
+	expired := errors.New("no approval within " + humanize.Span(g.b.pauseLimit()))
 	if q.Until.Equal(e.cfg.BeginBy) {
 		expired = ErrUnansweredInWindow
 	}

@@ -374,7 +374,7 @@ func TestNobodyApproves(t *testing.T) {
 					return "", ctx.Err()
 				}
 			}).apply(t, f.runbook(f.upgrade(nil, block)))
-			require.ErrorContains(t, err, "no approval within 1h0m0s")
+			require.ErrorContains(t, err, "no approval within 1h")
 			require.Equal(t, time.Hour, time.Since(start))
 			require.Empty(t, f.turns())
 		})
@@ -460,7 +460,7 @@ func TestThePlanForetellsForWhomThereIsTime(t *testing.T) {
 			"The first starts when the window opens, Sat 02:00 UTC.", "There is time for 1 of 3: stop_after ends Sat 03:30 UTC. Left for the next run: h01, h00.",
 		}, ""},
 		{"two at once", func(b *engine.Rolling) { b.Hours, b.MaxUnavailable.N, b.Canary = at(0, 2*time.Hour), 2, 1 }, nil, ""},
-		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "it takes about 1h0m, and the window closes Sat 02:30 UTC"},
+		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "it takes about 1h, and the window closes Sat 02:30 UTC"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/sourcegraph/conc"
 )
 
@@ -186,7 +187,9 @@ func (e *Engine) planningContext(ctx context.Context) (context.Context, func()) 
 // TimeoutError is a task that took longer than its timeout on a host.
 type TimeoutError struct{ After time.Duration }
 
-func (e *TimeoutError) Error() string { return fmt.Sprintf("timed out after %s", e.After) }
+func (e *TimeoutError) Error() string {
+	return fmt.Sprintf("timed out after %s", humanize.Span(e.After))
+}
 
 // timeout bounds one host's planning or applying of the task.
 func (n *node) timeout(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // forecast is what the hours of a block and its length leave time for, as the plan reckons it.
@@ -88,11 +89,5 @@ func (f forecast) tell(block string, c *module.Course) {
 	}
 }
 
-// minutes is a duration without seconds: "7m", "1h0m".
-func minutes(d time.Duration) string {
-	text := d.Round(time.Minute).String()
-	if short, whole := strings.CutSuffix(text, "m0s"); whole {
-		return short + "m"
-	}
-	return text
-}
+// minutes is a duration without seconds: "7m", "1h".
+func minutes(d time.Duration) string { return humanize.Span(d.Round(time.Minute)) }

@@ -141,7 +141,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item
 				r.e.links.forgetReads(func(other string) bool { return other != h })
 			}
 		default:
-			o := &outcome{status: event.NotRun, err: fmt.Errorf("%s failed before its turn", failed)}
+			o := &outcome{status: event.NotRun, err: fmt.Errorf("%s failed earlier in the run", failed)}
 			for _, item := range items {
 				o.notDone = append(o.notDone, r.promised(n, h, item)...)
 			}

@@ -167,7 +167,7 @@ func TestPlan(t *testing.T) {
 			steps:  []engine.Step{task("one", kv{Key: "x", Value: "1"}), task("two", kv{Key: "y", Value: "1"}, on("a"))},
 			want: []string{
 				"site/one a error: a: connect: no route to host", "site/one b | set x to 1",
-				"site/two a error: not planned: one could not reach it either",
+				"site/two a error: not planned: one could not reach the host either",
 			},
 			exit: 4,
 		},

@@ -50,7 +50,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		}
 		o.notDone = promises(changes)
 		if pass == maxPasses {
-			return fmt.Errorf("new work keeps turning up after %d passes: %s", pass, changes[len(changes)-1].Summary)
+			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, changes[len(changes)-1].Summary)
 		}
 		if err := n.unapproved(hp, slices.DeleteFunc(slices.Clone(changes), implied)); err != nil {
 			return err

@@ -24,7 +24,7 @@ func TestPlanningAgain(t *testing.T) {
 		"unless it is implied":  {plans: map[string]string{"": "a", "a": "i"}, exact: true, made: "ai"},
 		"which may recur":       {plans: map[string]string{"": "i", "i": "i"}, exact: true, made: "ii"},
 		"nor twice":             {plans: map[string]string{"": "a", "a": "a"}, made: "a", err: "its state did not change"},
-		"nor without end":       {plans: map[string]string{"": "a", "a": "b", "ab": "c", "abc": "d", "abcd": "e", "abcde": "f"}, made: "abcde", err: "keeps turning up"},
+		"nor without end":       {plans: map[string]string{"": "a", "a": "b", "ab": "c", "abc": "d", "abcd": "e", "abcde": "f"}, made: "abcde", err: "still changes to make"},
 		"the rest is replaced":  {plans: map[string]string{"": "!a", "!": "b"}, made: "!b"},
 		"the rest is reordered": {plans: map[string]string{"": "!ab", "!": "ba"}, exact: true, made: "!ba"},
 	} {

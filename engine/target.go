@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -278,14 +279,14 @@ func (t *target) waitFor(ctx context.Context, c module.Condition, told *event.Wa
 			last = err // what the deadline itself cut off explains nothing
 		}
 		if t.e.cfg.Clock.Now().Sub(began) >= timeout { // of a clock that runs faster than time
-			return fmt.Errorf("timed out after %s waiting until %s: %w", timeout, c.Name, last)
+			return fmt.Errorf("timed out after %s waiting until %s: %w", humanize.Span(timeout), c.Name, last)
 		}
 		t.reportWait(ctx, &progress, last, t.e.cfg.Clock.Now().Sub(began))
 		if err := t.e.cfg.Clock.Sleep(limited, pause); err != nil {
 			if ctx.Err() != nil {
 				return fmt.Errorf("waiting until %s: %w", c.Name, context.Cause(ctx))
 			}
-			return fmt.Errorf("timed out after %s waiting until %s: %w", timeout, c.Name, last)
+			return fmt.Errorf("timed out after %s waiting until %s: %w", humanize.Span(timeout), c.Name, last)
 		}
 		told.Pause = pause
 		pause = pauseAfter(t.e.cfg.Clock.Now().Sub(began), every)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // Markdown is the reference page of an API: docs/lua.md.
@@ -81,7 +83,7 @@ Errors name the file and the line; an error in a required file also names the ca
 func limitRows() string {
 	l := DefaultLimits()
 	return fmt.Sprintf("| time | what its task says, otherwise %s |\n| steps | %d million instructions; work on long texts and tables counts too |\n| memory | %s |\n| output | %s |\n| nested calls | %d |\n",
-		shortDuration(l.Time), l.Steps/1_000_000, size(l.Memory), size(l.Output), l.Depth)
+		humanize.Span(l.Time), l.Steps/1_000_000, size(l.Memory), size(l.Output), l.Depth)
 }
 
 func (f *Func) markdown(b *strings.Builder, name string) {
@@ -152,15 +154,7 @@ func shownDefault(v Value) string {
 	case bool:
 		return fmt.Sprint(v)
 	case time.Duration:
-		return shortDuration(v)
+		return humanize.Span(v)
 	}
 	return ""
-}
-
-// shortDuration shows 5m instead of 5m0s.
-func shortDuration(d time.Duration) string {
-	if d >= time.Minute && d%time.Minute == 0 {
-		return strings.TrimSuffix(d.String(), "0s")
-	}
-	return d.String()
 }

@@ -60,7 +60,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 		return nil // reported where it comes from
 	}
 	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
-		l.report(wrongType("guests", "a map of names to IDs that is no secret, such as { web1 = 101 }", v, at))
+		l.report(wrongType("guests", "a map of names to IDs that is not secret, such as { web1 = 101 }", v, at))
 		return nil
 	}
 	return v.AsValueMap()

@@ -333,7 +333,7 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			if cause != "" {
 				continue
 			}
-			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "the nodes that answer see too few of the others"
+			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "too few nodes are connected to those that answer"
 		default:
 			f.Severity = Critical
 		}

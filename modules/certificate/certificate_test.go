@@ -96,7 +96,7 @@ func TestKeyOf(t *testing.T) {
 		{whole, "/root/key.pem", "no private key"},
 		{whole, block("ENCRYPTED PRIVATE KEY", der, nil), "passphrase"},
 		{whole, block("EC PRIVATE KEY", der, map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES"}), "passphrase"},
-		{whole, block("OPENSSH PRIVATE KEY", []byte("x"), nil), "is no RSA"},
+		{whole, block("OPENSSH PRIVATE KEY", []byte("x"), nil), "is not an RSA"},
 		{chain{ca.cert}, key, "does not match"},
 		{chain{ca.cert, leaf.cert}, key, "wrong order"},
 	} {
@@ -146,7 +146,7 @@ func TestDomainsAreReadBackAsWritten(t *testing.T) {
 
 func TestCheckDomains(t *testing.T) {
 	for text, want := range map[string]string{
-		"pve1": "no full domain name", "*.example.com": "no full domain name", "192.0.2.1": "no full domain name",
+		"pve1": "not a full domain name", "*.example.com": "not a full domain name", "192.0.2.1": "not a full domain name",
 		"a.example.com,b.example.com": "not of the form", "a.example.com,plug=x": "not of the form",
 		"a.example.com,alias=b.example.com": "needs a DNS plugin", "a.example.com A.example.com": "twice",
 	} {

@@ -141,7 +141,7 @@ func (c chain) keyOf(text secret.String) (secret.String, error) {
 		_, err := tls.X509KeyPair([]byte(c[n:n+1].pem()), key)
 		switch public, isRSA := c[n].PublicKey.(*rsa.PublicKey); {
 		case err != nil && strings.Contains(err.Error(), "parse private key"):
-			return secret.String{}, errors.New("key is no RSA, ECDSA or Ed25519 key in PKCS #1, PKCS #8 or SEC 1 format")
+			return secret.String{}, errors.New("key is not an RSA, ECDSA or Ed25519 key in PKCS #1, PKCS #8 or SEC 1 format")
 		case err != nil:
 		case n > 0:
 			return secret.String{}, fmt.Errorf("the chain is in the wrong order: key belongs to its certificate %d", n+1)

@@ -61,7 +61,7 @@ func checkDomains(texts []string, plugin string) error {
 		case len(others) > 0 || parts != strings.Count(text, ",")+1:
 			return fmt.Errorf("%q is not of the form NAME or NAME,plugin=ID,alias=NAME", text)
 		case !domainName.MatchString(d.name) || notIP == nil:
-			return fmt.Errorf("%q is no full domain name in ASCII; Proxmox VE orders no wildcards or addresses", d.name)
+			return fmt.Errorf("%q is not a full domain name in ASCII; Proxmox VE orders no wildcards or addresses", d.name)
 		case !configID.MatchString(d.plugin):
 			return fmt.Errorf("%q is not a valid name for a plugin", d.plugin)
 		case d.alias != "" && (!aliasName.MatchString(d.alias) || d.plugin == standalone):

@@ -102,7 +102,7 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 		case "certificate", "disk", "storage":
 			lasting = append(lasting, one)
 		default:
-			t.Warn(one.Host, fmt.Sprintf("%s: %s; task %q fails if that is still so then", check, one.Saw, t.Task()))
+			t.Warn(one.Host, fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", check, one.Saw, t.Task()))
 		}
 	}
 	if len(lasting) > 0 {

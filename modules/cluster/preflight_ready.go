@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -254,12 +255,12 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 		case !any:
 			late = append(late, id+" (none)")
 		case now.Sub(at) > limit:
-			late = append(late, fmt.Sprintf("%s (%s old)", id, now.Sub(at).Round(time.Minute)))
+			late = append(late, fmt.Sprintf("%s (%s old)", id, humanize.Span(now.Sub(at).Round(time.Minute))))
 		}
 	}
 	if len(late) > 0 {
 		found = append(found, problem{
-			check: checkBackups, saw: "guests without a recent backup: " + strings.Join(late, ", "), want: "one of every guest that is at most " + limit.String() + " old", look: "pvesm list <storage> --content backup",
+			check: checkBackups, saw: "guests without a recent backup: " + strings.Join(late, ", "), want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
 			cure: "back them up: vzdump <id> --storage <storage>",
 		})
 	}

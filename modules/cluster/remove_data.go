@@ -80,7 +80,7 @@ func (c copies) synced(ctx context.Context, node string, v guest.Volume) (newest
 		const script = `all=$(zfs list -H -t snapshot -o name) || exit; printf '%s\n' "$all" | grep -F @__replicate_; :`
 		names, err := act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
 		if err != nil {
-			c.t.Warn(node, fmt.Sprintf("its replicas cannot be listed, so none counts. Mend that before you give up a guest: %v", err))
+			c.t.Warn(node, fmt.Sprintf("its replicas cannot be listed, so none counts. Fix that before you give up a guest: %v", err))
 		}
 		return names, nil // the failure is remembered too
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -53,7 +54,7 @@ func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 			return err
 		}
 		if r.given.Within > 0 && module.WallTime(t).Sub(began) >= r.given.Within {
-			return fmt.Errorf("%s is not back after %s: %w", r.node, r.given.Within, notYet)
+			return fmt.Errorf("%s is not back after %s: %w", r.node, humanize.Span(r.given.Within), notYet)
 		}
 		saw(notYet)
 		if err := errors.Join(module.GoOn(ctx, t, r.from), t.Sleep(ctx, knockEvery)); err != nil {

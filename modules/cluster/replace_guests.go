@@ -212,7 +212,7 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 	}
 	for _, to := range targets {
 		if replica := data.replicaOn(ctx, to, g); replica != "" {
-			return fmt.Sprintf("to go on with %s, which lacks the later writes%s: mv %s %s",
+			return fmt.Sprintf("to continue with %s, which lacks the later writes%s: mv %s %s",
 				replica, missing, r.configOf(g, r.node), r.configOf(g, to))
 		}
 	}

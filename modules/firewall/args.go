@@ -98,7 +98,7 @@ func (a *args) Validate() error {
 		wrong(set, "options", name+" is not set in options: use the arguments enabled, policy_in and policy_out")
 	}
 	for _, name := range a.AllowClosed {
-		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is no flow: use %s", name, strings.Join(fw.FlowNames, ", ")))
+		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is not a known flow: use %s", name, strings.Join(fw.FlowNames, ", ")))
 	}
 	for i, s := range a.Sets {
 		wrong(strings.EqualFold(s.Name, fw.Own), fmt.Sprintf("ip_set[%d].name", i), "allow_cluster uses this name: choose another")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -181,7 +182,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	case !known || lrm.State != "active" && !returned:
 		r.Saw = fmt.Sprintf("its LRM is in state %q, in which it holds no watchdog", lrm.State)
 	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
-		r.Saw = "its LRM has not written for " + w.Now.Sub(lrm.Time).Round(time.Second).String()
+		r.Saw = "its LRM has not written for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
 	case !dog.armed:
 		r.Saw = "its watchdog is not armed: /run/watchdog-mux.active does not exist"
 	default:

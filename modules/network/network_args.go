@@ -101,13 +101,13 @@ func family(suffix string, address, gateway *string) (f interfaces.Family, err e
 		p, _ := netip.ParsePrefix(*address) // the zero value does not fit
 		if f.Address = &p; *address != "" && !fits(p.Addr()) {
 			return f, schema.At("address"+suffix,
-				fmt.Errorf("%q is no %s address with a prefix length, such as %s", *address, version, example))
+				fmt.Errorf("%q is not an %s address with a prefix length, such as %s", *address, version, example))
 		}
 	}
 	if gateway != nil {
 		a, _ := netip.ParseAddr(*gateway) // as above
 		if f.Gateway = &a; *gateway != "" && !fits(a) {
-			return f, schema.At("gateway"+suffix, fmt.Errorf("%q is no %s address of a host", *gateway, version))
+			return f, schema.At("gateway"+suffix, fmt.Errorf("%q is not an %s address of a host", *gateway, version))
 		}
 	}
 	return f, nil
@@ -148,7 +148,7 @@ func (b bridgeBlock) declared() (interfaces.Declared, error) {
 		d.Options["bridge-vlan-aware"], d.Options["bridge-vids"] = "", ""
 	}
 	if i := slices.IndexFunc(b.VLANs, func(v string) bool { return !isTagRange(v) }); i >= 0 {
-		return d, schema.At("vlans", fmt.Errorf("%q is no tag from 1 to 4094, and no range such as 20-30", b.VLANs[i]))
+		return d, schema.At("vlans", fmt.Errorf("%q is not a tag from 1 to 4094, or a range such as 20-30", b.VLANs[i]))
 	}
 	if len(b.VLANs) > 0 {
 		d.Options["bridge-vids"] = strings.Join(b.VLANs, " ")

@@ -127,7 +127,7 @@ func (w *rewiring) judgeLasting() {
 		if keys := w.file.Lasting(d); len(keys) > 0 {
 			w.refuse(interfaces.Problem{
 				Saw:  fmt.Sprintf("a revert would not undo %s of %s", strings.Join(keys, ", "), d.Name),
-				Want: "a change that the old file takes back", Allow: "lasting:" + d.Name,
+				Want: "a change that restoring the old file reverts", Allow: "lasting:" + d.Name,
 				Fix: "leave it out, or allow it once you know that it cannot cut the node off",
 			}, "")
 		}

@@ -56,8 +56,8 @@ func (w *rewiring) sizes() (tried, doubts []string) {
 		case len(i.Addresses) > 0 || i.Dynamic4:
 			tried = append(tried, i.Name)
 			if i.MTU > usualMTU {
-				doubts = append(doubts, fmt.Sprintf("MTU %d of %s stays unproved on a node as long as no other node and no "+
-					"neighbour has it: check the MTU of the switch ports", i.MTU, i.Name))
+				doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be tested until another node or a "+
+					"neighbour has it too: check the MTU of the switch ports", i.MTU, i.Name))
 			}
 		case i.Kind == interfaces.Bridge && i.MTU > usualMTU && !slices.ContainsFunc(resized, below):
 			doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be proved without an address there", i.MTU, i.Name))

@@ -66,7 +66,7 @@ func (p *planning) allowed(d doubt) bool {
 func (p *planning) checkID(leftover bool) error {
 	for _, name := range slices.Sorted(maps.Keys(p.earlier.storages)) {
 		if s, _, _ := p.storage(name); slices.Contains(storage.Content(s), "backup") && !p.comparing {
-			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it has a backup of a new guest's ID, that guest is refused then", name))
+			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it holds backups with a new guest's ID, that guest will not be created", name))
 		}
 	}
 	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []doubt {

@@ -91,7 +91,7 @@ func (a imageArgs) Validate() error {
 		return schema.At("url", errors.New(`a download needs checksum = "sha256:HEX", or the URL of the publisher's SHA256SUMS or `+
 			`SHA512SUMS. If there is none, checksum = "none" records the digest at the first download and keeps to it`))
 	case a.digest() == "" && a.list() == nil && strings.HasPrefix(a.Checksum, "sha"):
-		return schema.At("checksum", fmt.Errorf("%q is no digest: write sha256: and 64 hexadecimal digits, or sha512: and 128", a.Checksum))
+		return schema.At("checksum", fmt.Errorf("%q is not a valid digest: write sha256: and 64 hexadecimal digits, or sha512: and 128", a.Checksum))
 	case a.Checksum != "" && a.digest() == "" && !pulled && (a.address() == nil || a.list() == nil && a.Checksum != noChecksum):
 		return schema.At("checksum", errors.New("write sha256: and 64 hexadecimal digits, or sha512: and 128; "+
 			`for a download also the URL of a list of checksums, or "none"`))

@@ -55,7 +55,7 @@ func (a *recoveryArgs) Validate() error {
 	errs := []error{schema.At("restore_before", err)}
 	for order := range a.Gates {
 		if strings.Trim(order, "0123456789") != "" {
-			errs = append(errs, schema.At("gates", fmt.Errorf("%q is no startup order: write a number, as in { 1 = \"dns\" }", order)))
+			errs = append(errs, schema.At("gates", fmt.Errorf("%q is not a startup order: write a number, as in { 1 = \"dns\" }", order)))
 		}
 	}
 	return errors.Join(errs...)

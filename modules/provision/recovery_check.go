@@ -85,6 +85,6 @@ func (r *recovery) preview(s storage.BackupServer) (refusals module.Refusals) {
 
 // skippable tells how to go on without a guest.
 func (r *recovery) skippable(refusal *module.Refusal, id int) *module.Refusal {
-	refusal.Override = cmp.Or(refusal.Override, fmt.Sprintf("except = [%d], to go on without it", id))
+	refusal.Override = cmp.Or(refusal.Override, fmt.Sprintf("except = [%d], to continue without it", id))
 	return refusal
 }

@@ -228,7 +228,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 		case named:
 			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the ID or the time"))
 		case len(c.byGuest[id]) == 0:
-			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the site creates it anew, without its data")
+			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the site creates it again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and does not come back")
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -42,7 +43,7 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 	usable := view.Actors
 	if len(a.Node) > 0 {
 		if usable = a.Node; !slices.Contains(view.Actors, a.Node[0]) {
-			return nil, d.refuse(a.Node[0]+" is no quorate member, or --limit leaves it out", "a node that the run may use",
+			return nil, d.refuse(a.Node[0]+" is not a quorate member, or --limit leaves it out", "a node that the run may use",
 				"pvecm status", "set another node, or none")
 		}
 	}
@@ -138,7 +139,7 @@ func (d *drill) judge() error {
 	show := "pvesm extractconfig " + b.Volume
 	switch {
 	case d.MaxAge > 0 && d.age() > d.MaxAge:
-		return d.refuse(fmt.Sprintf("its newest backup, %s, is %s old", b.Volume, d.age()), "one no older than "+d.MaxAge.String(),
+		return d.refuse(fmt.Sprintf("its newest backup, %s, is %s old", b.Volume, humanize.Span(d.age())), "one no older than "+humanize.Span(d.MaxAge),
 			"pvenode task list --typefilter vzdump", fmt.Sprint("create one: vzdump ", d.Guest))
 	case b.template:
 		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of it instead")

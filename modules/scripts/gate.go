@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
@@ -73,7 +74,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return g.later(err.Error()), nil
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
-		t.Warn(g.host, fmt.Sprintf("%s is closed for now: %s; the run will wait for it up to %s", g.name(), v.Reading, a.Within))
+		t.Warn(g.host, fmt.Sprintf("%s is closed for now: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
 		return g.later("it is closed for now"), nil
 	case early:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
@@ -169,7 +170,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 // late says of the refusal of a gate that was asked until the time was over how long that was.
 func (g *question) late(closed error) error {
 	if r, ok := errors.AsType[*module.Refusal](closed); ok {
-		r.Want += " within " + g.args.Within.String()
+		r.Want += " within " + humanize.Span(g.args.Within)
 		r.Fix = "wait longer (within), " + r.Fix
 	}
 	return closed

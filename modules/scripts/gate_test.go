@@ -145,7 +145,7 @@ func TestAScriptWaitsOnTheClockOfTheRun(t *testing.T) {
 		local slept = time.now() - before
 		if slept < 3600 or slept > 3700 then fail("slept " .. slept) end
 		wait(function() return false end, {timeout = "2h", every = "5m"})`, "")
-	require.ErrorContains(t, err, "wait: timed out after 2h0m0s")
+	require.ErrorContains(t, err, "wait: timed out after 2h")
 }
 
 func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
@@ -154,7 +154,7 @@ func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, changes, 1, "the run is to wait for it")
 	require.Equal(t, "it is closed for now", changes[0].Predicted)
-	require.Equal(t, []string{"pve1: the gate g.lua is closed for now: not yet; the run will wait for it up to 5m0s"}, pve1.Warnings())
+	require.Equal(t, []string{"pve1: the gate g.lua is closed for now: not yet; the run will wait for it up to 5m"}, pve1.Warnings())
 	require.ErrorContains(t, changes[0].Apply(t.Context(), pve1), "saw: retry: not yet")
 }
 

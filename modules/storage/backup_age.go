@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -81,7 +82,8 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 	}
 	gate := func(saw string) *module.Refusal {
 		return &module.Refusal{
-			Gate: fmt.Sprintf("backups of job %s are no older than %s", a.ID, a.NewestWithin), Saw: saw, Want: "a backup of every guest that is newer",
+			Gate: "backups of job " + a.ID + " are too old", Saw: saw,
+			Want: "a backup of every guest, at most " + humanize.Span(a.NewestWithin) + " old",
 			Look: "pvesm list " + a.Storage + " --content backup",
 			Fix:  `create one: vzdump <guest> --storage ` + a.Storage, Override: `on_stale = "warn"`,
 		}
@@ -92,6 +94,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 			return nil // that change may be the repair, such as a new password; the run checks again after it
 		}
 		unread := gate(err.Error())
+		unread.Gate = "cannot check the backups of job " + a.ID
 		unread.Fix = "repair storage " + a.Storage + ", or correct its task"
 		return w.stale(t, a, unread)
 	}
@@ -104,7 +107,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		return err
 	}
 	if young {
-		t.Log(w.Actors[0], fmt.Sprintf("backup job %s is younger than %s: its guests are given the time for their first backup", a.ID, a.NewestWithin))
+		t.Log(w.Actors[0], fmt.Sprintf("backup job %s is younger than %s: its guests are given the time for their first backup", a.ID, humanize.Span(a.NewestWithin)))
 		return nil
 	}
 	found.stale = slices.DeleteFunc(found.stale, func(id int) bool {
@@ -159,7 +162,7 @@ func (f ages) tell() string {
 			out = append(out, fmt.Sprintf("guest %d has none", id))
 			continue
 		}
-		out = append(out, fmt.Sprintf("the newest of guest %d is %s old", id, f.now.Sub(b.Time).Truncate(time.Minute)))
+		out = append(out, fmt.Sprintf("the newest of guest %d is %s old", id, humanize.Span(f.now.Sub(b.Time).Truncate(time.Minute))))
 	}
 	return strings.Join(out, "; ")
 }

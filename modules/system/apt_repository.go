@@ -192,7 +192,7 @@ func (a aptRepositoryArgs) givenKey() (string, error) {
 	}
 	content, err := os.ReadFile(string(a.KeyFile))
 	if err == nil && armored(content) == "" {
-		err = fmt.Errorf("%s is no public OpenPGP key: write one with gpg --export", a.KeyFile)
+		err = fmt.Errorf("%s is not a public OpenPGP key: write one with gpg --export", a.KeyFile)
 	}
 	return armored(content), err
 }

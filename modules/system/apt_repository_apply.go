@@ -38,7 +38,7 @@ func (a aptRepositoryArgs) download(ctx context.Context, t module.Target) (strin
 		key, err = base64.StdEncoding.DecodeString(out)
 	}
 	if err == nil && armored(key) == "" {
-		err = errors.New("it is no public OpenPGP key")
+		err = errors.New("it is not a public OpenPGP key")
 	}
 	if err != nil {
 		return "", fmt.Errorf("download the key %s: %w", shownSources(a.KeyURL), err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -279,9 +280,9 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 	}
 	switch age := time.UnixMilli(now).Sub(s.LRMs[f.node].Time); {
 	case age > lrmFresh:
-		return fmt.Errorf("its LRM has not written for %s "+look, age.Round(time.Second), f.node)
+		return fmt.Errorf("its LRM has not written for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
 	case age < -lrmFresh:
-		return fmt.Errorf("its LRM has last written %s in the future: the node's clock was set back "+look, (-age).Round(time.Second), f.node)
+		return fmt.Errorf("its LRM has last written %s in the future: the node's clock was set back "+look, humanize.Span((-age).Round(time.Second)), f.node)
 	}
 	return nil
 }

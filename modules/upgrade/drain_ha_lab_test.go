@@ -156,7 +156,7 @@ func TestRevertedDrainLeavesTheNodeAsItWas(t *testing.T) {
 		resumed, err := drainer{nobody, nobody}.roll(t.Context(), tgt, module.Roll{Planning: true, Hosts: []module.RollHost{{Name: "pve2", Args: args}}})
 		require.NoError(t, err)
 		require.Empty(t, resumed.Refusals)
-		require.Contains(t, resumed.Showing.Lead[0], "3 moves", "the plan of a resume knows who comes home")
+		require.Contains(t, resumed.Showing.Lead[0], "3 migrations", "the plan of a resume knows who comes home")
 
 		revertAll(t, tgt, changes)
 		require.NotContains(t, tgt.Must("pve1", "ha-manager status"), "maintenance")

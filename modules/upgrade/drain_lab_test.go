@@ -217,6 +217,6 @@ func TestANodeThatHasFailedIsNotCountedOn(t *testing.T) {
 		addGuest(t, tgt, "pve2", onSAN(100))
 		tgt.Rolls = &module.Block{Name: "nodes", Failed: []string{"pve3"}}
 		_, err := tgt.Plan(drainModule(), "wait = \"1s\"")
-		require.ErrorContains(t, err, "1 of 3 votes stay without pve2, pve3, 2 are needed")
+		require.ErrorContains(t, err, "1 of 3 votes are left without pve2, pve3, 2 are needed")
 	})
 }

@@ -80,7 +80,7 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 		want   []string
 		ignore string
 	}{
-		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m0s: links", "link 1 from pve2 to pve1 is down", "look: corosync-cfgtool -n"}, `"links"`},
+		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "link 1 from pve2 to pve1 is down", "look: corosync-cfgtool -n"}, `"links"`},
 		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, `"links", "network"`},
 		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "look: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
 		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", `allow_failed = ["cron.service"]`}, `"units"`},
@@ -201,10 +201,10 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 			err := tgt.Apply(wellPlan(t, tgt, "within = \"2m\"\nceph_within = \"1m\""))
 			require.ErrorContains(t, err, "osd."+id+" is down")
 			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
-			require.ErrorContains(t, err, "is healthy within 1m0s: pgs")
+			require.ErrorContains(t, err, "is healthy within 1m: pgs")
 			require.ErrorContains(t, err, "objects lack copies")
 			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\"\nignore = [\"osds\", \"units\"]"))
-			require.ErrorContains(t, err, "no progress for 2m0s (")
+			require.ErrorContains(t, err, "no progress for 2m (")
 			require.ErrorContains(t, err, "or set a longer ceph_stalled")
 			require.NoError(t, tgt.Lab.ClearFault(0))
 			isWell(t, tgt)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -78,7 +79,7 @@ func (w *waiting) whole(ctx context.Context) error {
 			return w.refusals(bad, w.args.Ceph, "")
 		}
 		if !w.better && w.least != nil {
-			return w.refusals(bad, w.args.Ceph, fmt.Sprintf("; no progress for %s (%s)", window, *w.least))
+			return w.refusals(bad, w.args.Ceph, fmt.Sprintf("; no progress for %s (%s)", humanize.Span(window), *w.least))
 		}
 	}
 }
@@ -134,7 +135,7 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 		}
 		override := strings.TrimPrefix(fmt.Sprintf("%s; or ignore = [%q]", v.Override, v.Gate), "; or ")
 		out = append(out, &module.Refusal{
-			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, limit, v.Gate), Saw: saw, Want: v.Want, Look: v.Look, Fix: fix, Override: override,
+			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate), Saw: saw, Want: v.Want, Look: v.Look, Fix: fix, Override: override,
 		})
 	}
 	return out

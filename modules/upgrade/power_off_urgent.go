@@ -115,7 +115,7 @@ func (h *hurrying) hurry(ctx context.Context, t module.Target) error {
 		if err := h.follow(ctx, i, done); errors.Is(err, errWithdrawn) {
 			return err
 		} else if err != nil {
-			return fmt.Errorf("%w\nThe nodes go on by themselves. To keep them on: pxrun apply cluster_start", err)
+			return fmt.Errorf("%w\nThe nodes continue to shut down. To keep them on: pxrun apply cluster_start", err)
 		}
 	}
 	if len(h.withOrders()) == 0 {

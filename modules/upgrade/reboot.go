@@ -317,18 +317,18 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 	if d.restart {
 		c := module.Change{
 			ID: host + "/reboot", Host: host, Action: module.Reboot, Risk: module.RiskDisruptive, Predicted: d.predicted,
-			Summary: "restart " + host + ": " + strings.Join(d.reasons, "; "),
+			Summary: "reboot " + host + ": " + strings.Join(d.reasons, "; "),
 			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
 			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d.own) },
 		}
 		if d.predicted != "" {
-			c.Summary, c.Before, c.After = "restart "+host+" if the installed packages require it", nil, nil
+			c.Summary, c.Before, c.After = "reboot "+host+" if the installed packages require it", nil, nil
 			if d.predicted == comingSettings {
-				c.Summary = "restart " + host + " for its new kernel settings"
+				c.Summary = "reboot " + host + " for its new kernel settings"
 			}
 			if len(d.reasons) > 0 {
-				c.Summary = "restart " + host + ": " + strings.Join(d.reasons, "; ")
+				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
 		changes = append(changes, c)

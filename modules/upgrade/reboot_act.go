@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -77,7 +78,7 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 	if expect != "" && expect != running {
 		return fmt.Errorf("%s came back, and runs kernel %s instead of %s\n  look: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n  next: if it hung on %s and was switched off and on, find out why (its console, journalctl -b -1); else %s", host, running, expect, expect, bootLoaderHelp)
 	}
-	module.Tell(t, host, "it is back on kernel "+running)
+	module.Tell(t, host, "it is up again, with kernel "+running)
 	return nil
 }
 
@@ -234,7 +235,7 @@ func firstOf(text string) string {
 func lostNode(ctx context.Context, t module.Target, host string, w watch, limit time.Duration) error {
 	var b strings.Builder
 	if !w.down {
-		fmt.Fprintf(&b, "%s received the restart command and has not shut down within %s", host, limit)
+		fmt.Fprintf(&b, "%s received the restart command and has not shut down within %s", host, humanize.Span(limit))
 		b.WriteString("\n  look: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
 		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
 		return errors.New(b.String())
@@ -250,7 +251,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 			"ip -br addr; ifquery -c -a; systemctl status networking ssh; pve-firewall status"
 		next = "leave its power on: it runs. Repair its management network, firewall or SSH server"
 	}
-	fmt.Fprintf(&b, "%s %s within %s (return_within)", host, what, limit)
+	fmt.Fprintf(&b, "%s %s within %s (return_within)", host, what, humanize.Span(limit))
 	fmt.Fprintf(&b, "\n  saw: SSH from here: %s", w.last)
 	for _, line := range seen {
 		b.WriteString("\n  saw: " + line)

@@ -51,15 +51,15 @@ func TestRebootOnALab(t *testing.T) {
 				})
 				require.Empty(t, summaries(t, tgt, ""), "there is no reason")
 				require.Empty(t, summaries(t, tgt, `mode = "never"`))
-				require.Equal(t, []string{"restart pve2: a restart is always requested"}, summaries(t, tgt, `mode = "always"`))
+				require.Equal(t, []string{"reboot pve2: a restart is always requested"}, summaries(t, tgt, `mode = "always"`))
 
 				tgt.Must("pve2", addKernel(laterKernel))
 				require.Empty(t, summaries(t, tgt, `mode = "never"`))
 				before := tgt.Lab.Machine("pve2").BootID()
 				made := tgt.Converge(reboot(nobody), "")
 				require.Len(t, made, 1)
-				require.Contains(t, made[0], "restart pve2: it runs kernel ")
-				require.Contains(t, made[0], ", and the next start takes "+laterKernel)
+				require.Contains(t, made[0], "reboot pve2: kernel ")
+				require.Contains(t, made[0], " → "+laterKernel)
 				require.NotEqual(t, before, tgt.Lab.Machine("pve2").BootID())
 				require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "uname -r"))
 				kernel, phase := false, false
@@ -124,7 +124,7 @@ func TestRebootIsRefused(t *testing.T) {
 
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
-		refused(`ignore = ["others"]`, "1 of 3 votes stay without pve2, 2 are needed")
+		refused(`ignore = ["others"]`, "1 of 3 votes are left without pve2, 2 are needed")
 		require.NoError(t, tgt.Lab.ClearFault(0))
 		tgt.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && stat -c %a /etc/pve/local | grep -q 755`)
 		tgt.Eventually("pve3", `stat -c %a /etc/pve/local | grep -q 755 && corosync-quorumtool -s`)
@@ -184,9 +184,9 @@ func TestRebootFaults(t *testing.T) {
 		after string   // holds on pve2 afterwards
 	}{
 		"comes late":            {fault: lab.Fault{Kind: "slow", Value: "8m", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
-		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m0s", "saw: SSH from here: ", "from pve1: 192.0.2.12: no answer to ping, TCP or ARP", "from pve1: the cluster does not see it", "pxrun release pve2"}},
+		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m", "saw: SSH from here: ", "from pve1: 192.0.2.12: no answer to ping, TCP or ARP", "from pve1: the cluster does not see it", "pxrun release pve2"}},
 		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 came back, and runs kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
-		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the restart command and has not shut down within 4m0s", "systemctl list-jobs"}},
+		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the restart command and has not shut down within 4m", "systemctl list-jobs"}},
 		"pmxcfs does not mount": {fault: lab.Fault{Kind: "unit-fails", Value: "pve-cluster", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -259,7 +259,7 @@ func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 					}
 					test.fault.Target = "pve2"
 					tgt.Fault(*test.fault)
-					require.ErrorContains(t, tgt.Apply(changes), "pve2 has not come back within 5m0s")
+					require.ErrorContains(t, tgt.Apply(changes), "pve2 has not come back within 5m")
 					m := tgt.Lab.Machine("pve2")
 					m.PowerOff()
 					m.PowerOn()
@@ -295,7 +295,7 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 		tgt.Must("pve2", addKernel(laterKernel)+"; "+addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel)
 		require.Equal(t, []string{
 			"pin kernel " + laterKernel + " for the next boot of pve2, and 6.17.2-1-pve for later boots",
-			"restart pve2: it runs kernel 6.17.2-1-pve, and the next start takes " + laterKernel + ", to which it is pinned",
+			"reboot pve2: kernel 6.17.2-1-pve → " + laterKernel + ", to which it is pinned",
 			"remove the kernel pins on pve2",
 		}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 		require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))

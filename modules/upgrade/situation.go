@@ -83,7 +83,7 @@ func lookThrough(
 		return w, nil
 	}
 	return nil, module.Refusals{{
-		Host: avoid, Gate: "look at the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
+		Host: avoid, Gate: "read the state of the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
 	}}
 }
 

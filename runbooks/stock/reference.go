@@ -9,7 +9,7 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 # Built-in scripts
 
-These scripts look at what an upgrade or a change should not begin without. They are in the program: a task of the module [` + "`gate`" + `](modules/gate.md) names one, and gives it what it needs in ` + "`args`" + `.
+These scripts check the preconditions of an upgrade or a change. They are in the program: a task of the module [` + "`gate`" + `](modules/gate.md) names one, and gives it what it needs in ` + "`args`" + `.
 
 ` + "```hcl" + `
 task "gate" "replicas" {

@@ -149,7 +149,7 @@ func TestANeighbourProvesTheMTUOfASingleNode(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newWiredSite(t, 1, size)
 			defer s.close()
-			require.Contains(t, s.network(0, "plan", jumbo), "MTU 9000 of vmbr0 stays unproved")
+			require.Contains(t, s.network(0, "plan", jumbo), "MTU 9000 of vmbr0 cannot be tested")
 			out := s.network(0, "apply", jumbo)
 			require.Equal(t, size == 1500, strings.Contains(out, "MTU 9000 of vmbr0 is not proved"), out)
 		})

@@ -180,7 +180,7 @@ func TestTheDigestIsSentOnce(t *testing.T) {
 		n.ends("nightly", "changed")
 		n.skipTo("2027-01-11 07:59")
 		n.pass(4 * time.Minute)
-		n.received("chat", `(?s)1 of 2 firings succeeded.*01-10 02:00 CET: changed.*01-11 02:00 CET: missed`)
+		n.received("chat", `(?s)1 of 2 runs succeeded.*01-10 02:00 CET: changed.*01-11 02:00 CET: missed`)
 	})
 }
 

@@ -81,7 +81,7 @@ func TestTheListShowsAFiringThatNoControllerCameFor(t *testing.T) {
 		n.ends("nightly", "changed")
 		ann.timer = false
 		for _, step := range [][2]string{
-			{"2027-01-11 02:02", "now   idle"}, {"2027-01-11 02:30", "01-11 02:00 CET has not started"}, {"2027-03-02 09:00", "03-02 02:00 CET has no outcome"},
+			{"2027-01-11 02:02", "now   idle"}, {"2027-01-11 02:30", "01-11 02:00 CET has not started"}, {"2027-03-02 09:00", "03-02 02:00 CET has no result"},
 		} {
 			n.skipTo(step[0])
 			require.Contains(t, bob.must("schedule", "list"), step[1])
@@ -247,7 +247,7 @@ func TestAPingWhoseSecretIsGoneStopsNoRun(t *testing.T) {
 		n.nightly("visit", "ping = secret.ping")
 		n.server("ann")
 		n.ends("nightly", "changed")
-		require.Contains(t, n.log.String(), "its monitor was not told of the success")
+		require.Contains(t, n.log.String(), "its monitor was not notified of the success")
 	})
 }
 

@@ -142,7 +142,7 @@ func TestAFirstWaveThatDoesNotFitItsWindowIsReported(t *testing.T) {
 		n.server("ann")
 		n.pass(12 * time.Minute)
 		require.Len(t, n.having("9.1.9"), 1)
-		n.received("pager", "Wave first and those after it wait: the window of cluster .* has ended before its turn")
+		n.received("pager", "Wave first and those after it wait: the window of cluster .* closed before it could start")
 	})
 }
 

@@ -38,7 +38,7 @@ func hookFaults() []single {
 		} {
 			says := []string{"own: pve1: failed: run ", "pxrun resume"}
 			if how == "never ends" {
-				says = append(says, "3m0s")
+				says = append(says, "after 3m")
 			}
 			all = append(all, single{
 				name: fmt.Sprintf("the hook %s %s", at.point, how), shape: three(both, hooked(at.point, command)),

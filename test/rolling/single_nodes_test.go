@@ -14,12 +14,12 @@ var nodeFaults = []single{
 	{
 		name: "a node never returns", shape: three(both),
 		what: strikes(lab.Fault{Kind: "power-off", Phase: "boot:start", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not come back within 8m0s", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node's new kernel hangs", shape: three(),
 		what: strikes(lab.Fault{Kind: "kernel-hang", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not come back within 8m0s", "choose the kernel that ran before", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "choose the kernel that ran before", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node returns on the old kernel", shape: three(),
@@ -41,7 +41,7 @@ var nodeFaults = []single{
 	{
 		name: "sshd says nothing when a node is to be emptied", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "sshd-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"pve1 is back in the cluster, but pxrun has not reached it within 8m0s", "leave its power on", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 is back in the cluster, but pxrun has not reached it within 8m", "leave its power on", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "sshd says nothing when a node is back", shape: three(),
@@ -51,12 +51,12 @@ var nodeFaults = []single{
 	{
 		name: "pmxcfs hangs when a node is back", shape: three(),
 		what: strikes(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1", Phase: "boot:start"}),
-		code: partly, says: []string{"pve1 has not come back within 8m0s", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
 		name: "pmxcfs hangs on the node that is to be emptied", shape: three(noHA),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1"}) }), restarts("pve1")),
-		code: partly, says: []string{"/etc/pve has not answered on pve1 for 2m0s", "look: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"/etc/pve has not answered on pve1 for 2m", "look: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		// Its HA agent cannot write any more, and the watchdog restarts the node into the same.
@@ -76,13 +76,13 @@ var nodeFaults = []single{
 			restarts("pve3")(m)
 			m.w.must("pve3", "qm unlock 100 && pct unlock 102")
 		}),
-		code: partly, says: []string{"the cluster has not seen pve3 for 2m0s", "still locked (migrate)", "pct unlock 102 on pve3", "pve1 failed", "pxrun resume"},
+		code: partly, says: []string{"the cluster has not seen pve3 for 2m", "still locked (migrate)", "pct unlock 102 on pve3", "pve1 failed", "pxrun resume"},
 		stands: "100 stopped, 102 stopped, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
 	},
 	{
 		name: "the arbiter dies while the first node is emptied", shape: three(two),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
-		code: partly, says: []string{"1 of 3 votes stay without pve1, 2 are needed", "the QDevice is not counted", "corosync-quorumtool", "pxrun resume"},
+		code: partly, says: []string{"1 of 3 votes are left without pve1, 2 are needed", "the QDevice is not counted", "corosync-quorumtool", "pxrun resume"},
 		stands: "100 on pve2, 101 on pve2, 102 on pve2, pve1 maintenance, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
@@ -103,7 +103,7 @@ var deadlineFaults = []single{
 	{
 		name: "a node is not emptied in time", shape: three(with("drain_within=2m")),
 		what: strikes(lab.Fault{Kind: "guest-dirty", Value: "100"}),
-		code: partly, says: []string{"2m0s", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{" 2m", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		name: "packages are not installed in time", shape: three(with("upgrade_within=1m")),
@@ -114,12 +114,12 @@ var deadlineFaults = []single{
 			m.equal("a resume that comes too early waits, and ends with", done, code)
 			m.says("it", out, []string{"its packages are still being installed: waiting for that"}, []string{"is not installed"})
 		}),
-		code: partly, says: []string{"timed out after 1m0s; it was left running", "pve1 failed", "pxrun resume"}, stands: emptied, knows: emptiedKnown,
+		code: partly, says: []string{"timed out after 1m; it was left running", "pve1 failed", "pxrun resume"}, stands: emptied, knows: emptiedKnown,
 	},
 	{
 		name: "a node is not given back in time", shape: three(with("release_within=1m")),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-dirty", Value: "100"}) }),
-		code: partly, says: []string{"1m0s", "pve1 failed", "pxrun resume"}, stands: "100 on pve3, 102 on pve3, pve1 new, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
+		code: partly, says: []string{" 1m", "pve1 failed", "pxrun resume"}, stands: "100 on pve3, 102 on pve3, pve1 new, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
 	},
 }
 

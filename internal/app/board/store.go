@@ -214,7 +214,7 @@ func parseBoard(out []byte) (*schedule.Board, time.Time, error) {
 		return b, now, nil
 	}
 	if err := json.Unmarshal(text, b); err != nil {
-		return nil, now, fmt.Errorf("pxrun-schedules.json is damaged (%w). Removing it forgets pauses, approvals and past firings", err)
+		return nil, now, fmt.Errorf("pxrun-schedules.json is damaged (%w). Removing it forgets pauses, approvals and past results", err)
 	}
 	if b.Format != schedule.Format {
 		return nil, now, fmt.Errorf("pxrun-schedules.json has format %d: upgrade pxrun on this machine", b.Format)

@@ -66,7 +66,7 @@ func (c *Controller) Asks(id string) string {
 	return "an approval is needed before " + q.Hosts()
 }
 
-var errNobodyWaits = Invalid("no run waits for an approval\nSee: pxrun runs")
+var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
 
 // openQuestion is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
 // looks at the newest run.
@@ -86,7 +86,7 @@ func openQuestion(store *journal.Store, id, flags string) error {
 		return nil
 	}
 	return Invalid("run %s was interrupted while it waited, so the answer was not recorded. Nothing starts without one.\n"+
-		"Answer again when a controller has taken the run over, or go on here: pxrun resume %[1]s%s", id, flags)
+		"Answer again when a controller has taken the run over, or continue here: pxrun resume %[1]s%s", id, flags)
 }
 
 func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {

@@ -129,7 +129,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		}
 	}
 	if len(names) == 0 && (!undeclared || len(doc.Site.Clusters) == 0) {
-		lines := slices.Concat([]string{"the files have no runbook that declares a state."}, leftOut)
+		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
 		return nil, nil, Invalid("%s\nName a runbook, or write one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
 	}
 	return names, leftOut, nil

@@ -56,7 +56,7 @@ func (s *session) noteBlocks(blocks []*engine.Rolling) error {
 func (s *session) inheritTerms(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
 	all, err := s.readOwed(ctx, blocks)
 	if err != nil {
-		return "", fmt.Errorf("read what the previous run has left owed: %w", err)
+		return "", fmt.Errorf("read which tasks the previous run left undone: %w", err)
 	}
 	for i, owed := range all {
 		if len(owed.Terms) == 0 {

@@ -36,7 +36,7 @@ func (s *session) wayAround(plan *engine.Plan) string {
 	}
 	way := fmt.Sprintf("To apply what does not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
 	if more {
-		return way + ", and fix the other problems or take back the edits that cause them."
+		return way + ", and fix the other problems or undo the edits that cause them."
 	}
 	return way + " to the command."
 }

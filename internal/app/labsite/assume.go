@@ -490,7 +490,7 @@ func serves(h lab.HostSpec, server string) bool {
 
 // AssumedNote says what a lab has only because the site assumes it.
 func AssumedNote(assumed []string) string {
-	return "The site assumes that real nodes have these, so the lab has added them: " + byKind(assumed)
+	return "The lab has added what your files expect the real nodes to have: " + byKind(assumed)
 }
 
 // Outgrown reports whether a lab that is started now would get something that this one has not.

@@ -136,7 +136,7 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 	if o.Cabling == nil {
 		return nil
 	}
-	c.note("the firewall, users, certificates and other settings: the site's plan makes them anew, so it is longer than the real one")
+	c.note("the firewall, users, certificates and other settings: the site's plan creates them again, so it is longer than the real one")
 	declared, wirings := siteSpec(o.Cabling, o, false)
 	for _, d := range declared.Hosts {
 		i := slices.IndexFunc(c.spec.Hosts, func(h lab.HostSpec) bool { return h.Name == d.Name })

@@ -78,8 +78,8 @@ func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 	failed := "pxrun: weekly on lab failed at pve2: temporary changes are in place; "
 	require.Len(t, b.sent, 4)
 	for i, want := range []string{
-		"a:// | pxrun: weekly on lab began | 6 tasks on pve1, pve2.",
 		"a:// | " + failed,
+		"a:// | pxrun: weekly on lab started | 6 tasks on pve1, pve2.",
 		"a:// | pxrun: weekly on lab waits: an approval is needed before pve2 | The run waits: an approval is needed before pve2. To approve: pxrun approve 01RUN",
 		"b:// | " + failed,
 	} {

@@ -221,7 +221,7 @@ func TestAQuestionIsNotSentOnceItIsAnsweredOrOver(t *testing.T) {
 				play(t, notify.Options{Outbox: ann()}, attempt(bodies...))
 				s.refuse = nil
 				s.tick(ann, time.Minute, 5*time.Minute)
-				require.Equal(t, []string{"pager: weekly on prod began"}, s.got)
+				require.Equal(t, []string{"pager: weekly on prod started"}, s.got)
 			})
 		})
 	}
@@ -234,7 +234,7 @@ func TestATakeoverDeliversWhatIsOwedAndNothingTwice(t *testing.T) {
 	for cut := 1; cut <= len(events); cut++ {
 		for _, delivered := range []bool{true, false} {
 			inSite(t, func(t *testing.T, s *site) {
-				want := []string{"pager: weekly on prod began", "pager: weekly on prod waits: approve pve2", "pager: weekly on prod ended well"}
+				want := []string{"pager: weekly on prod started", "pager: weekly on prod waits: approve pve2", "pager: weekly on prod succeeded"}
 				if delivered {
 					play(t, notify.Options{Outbox: s.machine("ann")(), Run: night}, events[:cut])
 				} else if cut > 3 { // it was answered without the message

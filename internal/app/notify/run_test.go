@@ -120,7 +120,7 @@ func TestTheLastMessageCountsTheWorkOfAllProcesses(t *testing.T) {
 	}}
 	heard := hear(t, notify.Run{Schedule: "night", Past: past}, attempt(made, done), "done")
 	require.Len(t, heard, 1)
-	require.Contains(t, heard[0], "4 changes in 6m0s. / Temporary changes reverted: 1.")
+	require.Contains(t, heard[0], "4 changes in 6m. / Temporary changes reverted: 1.")
 }
 
 func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -40,7 +41,7 @@ func (t *tracker) started() Message {
 	if t.opening.Tasks > 0 { // a script decides as it goes
 		work = report.Count(t.opening.Tasks, "task") + " on " + list(t.opening.Hosts, maxItems)
 	}
-	return t.message(event.MomentStarted, "began", work+". No action needed.")
+	return t.message(event.MomentStarted, "started", work+". No action needed.")
 }
 
 func (t *tracker) paused(b event.Paused) Message {
@@ -52,7 +53,7 @@ func (t *tracker) paused(b event.Paused) Message {
 		return t.message(moment, "waits: "+b.Reason, "The run waits: "+b.Reason+".",
 			"The node stays out of service until somebody confirms that the work is done: "+b.Answer+t.SharedFlags)
 	}
-	lines := []string{"The run waits: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags, "To end it there: " + b.Answer + " --reject" + t.SharedFlags}
+	lines := []string{"The run waits: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags, "To reject it and end the run: " + b.Answer + " --reject" + t.SharedFlags}
 	if !b.Until.IsZero() {
 		lines = append(lines, "Without an answer it ends on "+b.Until.Format("Mon 2 Jan 15:04 MST")+".")
 	}
@@ -61,8 +62,8 @@ func (t *tracker) paused(b event.Paused) Message {
 
 func (t *tracker) handedOver() Message {
 	return t.message(string(event.Failed), "stopped for a shutdown, resume it",
-		"Its controller is shutting down, and a node may be out of service. To go on now: pxrun resume "+t.id+t.SharedFlags,
-		"If pxrun serve is back on that machine within an hour, it goes on by itself.")
+		"Its controller is shutting down, and a node may be out of service. To continue now: pxrun resume "+t.id+t.SharedFlags,
+		"If pxrun serve is back on that machine within an hour, it continues by itself.")
 }
 
 // ended is the message for the end of a run, without a moment.
@@ -85,14 +86,14 @@ func (t *tracker) ended(b event.RunDone) Message {
 		what, lines = t.stopped(b)
 	case len(left) > 0:
 		what = "left something in place: " + state(b.Summary.Left)
-		lines = []string{"The run ended well, but " + state(b.Summary.Left) + ". To revert: pxrun release " + t.id + t.SharedFlags}
+		lines = []string{"The run succeeded, but " + state(b.Summary.Left) + ". To revert: pxrun release " + t.id + t.SharedFlags}
 	case len(chores) > 0:
 		what = "needs attention: " + strings.Join(topics, "; ")
-		lines, chores = []string{"The run ended well, but " + chores[0]}, chores[1:]
+		lines, chores = []string{"The run succeeded, but " + chores[0]}, chores[1:]
 	case t.recovered():
-		what, lines = "works again", []string{"The run ended well after an earlier failure. No action needed."}
+		what, lines = "works again", []string{"The run succeeded after an earlier failure. No action needed."}
 	default:
-		what, lines = "ended well", []string{"The run ended well. No action needed."}
+		what, lines = "succeeded", []string{"The run succeeded. No action needed."}
 	}
 	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), t.progress(b))...)
 }
@@ -264,7 +265,7 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 		lines = append(lines, "Not done: "+list(open, maxItems)+".")
 	}
 	if changes > 0 || t.reverted == 0 {
-		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), (t.earlier.took+b.Duration).Round(time.Second)))
+		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), humanize.Span((t.earlier.took+b.Duration).Round(time.Second))))
 	}
 	if t.reverted > 0 {
 		lines = append(lines, fmt.Sprintf("Temporary changes reverted: %d.", t.reverted))

@@ -64,7 +64,7 @@ func (t transcript) turn(e event.Event) []string {
 		if b.Restart != "" {
 			return t.remark(e, caution, "Handed over for the restart of "+b.Restart+", where pxrun runs. The run continues by itself.")
 		}
-		return t.remark(e, caution, "Handed over; nothing was reverted. To go on: pxrun resume "+e.Run)
+		return t.remark(e, caution, "Handed over; nothing was reverted. To continue: pxrun resume "+e.Run)
 	case module.Moved:
 		text := fmt.Sprintf("%s: %s → %s", b.Guest, b.From, b.To)
 		if b.Way != "" { // a move that was refused has none

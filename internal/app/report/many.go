@@ -41,7 +41,7 @@ func Clusters(w io.Writer, title string, rows []Row, l Look) error {
 	lines := append([]string{l.paint(strong, title), ""}, l.table(t)...)
 	for i, command := range next.keys {
 		if i == 0 {
-			lines = append(lines, "", "To go on:")
+			lines = append(lines, "", "Next steps:")
 		}
 		lines = append(lines, fmt.Sprintf("  %s:  %s", hostList(next.on[command], 3), Clean(command)))
 	}

@@ -42,7 +42,7 @@ func (l Look) statusHead(r health.Report) []string {
 	if !r.Quorate {
 		state = l.paint(bad, "NOT quorate")
 	}
-	head := fmt.Sprintf("%s: %s, %d of %s online, configuration %d", name, state, online(r), Count(len(r.Nodes), "node"), r.Version)
+	head := fmt.Sprintf("%s: %s, %d of %s online, config version %d", name, state, online(r), Count(len(r.Nodes), "node"), r.Version)
 	votes := fmt.Sprintf("Votes: %d of %d, %d needed", r.Votes.Total, r.Votes.Expected, r.Votes.Quorum)
 	switch {
 	case r.Votes.Bearable > 0:
@@ -85,8 +85,8 @@ func (l Look) subsystems(r health.Report) []string {
 		lines = append(lines, line)
 	}
 	if c := r.Ceph; c != nil {
-		role := map[string]role{"HEALTH_OK": good, "HEALTH_WARN": caution}[c.Health]
-		if c.Health != "HEALTH_OK" && c.Health != "HEALTH_WARN" {
+		role, known := map[string]role{"HEALTH_OK": good, "HEALTH_WARN": caution}[c.Health]
+		if !known {
 			role = bad
 		}
 		line := "Ceph: " + l.paint(role, c.Health)
@@ -98,12 +98,10 @@ func (l Look) subsystems(r health.Report) []string {
 		}
 		lines = append(lines, line)
 	}
-	if g := r.Guests; g.Total > 0 {
-		running := fmt.Sprintf("%d running", g.Running)
-		if r.Stale != "" {
-			running = l.paint(caution, "not known") + " how many run"
-		}
-		lines = append(lines, fmt.Sprintf("Guests: %d, %s", g.Total, running))
+	if g := r.Guests; g.Total > 0 && r.Stale != "" {
+		lines = append(lines, fmt.Sprintf("Guests: %d, state %s", g.Total, l.paint(caution, "unknown")))
+	} else if g.Total > 0 {
+		lines = append(lines, fmt.Sprintf("Guests: %d of %d running", g.Running, g.Total))
 	}
 	return lines
 }

@@ -68,7 +68,7 @@ func TestStatusFitsTheScreenAndTellsWhatFollows(t *testing.T) {
 			require.Equal(t, !slices.Contains(missing, title), slices.Contains(head, title), "%s at %d columns:\n%s", title, width, out.String())
 		}
 		require.Contains(t, out.String(), "HA: not known, as last seen by a-node-with-a-name 4m2s ago: 2 guests, master b, 2 started\n")
-		require.Contains(t, out.String(), "Guests: 3, not known how many run\n")
+		require.Contains(t, out.String(), "Guests: 3, state unknown\n")
 		require.Contains(t, out.String(), "\n    so:     the HA master has not written for 4m2s\n            what is shown of HA,")
 	}
 }

@@ -63,8 +63,8 @@ func recoveryLine(r health.Recovery) string {
 	if r.Error != "" {
 		return "unknown, " + Clean(r.Error)
 	}
-	line := fmt.Sprintf("%d of %s", r.Recoverable, Count(r.Recoverable+len(r.Unrecoverable)+len(r.Unknown), "guest"))
-	line += " would come back"
+	all := Count(r.Recoverable+len(r.Unrecoverable)+len(r.Unknown), "guest")
+	line := fmt.Sprintf("%d of %s could be restored from backups", r.Recoverable, all)
 	if len(r.Unknown) > 0 {
 		line += fmt.Sprintf(", %d unknown", len(r.Unknown))
 	}
@@ -125,7 +125,7 @@ func firstEnd(u *health.Upkeep, kind string) string {
 	}
 	var parts []string
 	if len(ends) > 0 {
-		parts = append(parts, fmt.Sprintf("%d, earliest end %s", len(ends), slices.MinFunc(ends, time.Time.Compare).Format(time.DateOnly)))
+		parts = append(parts, fmt.Sprintf("%d, the first expires %s", len(ends), slices.MinFunc(ends, time.Time.Compare).Format(time.DateOnly)))
 	}
 	if inactive > 0 {
 		parts = append(parts, fmt.Sprintf("%d not active", inactive))
@@ -157,7 +157,7 @@ func (l Look) upkeepFindings(u *health.Upkeep) []string {
 	if u == nil || len(u.Findings) == 0 {
 		return nil
 	}
-	return append([]string{"", l.paint(strong, "Upkeep that is due:")}, l.findings(mergedFindings(u))[1:]...)
+	return append([]string{"", l.paint(strong, "Maintenance that is due:")}, l.findings(mergedFindings(u))[1:]...)
 }
 
 func mergedFindings(u *health.Upkeep) (merged []pve.Finding) {

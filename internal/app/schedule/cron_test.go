@@ -77,8 +77,8 @@ func TestOutlookSaysTheNextFirings(t *testing.T) {
 	for cron, want := range map[string]string{
 		"sat 02:00": "fires next on Saturday, 9 January 2027 at 02:00 UTC, then on Saturday, 16 January 2027 at 02:00 UTC; " +
 			"blackouts skip 1 before that",
-		"2026-01-01": "has no firing left: its dates have passed",
-		"2027-01-02": "has no firing in sight: blackouts skip the next 1",
+		"2026-01-01": "has no run left: its dates have passed",
+		"2027-01-02": "has no upcoming run: blackouts skip the next 1",
 	} {
 		s := Schedule{Cron: cron, Location: time.UTC, Enabled: true, Blackout: dates(t, "2027-01-02")}
 		_, got := s.Outlook(utc(t, "2027-01-01 12:00"))

@@ -42,7 +42,7 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	case e.Green == nil:
 		return "schedule " + first.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	case now.Before(w.sch.Ready(*e.Green)):
-		return fmt.Sprintf("schedule %s is green only since %s", first.Name, w.sch.Stamp(e.Green.Since)), event.MomentSkipped
+		return fmt.Sprintf("schedule %s has succeeded only since %s", first.Name, w.sch.Stamp(e.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
 	case e.Green.Versions == "":
 		return "the last run of schedule " + first.Name + " recorded no package versions; its next run will", event.MomentAttention

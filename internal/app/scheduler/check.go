@@ -123,7 +123,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		all = append(all, f)
 	}
 	if !heard {
-		all = append(all, Finding{CheckWarning, "notify", "nobody hears of a failed run", `add a notify block, or "failed" to its on`})
+		all = append(all, Finding{CheckWarning, "notify", "a failed run sends no notification", `add a notify block, or "failed" to its on`})
 	}
 	return all
 }
@@ -164,7 +164,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	case next.IsZero():
 		return append(all, Finding{CheckWarning, subject, "it never fires", "correct its cron"})
 	}
-	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next firing %s", sch.Runbook, sch.Stamp(next))))
+	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next run %s", sch.Runbook, sch.Stamp(next))))
 }
 
 // quietView shows nothing of a plan.

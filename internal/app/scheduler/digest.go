@@ -96,7 +96,7 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 			fmt.Fprintf(&body, "  next: %s\n", s.Stamp(next))
 		}
 	}
-	verdict, advice := fmt.Sprintf("%d of %s%d firings succeeded", succeeded, which, firings), "Nothing to do."
+	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, which, firings), "Nothing to do."
 	if succeeded < firings || interrupted {
 		advice = "See why below, and: " + runs
 	}

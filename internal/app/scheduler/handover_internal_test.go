@@ -22,7 +22,7 @@ func TestAHandOverWaitsForTheWorkerOfItsSchedule(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), giveUpWithin)
 		defer cancel()
-		require.ErrorContains(t, awaitWorkers(ctx, state, "nightly"), "has not given its claim up")
+		require.ErrorContains(t, awaitWorkers(ctx, state, "nightly"), "is still locked")
 
 		time.AfterFunc(5*time.Second, func() { _ = lock.Close() })
 		require.NoError(t, awaitWorkers(t.Context(), state, "nightly"))

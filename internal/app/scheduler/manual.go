@@ -147,7 +147,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
 		e := b.Entry(name)
 		if other := b.Busy(now); other != "" {
-			return refused("schedule %s has the cluster\nSee: %s", other, s.command("schedule list"))
+			return refused("schedule %s is running on the cluster\nSee: %s", other, s.command("schedule list"))
 		}
 		if reason := sch.Blocked(e, now); reason != "" && !force {
 			return heldBack(reason)

@@ -103,7 +103,7 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 		text = "[lab] " + text
 	}
 	if err := w.c.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
-		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitor was not told of the %s: %v", w.sch.Name, signal, err))
+		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitor was not notified of the %s: %v", w.sch.Name, signal, err))
 	}
 }
 
@@ -156,7 +156,7 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 		body += fmt.Sprintf(". To finish it: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
 	}
 	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
-		body += "\nThe next firing is " + w.sch.Stamp(next) + "."
+		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Subject: w.subject(what), Body: body}
 }
@@ -183,14 +183,14 @@ func (w *worker) late(due time.Time, reason string) notify.Message {
 func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
 		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give them the same files"),
-		Body: "The controller that comes first runs a firing as its own files say.\n" + c.Text,
+		Body: "The first controller to start a run uses its own files.\n" + c.Text,
 	}
 }
 
 func (w *worker) takenOver(dead schedule.Claim) notify.Message {
-	body := fmt.Sprintf("%s stopped during %s, and %s goes on with it. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	body := fmt.Sprintf("%s stopped during %s, and %s has taken it over. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	if dead.HandedOver {
-		body = fmt.Sprintf("%s shut down during %s, and %s goes on with it. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
+		body = fmt.Sprintf("%s shut down during %s, and %s has taken it over. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	}
 	if dead.Failure != "" {
 		body = fmt.Sprintf("%s could not resume %s, and %s tries again. The cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)

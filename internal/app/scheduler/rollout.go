@@ -140,7 +140,7 @@ func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) string {
 	var checks []string
 	for _, f := range status.Report.Findings {
 		if f.Severity == pve.Critical {
-			checks = append(checks, strings.TrimSpace(f.Node+" "+f.Check))
+			checks = append(checks, strings.TrimSuffix(f.Check+" on "+f.Node, " on "))
 		}
 	}
 	slices.Sort(checks)
@@ -150,7 +150,8 @@ func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) string {
 	case engine.ExitLeft:
 		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes of a run"
 	}
-	return fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(slices.Compact(checks), ", "), "no answer"))
+	failed := cmp.Or(strings.Join(slices.Compact(checks), ", "), "connection")
+	return fmt.Sprintf("cluster %s is not healthy (failed checks: %s)", sch.Cluster, failed)
 }
 
 const (
@@ -185,13 +186,13 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 			w.tested = nil
 		}
 		if t.Reason == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(limit) {
-			t.Reason = "its window ended before its turn"
+			t.Reason = "its window closed before it could start"
 		}
 		if t.Reason == "" {
 			if entered, err := w.enter(ctx, i, t.Round); entered || err != nil {
 				return err
 			}
-			t.Reason, t.Soon = "another cluster has begun", true
+			t.Reason, t.Soon = "another cluster has started", true
 		}
 		now := w.c.Now()
 		inTime := now.Before(limit) || claim.Deadline.IsZero() && t.Soon
@@ -200,7 +201,7 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 			late := !t.Held && r.First(r[i]) && !r.Stage(r[i]).Done() // the whole round waits for its next firing
 			w.passed = &passedOver{t, late || t.Held && speaker == w.sch.Cluster}
 			if late {
-				w.passed.Reason = "the window of cluster " + w.sch.Cluster + " has ended before its turn"
+				w.passed.Reason = "the window of cluster " + w.sch.Cluster + " closed before it could start"
 			}
 			return nil
 		}
@@ -246,7 +247,7 @@ func (w *worker) enter(ctx context.Context, i, round int) (entered bool, err err
 // heldMessage tells once that the later waves do not go on.
 func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	body := fmt.Sprintf("Wave %s and those after it wait: %s.\n"+
-		"They go on at their next firing if that is mended, or else when the first wave has run again.\n"+
+		"Once that is fixed, they start at their next scheduled time. Otherwise they wait for the first wave to run again.\n"+
 		"See: %s\nand: %s", w.sch.Wave.Name, o.Reason, w.command("status"), w.command("schedule list", w.sch.Family))
 	return notify.Message{
 		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: body,

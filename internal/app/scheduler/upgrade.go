@@ -98,7 +98,7 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 		case stage.Done():
 			p.Skip, p.Note = true, "upgraded in this round"
 		case u.open[m.Cluster] && u.s.unfinished(ctx, m) != "":
-			p.Skip, p.Later, p.Note = true, true, "goes on with its unfinished run"
+			p.Skip, p.Later, p.Note = true, true, "resumes its unfinished run"
 		case r.First(m):
 			p.Held = u.outOfReach(r, m)
 		default:
@@ -127,7 +127,7 @@ func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 		case u.lacks(o.Cluster):
 			return "wave " + o.Wave.Name + " comes first"
 		case o.Wave.Soak > patience:
-			return "after wave " + o.Wave.Name + " and its soak of " + humanize.Duration(o.Wave.Soak)
+			return "after wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
 		}
 	}
 	return ""
@@ -172,7 +172,7 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 			}
 			runs.Go(func() {
 				if stopped.Load() || fan.Interrupted() {
-					p.Held = "not begun"
+					p.Held = "not started"
 					return
 				}
 				p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.run(ctx, p, own) })
@@ -250,7 +250,7 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 			return nil
 		}
 		if other := b.Busy(now); other != "" {
-			return refused("schedule %s has the cluster\nSee: %s", other, w.command("schedule list"))
+			return refused("schedule %s is running on the cluster\nSee: %s", other, w.command("schedule list"))
 		}
 		if claim.Due = now; u.scheduled {
 			claim.Deadline = sch.Deadline(now, now)

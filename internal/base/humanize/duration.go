@@ -3,6 +3,7 @@ package humanize
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -20,4 +21,9 @@ func Duration(d time.Duration) string {
 	default:
 		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
 	}
+}
+
+// Span shows a limit or an age as a runbook would give it, without units that are zero: 26h, 5m, 1h30m, 1m30s.
+func Span(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }

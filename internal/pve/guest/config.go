@@ -105,7 +105,7 @@ func Besides(text string) (names []string) {
 		names = append(names, "section "+name)
 	}
 	if c.garbled {
-		names = append(names, "lines that are no options")
+		names = append(names, "lines that are not options")
 	}
 	return names
 }

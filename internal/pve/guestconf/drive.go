@@ -81,7 +81,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 			fmt.Sprintf("run %s rescan --vmid %d", c.have.Kind.Tool(), c.env.ID))
 	case size == 0 && have["size"] != "" && c.have.Kind == guest.VM:
 		c.refuse(key+" has the size 0, as from an empty or damaged image", "a disk with content",
-			"check the image with qemu-img info, then make the disk anew")
+			"check the image with qemu-img info, then create the disk again")
 	case size == 0 && have["size"] != "":
 		c.refuse(key+" has no size limit", "a volume never shrinks", "remove size")
 	case size > wanted:

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -49,7 +50,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 			follows = pve.CauseQuorum
 		}
 		r.add(pve.Finding{
-			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not written for %s", s.Now.Sub(s.Manager.Time).Round(time.Second)),
+			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not written for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
 			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "another node takes over within two minutes if the master is gone",
 		})
 	}
@@ -60,7 +61,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		}
 		saw := "the LRM has never written"
 		if there {
-			saw = fmt.Sprintf("the LRM has not written for %s", s.Now.Sub(l.Time).Round(time.Second))
+			saw = fmt.Sprintf("the LRM has not written for %s", humanize.Span(s.Now.Sub(l.Time).Round(time.Second)))
 		}
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: saw, Look: "systemctl status pve-ha-lrm",

@@ -115,7 +115,7 @@ func (r *Report) kernel(n Node, l *Load) {
 		return
 	}
 	l.PendingKernel = next
-	remedy := "restart the node when it is empty"
+	remedy := "migrate its guests away, then reboot it"
 	if half := n.unfinished(); half.String() != "" {
 		remedy = half.Remedy()
 	}

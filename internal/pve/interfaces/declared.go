@@ -56,11 +56,11 @@ func (d Declared) validateName() error {
 	parent, tag := vlanOf(d.Name, d.Parent, fmt.Sprint(d.Tag))
 	switch {
 	case !validName.MatchString(d.Name) && (d.Kind != NIC || !validPort.MatchString(d.Name)) || d.Name == "lo":
-		return fmt.Errorf("%q is no name for an interface: use at most 15 letters, digits and the signs _ . -", d.Name)
+		return fmt.Errorf("%q is not a valid interface name: use at most 15 letters, digits and the signs _ . -", d.Name)
 	case byName != NIC && byName != d.Kind:
 		return fmt.Errorf("%s is the name of a %s: use a block %[2]s", d.Name, byName)
 	case d.Kind == Bond && byName != Bond:
-		return fmt.Errorf("%s is no bond to Proxmox VE: call it bond0, bond1 and so on", d.Name)
+		return fmt.Errorf("%s is not a bond name that Proxmox VE accepts: call it bond0, bond1 and so on", d.Name)
 	case d.Kind != VLAN || d.Absent:
 	case !validPort.MatchString(parent):
 		return fmt.Errorf("%s needs a parent, or a name such as bond0.20", d.Name)
@@ -77,7 +77,7 @@ func (d Declared) validateOption(key string) error {
 	lines := config.Repeated(value)
 	switch {
 	case !validKey.MatchString(key) || endsStanza(keyOf(key)):
-		return fmt.Errorf("%q is no option of an interface", key)
+		return fmt.Errorf("%q is not an interface option", key)
 	case lines.IsList() && slices.Contains(lines.Values(), ""):
 		return fmt.Errorf("the option %s has an empty element: [] removes all of its lines", key)
 	case slices.ContainsFunc(lines.Values(), func(v string) bool { return !oneLine(v) }):

@@ -177,7 +177,7 @@ func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 	})
 	if !inside && !g.IsLinkLocalUnicast() && !i.has("pointopoint") && !i.dynamic(g) {
 		j.problems = append(j.problems, Problem{
-			Saw: fmt.Sprintf("the gateway %s is no other host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
+			Saw: fmt.Sprintf("the gateway %s is not another host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
 			Fix: "correct " + gatewayWord(g) + " or the address", Allow: "gateway:" + g.String(),
 		})
 	}

@@ -190,7 +190,7 @@ func TestReasonsToRestart(t *testing.T) {
 		})
 	}
 	require.Len(t, Boot{Running: "a", Kernels: []string{"a"}, Flag: true, Needrestart: &Needrestart{Kernel: 3, Services: []string{"ssh.service"}}}.Signals(), 3)
-	require.Contains(t, Boot{Running: "a", Kernels: []string{"a", "b"}, Initramfs: []string{"a"}}.Doubt(), "kernel b, which the next start takes, has no initramfs")
+	require.Contains(t, Boot{Running: "a", Kernels: []string{"a", "b"}, Initramfs: []string{"a"}}.Doubt(), "kernel b, which the next boot uses, has no initramfs")
 }
 
 func TestWhatAnUpgradeTouches(t *testing.T) {

@@ -25,7 +25,7 @@ func (b Boot) Reasons() []Reason {
 	var out []Reason
 	add := func(code, format string, args ...any) { out = append(out, Reason{code, fmt.Sprintf(format, args...)}) }
 	if next := b.Next(); next != "" && next != b.Running {
-		add("kernel", "it runs kernel %s, and the next start takes %s%s", b.Running, next, b.because())
+		add("kernel", "kernel %s → %s%s", b.Running, next, b.because())
 	}
 	var due []string
 	for _, d := range b.Settings {
@@ -85,7 +85,7 @@ func (b Boot) Signals() []Reason {
 	}
 	if b.Needrestart != nil {
 		if b.Needrestart.Kernel > 1 && b.Next() == b.Running {
-			out = append(out, Reason{"flag", "needrestart sees a newer kernel, and the next start takes " + b.Next() + b.because()})
+			out = append(out, Reason{"flag", "needrestart sees a newer kernel, and the next boot uses " + b.Next() + b.because()})
 		}
 		var others []string
 		for _, s := range b.Needrestart.Services {
@@ -98,7 +98,7 @@ func (b Boot) Signals() []Reason {
 		}
 	}
 	if b.Pin != "" && len(b.Kernels) > 0 && b.Pin != b.Kernels[len(b.Kernels)-1] {
-		out = append(out, Reason{"flag", fmt.Sprintf("kernel %s is installed, and the start is pinned to %s", b.Kernels[len(b.Kernels)-1], b.Pin)})
+		out = append(out, Reason{"flag", fmt.Sprintf("kernel %s is installed, and the boot is pinned to %s", b.Kernels[len(b.Kernels)-1], b.Pin)})
 	}
 	return out
 }
@@ -110,9 +110,9 @@ func (b Boot) Doubt() string {
 	case next == "":
 		return "no kernel is in /boot"
 	case !slices.Contains(b.Kernels, next):
-		return fmt.Sprintf("the next start is pinned to kernel %s, which is not in /boot", next)
+		return fmt.Sprintf("the next boot is pinned to kernel %s, which is not in /boot", next)
 	case !slices.Contains(b.Initramfs, next):
-		return fmt.Sprintf("kernel %s, which the next start takes, has no initramfs in /boot", next)
+		return fmt.Sprintf("kernel %s, which the next boot uses, has no initramfs in /boot", next)
 	}
 	return ""
 }

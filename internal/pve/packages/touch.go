@@ -25,7 +25,7 @@ var touches = []struct {
 	{[]string{"libc6=", "libc-bin=", "systemd="}, Touch{"libc", "daemons use the old libraries until they are restarted", true}},
 	{[]string{"pve-qemu-kvm=", "qemu-server="}, Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false}},
 	{[]string{"ceph-mon=", "ceph-osd=", "ceph-mgr=", "ceph-mds=", "ceph-base="}, Touch{"ceph", "running Ceph daemons keep the old version until they are restarted", false}},
-	{[]string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}, Touch{"kernel", "a new kernel takes effect at the next start", false}},
+	{[]string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}, Touch{"kernel", "a new kernel takes effect at the next boot", false}},
 	{[]string{"intel-microcode=", "amd64-microcode="}, Touch{"microcode", "new microcode takes effect at the next start", false}},
 }
 

@@ -101,7 +101,7 @@ func (m *sim) sort(i int) leaving {
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
-		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "the guest not running on this node", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: shutIt})
+		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "a guest that can leave this node, or is stopped", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: shutIt})
 	case m.single():
 		m.alone(&l)
 	case suspended && r.policy != Shutdown && r.policy != Leave:

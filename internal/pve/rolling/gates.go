@@ -56,7 +56,7 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	}
 	is(m.counted, "already offline or in maintenance, outside this run")
 	is(failed, "already out of service after failing in this run")
-	fix := "bring it back, or end its maintenance"
+	fix := "bring it online, or end its maintenance"
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
 		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
 	}
@@ -104,7 +104,7 @@ func (m *sim) lacksVotes(set []int) *Block {
 	if v.Left >= v.Needed {
 		return nil
 	}
-	device, look, fix := "", "pvecm status", "bring back what is offline, or set up a QDevice"
+	device, look, fix := "", "pvecm status", "bring the offline nodes online, or set up a QDevice"
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
 		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
 	}
@@ -193,9 +193,9 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return "", block(fmt.Sprintf("without %s %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
 	}
 	said = fmt.Sprintf("%d of %d monitors left", left, len(c.Monitors))
-	no := "it was not asked whether they may stop together, which counts as no"
+	no := "Ceph could not be asked whether they may stop together"
 	if len(parts) == 1 {
-		no = "it was not asked whether it may stop, which counts as no"
+		no = "Ceph could not be asked whether it may stop"
 	}
 	for _, a := range c.Stop {
 		if missing(parts, a.Nodes) {

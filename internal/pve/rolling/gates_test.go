@@ -74,7 +74,7 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"OSDs 4 5 are down"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1 1 of 3 monitors would be left, 1 short", "pve2: without pve2 1 of 3 monitors would be left, 1 short"}},
 		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph does not let pve1 go: 12 PGs would become offline", []string{"pve1: Ceph does not let pve1 go: 12 PGs would become offline"}},
-		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph does not let pve1 go: it was not asked whether it may stop, which counts as no", []string{"pve1: Ceph does not let pve1 go: it was not asked whether it may stop, which counts as no"}},
+		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph does not let pve1 go: Ceph could not be asked whether it may stop", []string{"pve1: Ceph does not let pve1 go: Ceph could not be asked whether it may stop"}},
 		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{[]string{"pve1", "pve2", "pve3"}, true, ""}} }, "2 of 3 monitors left, may stop", nil},
 		"only pools warn of it": {func(c *Ceph) { c.Warnings = []string{"pool vm keeps two copies"} }, "2 of 3 monitors left, may stop", nil},
 	} {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -111,5 +112,5 @@ func (m *sim) mayChange(p *Proof) []string {
 
 // span is a time for people.
 func span(seconds float64) string {
-	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
+	return humanize.Span(time.Duration(seconds * float64(time.Second)).Round(time.Second))
 }

@@ -49,7 +49,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			for _, n := range nodes(5) {
 				w.s.Ceph.Stop = append(w.s.Ceph.Stop, StopAnswer{Nodes: []string{n}, OK: true})
 			}
-		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph does not let pve1, pve5 go: it was not asked whether they may stop together, which counts as no"},
+		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph does not let pve1, pve5 go: Ceph could not be asked whether they may stop together"},
 		"Ceph lets two go": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve3": {2}}, Stop: []StopAnswer{
@@ -190,7 +190,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 			Stop: []StopAnswer{{Nodes: []string{"pve2"}, OK: true}, {Nodes: []string{"pve6", "pve1"}, OK: true}, {Nodes: []string{"pve4", "pve1"}, OK: true}},
 		}
 		p := w.prove()
-		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph does not let pve1, pve2 go: it was not asked whether they may stop together")
+		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph does not let pve1, pve2 go: Ceph could not be asked whether they may stop together")
 		require.Empty(t, p.Against("pve6"))
 		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3 1 of 3 monitors would be left")
 		w.s.Failed = nil

@@ -53,13 +53,13 @@ func (p Proof) Summary() []string {
 		out = append(out, "No node needs changes.")
 	case len(p.Order) > 0:
 		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "round"), about(p.Seconds),
-			count(p.Moves, "move"), count(p.Stops, "stop")+" of guests"))
+			count(p.Moves, "migration"), count(p.Stops, "guest shutdown")))
 	}
 	if len(p.ReleaseOnly) > 0 {
 		out = append(out, "Returned to service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
 	}
 	if p.Again > 0 {
-		out = append(out, fmt.Sprintf("%s of guests that had moved before: no finished node had capacity for them at the time.", count(p.Again, "move")))
+		out = append(out, count(p.Again, "extra migration")+": a guest migrates twice if no finished node has capacity for it yet.")
 	}
 	if n := len(p.Blocks); n == 1 {
 		out = append(out, "1 problem blocks the run.")
@@ -104,8 +104,8 @@ func (p Proof) Tables() []Table {
 // Overview has a line for each node that goes, in their order.
 func (p Proof) Overview() Table {
 	t := Table{Title: "The run", Columns: []Column{
-		{"round", true}, {"node", false}, {"what is done", false}, {"guests out", true}, {"longest move", true}, {"stops", true},
-		{"least memory left", false}, {"votes", true}, {"Ceph", false}, {"about", true}, {"why now", false},
+		{"round", true}, {"node", false}, {"what is done", false}, {"to migrate", true}, {"longest move", true}, {"to stop", true},
+		{"least memory left", false}, {"votes left", true}, {"Ceph", false}, {"about", true}, {"why now", false},
 	}}
 	t.Details = []string{"longest move", "least memory left", "Ceph", "why now"}
 	for _, node := range p.ReleaseOnly {
@@ -135,7 +135,7 @@ func (v Votes) String() string {
 	if v == (Votes{}) {
 		return "-"
 	}
-	return fmt.Sprintf("%d/%d", v.Left, v.Needed)
+	return fmt.Sprintf("%d (%d needed)", v.Left, v.Needed)
 }
 
 func dash(seconds float64) string {

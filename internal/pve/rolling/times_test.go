@@ -85,11 +85,11 @@ func TestTheWindow(t *testing.T) {
 	w.s.Window = 5 * time.Minute
 	p := w.prove()
 	require.Len(t, p.Blocks, 1)
-	require.Equal(t, "pve1: it takes about 5m25s, but the window has 5m0s: 25s short", p.Blocks[0].String())
+	require.Equal(t, "pve1: it takes about 5m25s, but the window has 5m: 25s short", p.Blocks[0].String())
 	w.s.Window = 10 * time.Minute
 	p = w.prove()
 	require.Empty(t, p.Blocks)
-	require.Equal(t, []string{"the run takes about 16m15s, longer than the 10m0s available: what does not fit is left for the next run"}, p.Warnings)
+	require.Equal(t, []string{"the run takes about 16m15s, longer than the 10m available: what does not fit is left for the next run"}, p.Warnings)
 	require.Equal(t, map[string]float64{"pve1": 325, "pve2": 325, "pve3": 325}, p.Takes())
 	w.s.Window = time.Hour
 	require.Empty(t, w.prove().Warnings)

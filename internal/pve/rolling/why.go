@@ -66,7 +66,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	case p.out:
 		return "is out itself", 0
 	case p.drained:
-		return "is out of service: a drain has not been released", 0
+		return "is out of service: it was drained, and not returned to service", 0
 	}
 	move, known := v.no[to]
 	if !known {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // apartMost is how far the clocks of two nodes may be apart. The HA manager reports a drift from there on, and leases and locks of HA are
@@ -57,9 +59,9 @@ func (f Facts) clocks(o Options) Verdict {
 		for _, c := range all {
 			switch ahead := c.ahead(middle.Span).Round(100 * time.Millisecond); {
 			case ahead > apartMost:
-				bad = append(bad, fmt.Sprintf("the clock of %s is %s ahead of that of %s", c.name, ahead, middle.name))
+				bad = append(bad, fmt.Sprintf("the clock of %s is %s ahead of that of %s", c.name, humanize.Span(ahead), middle.name))
 			case ahead < -apartMost:
-				bad = append(bad, fmt.Sprintf("the clock of %s is %s behind that of %s", c.name, -ahead, middle.name))
+				bad = append(bad, fmt.Sprintf("the clock of %s is %s behind that of %s", c.name, humanize.Span(-ahead), middle.name))
 			}
 		}
 	}

@@ -120,7 +120,7 @@ func Check(ctx context.Context, t module.Target, node string, o Options) (refuse
 	case ctx.Err() != nil:
 		return nil, false, context.Cause(ctx)
 	case looks == 0:
-		return nil, false, fmt.Errorf("%s: its gates could not be read: %w", node, err)
+		return nil, false, fmt.Errorf("%s: its safety checks could not be run: %w", node, err)
 	}
 	j.record(t)
 	if refusals := j.Refusals(o.Gate); len(refusals) > 0 {

@@ -104,11 +104,11 @@ func TestGates(t *testing.T) {
 		want  map[string]string // closed gates and a part of what they saw; none: the node may go down
 	}{
 		"three nodes":       {cluster(3, 0, nil), Options{}, nil},
-		"two nodes":         {cluster(2, 0, nil), Options{}, map[string]string{Quorum: "1 of 2 votes stay without pve2, 2 are needed"}},
+		"two nodes":         {cluster(2, 0, nil), Options{}, map[string]string{Quorum: "1 of 2 votes are left without pve2, 2 are needed"}},
 		"two and a QDevice": {cluster(2, 1, nil), Options{}, nil},
 		"a QDevice that does not vote on a node": {cluster(2, 1, func(f *Facts) {
 			f.States[0].Quorum.Members[0].QDevice = []string{"A", "NV", "NMW"}
-		}), Options{}, map[string]string{Quorum: "1 of 3 votes stay without pve2, 2 are needed; the QDevice is not counted: pve1 shows A,NV,NMW for pve1"}},
+		}), Options{}, map[string]string{Quorum: "1 of 3 votes are left without pve2, 2 are needed; the QDevice is not counted: pve1 shows A,NV,NMW for pve1"}},
 		"a QDevice whose daemon is dead on a node": {cluster(4, 1, func(f *Facts) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[3].QDevice = []string{"NA", "NV", "NMW"}
@@ -118,14 +118,14 @@ func TestGates(t *testing.T) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[3].QDevice = []string{"NA", "NV", "NMW"}
 			}
-		}), away("pve1"), map[string]string{Quorum: "2 of 5 votes stay without pve2, pve1, 3 are needed; the QDevice is not counted: pve3 shows NA,NV,NMW for pve4"}},
+		}), away("pve1"), map[string]string{Quorum: "2 of 5 votes are left without pve2, pve1, 3 are needed; the QDevice is not counted: pve3 shows NA,NV,NMW for pve4"}},
 		"a QDevice that is dead where it does not matter": {cluster(4, 1, func(f *Facts) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[1].QDevice = []string{"NA", "NV", "NMW"}
 			}
 		}), away("pve1"), nil},
 		"five nodes, one under way": {cluster(5, 0, nil), away("pve3"), nil},
-		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes stay without pve2, pve3, pve4, 3 are needed"}},
+		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes are left without pve2, pve3, pve4, 3 are needed"}},
 		"five nodes, one is down":   {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{}, map[string]string{Others: "pve4 is down"}},
 		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{Tolerate: []string{"pve4"}}, nil},
 		"or is this run's":          {cluster(5, 0, func(f *Facts) { gone(f, 4) }), away("pve4"), nil},
@@ -163,7 +163,7 @@ func TestGates(t *testing.T) {
 			f.States[2].Quorum.Total = 2
 			f.States[2].Quorum.Members = f.States[2].Quorum.Members[1:]
 		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, pve3 2 of 3 from 2"}},
-		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Tolerate: []string{"pve3"}}, map[string]string{Quorum: "1 of 1 votes stay without pve2, 2 are needed"}},
+		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Tolerate: []string{"pve3"}}, map[string]string{Quorum: "1 of 1 votes are left without pve2, 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
@@ -188,7 +188,7 @@ func TestGates(t *testing.T) {
 		"a dead master": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-5 * time.Minute)}
-		}), Options{}, map[string]string{HA: "the HA master pve1 has not written for 5m0s"}},
+		}), Options{}, map[string]string{HA: "the HA master pve1 has not written for 5m"}},
 		"a dead master, read where the clock lags": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-5 * time.Second)}
@@ -198,7 +198,7 @@ func TestGates(t *testing.T) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve2", Time: f.HA.Now}
 			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(5 * time.Minute), "pve3": f.HA.Now}
-		}), Options{}, map[string]string{HA: "the HA master pve2 has not written for 5m0s"}},
+		}), Options{}, map[string]string{HA: "the HA master pve2 has not written for 5m"}},
 		"a master whose clock lags, and which writes": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-10*time.Minute - 5*time.Second)}
@@ -208,7 +208,7 @@ func TestGates(t *testing.T) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now}
 			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(-10 * time.Minute)}
-		}), Options{}, map[string]string{HA: "the HA master pve1 has last written 10m0s in the future of its node's clock"}},
+		}), Options{}, map[string]string{HA: "the HA master pve1 has last written 10m in the future of its node's clock"}},
 		"a dead HA agent with guests": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve3", State: "started"}}}
 			f.HA.LRMs["pve3"] = ha.LRM{State: "active", Mode: "active", Time: f.HA.Now.Add(-2 * time.Second)}

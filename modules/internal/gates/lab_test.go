@@ -81,16 +81,16 @@ func TestGatesOnALab(t *testing.T) {
 				labkit.Step(t, "a node was told to restart", func() {
 					tgt.Must("pve3", `mkdir -p /var/lib/pxrun; printf 'run 01OTHER\nboot_id %s\nkernel x\nexpect y\nat %s\n' "$(cat /proc/sys/kernel/random/boot_id)" "$(date +%s.%N)" >/var/lib/pxrun/reboot`)
 					becomes(t, tgt, "pve2", empty, map[string]string{gates.Others: "pve3 is about to go down: run 01OTHER requested its restart"})
-					becomes(t, tgt, "pve2", gates.Options{Gate: "reboot pve2", Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes stay"})
+					becomes(t, tgt, "pve2", gates.Options{Gate: "reboot pve2", Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes are left"})
 					tgt.Must("pve3", `sed -i 's/^boot_id .*/boot_id of-the-one-before/' /var/lib/pxrun/reboot`)
 					becomes(t, tgt, "pve2", empty, all)
 				})
 				labkit.Step(t, "a node is down", func() {
 					id := fault(t, tgt, lab.Fault{Kind: "power-off", Target: "pve3"})
-					becomes(t, tgt, "pve2", empty, map[string]string{gates.Quorum: "1 of 3 votes stay without pve2, 2 are needed", gates.Others: "pve3 is down"})
+					becomes(t, tgt, "pve2", empty, map[string]string{gates.Quorum: "1 of 3 votes are left without pve2, 2 are needed", gates.Others: "pve3 is down"})
 					// That it is ours helps against the second gate only.
-					becomes(t, tgt, "pve2", gates.Options{Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes stay without pve2, pve3, 2 are needed"})
-					becomes(t, tgt, "pve2", gates.Options{Empty: true, Ignore: []string{gates.Others, gates.Quorum}}, map[string]string{gates.Quorum: "1 of 3 votes stay"})
+					becomes(t, tgt, "pve2", gates.Options{Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes are left without pve2, pve3, 2 are needed"})
+					becomes(t, tgt, "pve2", gates.Options{Empty: true, Ignore: []string{gates.Others, gates.Quorum}}, map[string]string{gates.Quorum: "1 of 3 votes are left"})
 					require.NoError(t, tgt.Lab.ClearFault(id))
 					becomes(t, tgt, "pve2", empty, all)
 				})
@@ -270,7 +270,7 @@ func TestGatesThatWereNotReadAreClosed(t *testing.T) {
 		}
 		cutOff := &stopping{Target: tgt}
 		_, _, err := gates.Check(t.Context(), cutOff, "pve1", gates.Options{Gate: "restart pve1", Settle: time.Minute})
-		require.ErrorContains(t, err, "pve1: its gates could not be read: the run is stopped")
+		require.ErrorContains(t, err, "pve1: its safety checks could not be run: the run is stopped")
 	})
 }
 

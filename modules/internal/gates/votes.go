@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -110,7 +111,7 @@ func (f Facts) disagreement(staying []pve.NodeState) string {
 		}
 	}
 	if first == nil {
-		return "no node that stays can be asked"
+		return "none of the remaining nodes answers"
 	}
 	return ""
 }
@@ -129,7 +130,7 @@ const quorumLook = "corosync-quorumtool -s, on every node"
 // quorum counts the votes that are left when the node, and those that are under way, are gone. The QDevice counts only when it is
 // alive and votes on every node that stays (reference §7.5).
 func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
-	const want = "quorum without the node, and every node that stays agreeing on it"
+	const want = "quorum without this node, confirmed by all remaining nodes"
 	staying := f.witnesses(o)
 	if why := f.disagreement(staying); why != "" {
 		return closed(Quorum, why, want, quorumLook, "restore a consistent membership on all nodes first"), nil
@@ -158,7 +159,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	votes := VotesOf(q)
 	votes.Needed = needed
-	saw := fmt.Sprintf("%d of %d votes stay without %s, %d are needed", left+device, q.Expected, strings.Join(append([]string{f.Node}, o.Away...), ", "), needed)
+	saw := fmt.Sprintf("%d of %d votes are left without %s, %d are needed", left+device, q.Expected, strings.Join(append([]string{f.Node}, o.Away...), ", "), needed)
 	if mute != "" {
 		saw += "; the QDevice is not counted: " + mute
 	}
@@ -329,9 +330,9 @@ func (f Facts) age(node string, written time.Time) time.Duration {
 func silence(age, limit time.Duration) string {
 	switch {
 	case age > limit:
-		return "has not written for " + age.Round(time.Second).String()
+		return "has not written for " + humanize.Span(age.Round(time.Second))
 	case age < -limit:
-		return "has last written " + (-age).Round(time.Second).String() + " in the future of its node's clock, which was set back: whether it is running is unknown"
+		return "has last written " + humanize.Span((-age).Round(time.Second)) + " in the future of its node's clock, which was set back: whether it is running is unknown"
 	}
 	return ""
 }

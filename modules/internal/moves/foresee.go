@@ -139,7 +139,7 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 	for _, why := range guest.CanMove(site, g, r.To, guest.Options{LocalDisks: true, Restart: true, Mine: true}).Reasons {
 		if sure && slices.Contains(hopeless, why.Code) {
 			return &module.Refusal{
-				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would move %s to %s, and fail again and again: %s", g, r.To, why.Saw),
+				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would move %s to %s, and keep failing: %s", g, r.To, why.Saw),
 				Want: why.Want, Look: why.Look, Fix: "remove that obstacle, or choose nodes that let the guest stay on " + g.Node,
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -55,7 +56,7 @@ type StallError struct {
 }
 
 func (e *StallError) Error() string {
-	return fmt.Sprintf("%s did not arrive within %s and the migration was cancelled; last output: %s", e.Guest, e.After, e.Progress)
+	return fmt.Sprintf("%s did not arrive within %s and the migration was cancelled; last output: %s", e.Guest, humanize.Span(e.After), e.Progress)
 }
 
 // landTime is how long the state may lag behind the end of a migration's task: the config is there at once, a container

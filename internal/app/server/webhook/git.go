@@ -59,7 +59,7 @@ func gitEnviron(environ []string) []string {
 }
 
 func (c *checkout) git(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, gitTimeout, fmt.Errorf("timed out after %s", gitTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, gitTimeout, fmt.Errorf("timed out after %s", humanize.Span(gitTimeout)))
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs", "-c", "core.hooksPath=/dev/null", "-c", "gc.autoDetach=false"}, args...)...)
