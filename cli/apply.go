@@ -11,7 +11,7 @@ func newApplyCommand(a *app) *cobra.Command {
 	var o runOptions
 	var detach detachOptions
 	cmd := &cobra.Command{
-		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Apply a runbook", GroupID: groupRun,
+		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Show the plan, ask, and apply it; also runs rolling_upgrade",
 		Long: long(`Plans, shows the plan, asks for approval, and applies it. A second run changes nothing. PATH and RUNBOOK are as for plan. PLAN is
 a file from "pxrun plan --out". It is refused if the cluster, the files, the variables or the arguments have changed since.
 
@@ -21,8 +21,9 @@ changes, reverts what is safe to revert, and stops. The second stops at once. Co
 With --detach the approved run continues in the background and survives the terminal: see "pxrun runs follow" and "pxrun runs cancel".
 
 `+clustersHelp+`
-One approval covers all. Each then gets an ordinary run that keeps to its plan: in the order of the site's waves, or else one at
-a time. After a failure or an interrupt no further cluster begins. A cluster that cannot be planned is left out, and holds later waves.
+One approval covers all clusters. Each then gets its own run, which keeps to its plan. They go in the order of the
+site's waves, or else one at a time. After a failure or an interrupt no further cluster begins. A cluster that cannot be
+planned is left out, and later waves do not start.
 
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve

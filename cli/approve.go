@@ -14,7 +14,7 @@ func newApproveCommand(a *app) *cobra.Command {
 	var reject bool
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "approve [RUN]", Short: "Approve a run that is waiting", GroupID: groupRun,
+		Use: "approve [RUN]", Short: "Approve a run that is waiting",
 		Long: long(`Approves the next host of a rolling block with pause = "before_node" or "after_first", or confirms that the work of "pxrun maintenance"
 is done. RUN is an id, or its beginning or end; the
 default is the waiting run. The journal records who approved. With -i the run may be on another machine: the answer reaches it

@@ -1,17 +1,32 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
-)
+import "github.com/spf13/cobra"
+
+// commandGroup is a heading of the overview. A brief one shows only the names of its commands there.
+type commandGroup struct {
+	title    string
+	brief    bool
+	commands []*cobra.Command
+}
 
 // commands are all commands in the order of the overview.
-func commands(a *app) []*cobra.Command {
-	return []*cobra.Command{
-		newInitCommand(a), newDemoCommand(a),
-		newPlanCommand(a), newApplyCommand(a), newRunCommand(a), newReplCommand(a), newResumeCommand(a), newRehearseCommand(a), newMaintenanceCommand(a), newApproveCommand(a), newReleaseCommand(a), newExecCommand(a), newScheduleCommand(a),
-		newStatusCommand(a), newDriftCommand(a), newServeCommand(a), newImportCommand(a), newSnapshotCommand(a), newInventoryCommand(a), newModulesCommand(a), newLuaCommand(a), newRunbooksCommand(a), newSchemaCommand(a), newLSPCommand(a), newRunsCommand(a), newReportCommand(a), newVersionCommand(a), newCompletionCommand(a),
-		newValidateCommand(a), newFmtCommand(a), newNotifyCommand(a),
-		newTestCommand(a), newLabCommand(a),
-		newDoctorCommand(a),
+func commands(a *app) []commandGroup {
+	return []commandGroup{
+		{"First steps", false, []*cobra.Command{
+			newDemoCommand(a), newInitCommand(a), newValidateCommand(a), newPlanCommand(a), newApplyCommand(a),
+			newStatusCommand(a), newLabCommand(a),
+		}},
+		{"Every day", false, []*cobra.Command{
+			newModulesCommand(a), newRunbooksCommand(a), newDriftCommand(a), newRehearseCommand(a), newMaintenanceCommand(a),
+			newRunsCommand(a), newResumeCommand(a), newReleaseCommand(a), newScheduleCommand(a), newServeCommand(a),
+		}},
+		{"Operation", true, []*cobra.Command{
+			newApproveCommand(a), newReportCommand(a), newExecCommand(a), newNotifyCommand(a), newSnapshotCommand(a),
+		}},
+		{"Site files", true, []*cobra.Command{
+			newImportCommand(a), newInventoryCommand(a), newFmtCommand(a), newSchemaCommand(a), newLSPCommand(a),
+		}},
+		{"Lua", true, []*cobra.Command{newRunCommand(a), newReplCommand(a), newTestCommand(a), newLuaCommand(a)}},
+		{"Setup", true, []*cobra.Command{newDoctorCommand(a), newVersionCommand(a), newCompletionCommand(a)}},
 	}
 }

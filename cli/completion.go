@@ -25,7 +25,7 @@ func knownShell(_ *cobra.Command, args []string) error {
 
 func newCompletionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "completion SHELL", Short: "Write the completion script of a shell", GroupID: groupLook,
+		Use: "completion SHELL", Short: "Write the completion script of a shell",
 		Long: long(`Writes the script that makes a shell complete pxrun's commands and flags. SHELL is bash, zsh, fish or powershell.
 
   bash:  pxrun completion bash > /etc/bash_completion.d/pxrun
@@ -44,20 +44,6 @@ func newCompletionCommand(a *app) *cobra.Command {
 			default:
 				return root.GenPowerShellCompletionWithDesc(a.Out)
 			}
-		},
-	}
-}
-
-func newHelpCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "help [COMMAND]", Short: "Show the help of a command", GroupID: groupLook,
-		Long: long("Shows the help of a command, the same as COMMAND --help.", exitOK),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			target, err := findCommand(cmd.Root(), args)
-			if err != nil {
-				return err
-			}
-			return target.Help()
 		},
 	}
 }

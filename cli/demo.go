@@ -12,7 +12,7 @@ import (
 
 func newDemoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "demo", Short: "Watch an upgrade of a simulated cluster", GroupID: groupStart, Args: checked(cobra.NoArgs),
+		Use: "demo", Short: "Watch an upgrade of a simulated cluster", Args: checked(cobra.NoArgs),
 		Long: long(`Simulates three nodes with guests, and upgrades them one at a time while the guests run. It takes about half a minute.
 It contacts no real host, uses none of your sites, labs or state, and leaves nothing behind.`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, _ []string) error {

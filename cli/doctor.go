@@ -8,7 +8,7 @@ import (
 
 func newDoctorCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Check this installation of pxrun", GroupID: groupLook, Args: checked(cobra.NoArgs),
+		Use: "doctor", Short: "Check this installation of pxrun", Args: checked(cobra.NoArgs),
 		Long: long(`Checks the program, the state folder, what runs have left in place, your SSH keys, and the systemd services of schedules on this
 machine, and says how to fix each problem. It connects to no host and repairs nothing. Warnings do not fail it.
 

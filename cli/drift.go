@@ -15,10 +15,10 @@ func newDriftCommand(a *app) *cobra.Command {
 	var o runOptions
 	var undeclared bool
 	cmd := &cobra.Command{
-		Use: "drift [RUNBOOK] [PATH...]", Short: "Show how the cluster differs from the files", GroupID: groupLook,
-		Long: long(`Compares the hosts with what the tasks declare, field by field. It changes nothing and takes no lease. Commands
-without a guard, gates and checks are no drift. What cannot be read is shown as unknown. What is declared and not in
-effect, such as a disabled job or a stopped firewall, is a finding.
+		Use: "drift [RUNBOOK] [PATH...]", Short: "Show how the cluster differs from the files",
+		Long: long(`Compares the hosts with what the tasks declare, field by field. It changes nothing and does not lock the cluster.
+Gates, checks, and commands that run every time do not count as drift. What cannot be read is shown as unknown. What
+is configured but not in effect, such as a disabled job or a stopped firewall, is reported as a finding.
 
 Without RUNBOOK it compares every runbook of the files, except procedures such as upgrades, those that need an
 argument, and those with drift = false. A difference or finding gives exit status 2, even if other parts are unknown.

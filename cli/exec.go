@@ -33,7 +33,7 @@ type execOptions struct {
 func newExecCommand(a *app) *cobra.Command {
 	var o execOptions
 	cmd := &cobra.Command{
-		Use: "exec -i PATH HOSTS... -- COMMAND [ARGUMENT...]", Short: "Run a command on hosts of a site", GroupID: groupRun,
+		Use: "exec -i PATH HOSTS... -- COMMAND [ARGUMENT...]", Short: "Run a command on hosts of a site",
 		Long: long(`Runs one command on several hosts at once and shows its output, grouping hosts with the same output. HOSTS are names of hosts,
 clusters or groups, "all", or patterns such as 'pve*'. A leading ! excludes hosts.
 

@@ -34,8 +34,8 @@ var exitCodes = []struct {
 	{exitInvalid, "invalid files or arguments; nothing was contacted"},
 	{exitUnreachable, "a host could not be reached; nothing was changed"},
 	{exitPartly, "partly done: something was changed before the run stopped"},
-	{exitRefused, "refused by a gate: going on would not be safe, or cannot be proved to be"},
-	{exitLeft, "it works, and a node is out of service or a temporary change is in place"},
+	{exitRefused, "refused by a safety check: continuing is unsafe, or cannot be proved safe"},
+	{exitLeft, "no error, but a node is out of service or a temporary change is in place"},
 	{exitRestarting, "the run restarts this machine, and continues by itself afterwards"},
 	{exitInterrupted, "interrupted"},
 }
@@ -50,12 +50,12 @@ func exitMeaning(code int) string {
 	return fmt.Sprintf("exit %d", code)
 }
 
-// exitHelp is the section of a help text that lists the codes of a command.
+// exitHelp is the section of a help text that lists the codes of a command, or all codes if none is given.
 func exitHelp(codes ...int) string {
 	var b strings.Builder
 	b.WriteString("Exit status:\n")
 	for _, known := range exitCodes {
-		if slices.Contains(codes, known.code) {
+		if len(codes) == 0 || slices.Contains(codes, known.code) {
 			fmt.Fprintf(&b, "  %-4d %s\n", known.code, known.text)
 		}
 	}

@@ -30,7 +30,7 @@ type fmtOptions struct {
 func newFmtCommand(a *app) *cobra.Command {
 	var o fmtOptions
 	cmd := &cobra.Command{
-		Use: "fmt [PATH...]", Short: "Format .hcl files in place", GroupID: groupFiles,
+		Use: "fmt [PATH...]", Short: "Format .hcl files in place",
 		Long: long(`Brings .hcl files into the canonical form: indentation, spaces, aligned equals signs. A PATH is a file, a folder with all below
 it, or "-" for standard input to standard output; the default is the current folder. The names of changed files are printed.
 With --check nothing is written and the exit status is 1 if a file would change.`, exitOK, exitFailed),

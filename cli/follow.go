@@ -83,7 +83,7 @@ who cancelled. Continue the run with "pxrun resume".`, exitOK, exitRefused, exit
 
 func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "hand-over", Short: "Stop this machine's runs so that others can go on with them", Args: checked(cobra.NoArgs),
+		Use: "hand-over", Short: "Stop this machine's runs so that another can continue them", Args: checked(cobra.NoArgs),
 		Long: long(`Stops all detached and scheduled runs of the state folder before this machine shuts down, and waits for that. Nothing
 is reverted, and the runs do not end: another controller takes a scheduled one over at its next tick, and "pxrun resume"
 continues any other at once. The packaged services do this by themselves.`, exitOK, exitFailed),

@@ -42,12 +42,12 @@ type importOptions struct {
 func newImportCommand(a *app) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
-		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site file from an existing cluster or an Ansible inventory", GroupID: groupLook, Args: cobra.ExactArgs(1),
+		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site from an existing cluster or an Ansible inventory", Args: cobra.ExactArgs(1),
 		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes a site. It has
 the inventory with links, ids and votes, and a runbook with the cluster's configuration: options, storages, Ceph, HA, jobs, users,
 firewall and the nodes' networks. With --guests it also has the VMs and containers.
 
-In a folder, a large site is split by topic. A FILE gets further files beside it only if pxrun could not read it otherwise.
+In a folder, a large site is split by topic. With --out FILE it is split only if one file would be too large to load.
 
 The cluster is not changed. The site is loaded and planned before it is written: what would fail or change something becomes a
 comment. All that is left out is listed on standard error. With --lab the node belongs to the lab of the site in -i.

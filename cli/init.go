@@ -25,7 +25,7 @@ type initOptions struct {
 func newInitCommand(a *app) *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use: "init [[USER@]HOST[:PORT]]", Short: "Write a first site into the current folder", GroupID: groupStart,
+		Use: "init [[USER@]HOST[:PORT]]", Short: "Write site.hcl from your cluster: pxrun init root@NODE",
 		Args: checked(cobra.MaximumNArgs(1)), ValidArgsFunction: cobra.NoFileCompletions,
 		Long: long(`Writes a site into the current folder, and shows the next command. It never overwrites, and refuses a folder that has a site.
 

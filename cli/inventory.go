@@ -20,7 +20,7 @@ type inventoryOptions struct {
 func newInventoryCommand(a *app) *cobra.Command {
 	var o inventoryOptions
 	cmd := &cobra.Command{
-		Use: "inventory [PATH...]", Short: "Show the hosts, clusters and groups of a site", GroupID: groupLook,
+		Use: "inventory [PATH...]", Short: "Show the hosts, clusters and groups of a site",
 		Long: long(`Shows the hosts that the files declare, as a table or with "graph" as a tree. It connects to nothing. A PATH is a file or a
 folder; the default is -i. With --json it writes one object for each host, cluster and group.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -26,7 +26,7 @@ import (
 func newLabCommand(a *app) *cobra.Command {
 	var site siteOptions
 	cmd := &cobra.Command{
-		Use: "lab", Short: "Simulate the hosts of a site", GroupID: groupLab,
+		Use: "lab", Short: "Start and control simulated nodes, to try things safely",
 		Long: long(`A lab is a simulated Proxmox VE cluster, made from the inventory of a site. Every machine has a real SSH server on a loopback port.
 While a lab runs, --lab on plan, apply, status and exec uses it; without one, --lab makes a lab for that command alone.
 
@@ -65,8 +65,8 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 	var o labUpOptions
 	cmd := &cobra.Command{
 		Use: "up [PATH...]", Short: "Start the lab of a site",
-		Long: long(`Starts a lab and serves it until it is interrupted or stopped; with --detach in the background. Cluster nodes start as fresh,
-Proxmox VE nodes, unclustered unless the site takes their cluster as given. Other hosts are plain Debian.
+		Long: long(`Starts a lab and serves it until it is interrupted or stopped; with --detach in the background. Cluster nodes start as fresh
+Proxmox VE nodes. They are already joined only if the site has no task that forms their cluster. Other hosts are plain Debian.
 --speed sets how fast the lab's time runs.
 
 With --formed each cluster is already in service, with shared storage, a few guests and updates waiting.

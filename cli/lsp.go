@@ -8,7 +8,7 @@ import (
 func newLSPCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "lsp", Short: "Run the language server for editors", GroupID: groupFiles,
+		Use: "lsp", Short: "Run the language server for editors",
 		Long: long(`Speaks the Language Server Protocol over standard input and output: editors start it. It reports problems while you type, as "pxrun
 validate" does, completes blocks, arguments, modules and names, explains the word under the cursor, finds where it is declared, and formats.
 It connects to nothing and reads no secrets. The site is what -i names, or else the folder of the file. See docs/editors.md.`, exitOK),

@@ -10,12 +10,12 @@ func newMaintenanceCommand(a *app) *cobra.Command {
 	var detach detachOptions
 	var notifyAfter string
 	cmd := &cobra.Command{
-		Use: "maintenance NODE [PATH...]", Short: "Empty a node, wait for your work, and return it", GroupID: groupRun,
+		Use: "maintenance NODE [PATH...]", Short: "Drain a node, wait for your work, and put it back in service",
 		Long: long(`Shows a plan, drains the node, verifies that the cluster can do without it, and waits. You may then reboot the node or power it off.
-When the work is done, type "done" or run "pxrun approve": the node is checked and gets its guests back.
+When the work is done, type "done" or run "pxrun approve": the node is checked and put back in service.
 
-No timeout returns the node. After Ctrl-C or a closed terminal it stays out of service; continue with "pxrun resume".
-For guest policies and other arguments, see "pxrun runbooks show maintenance".
+The node never returns to service by itself. After Ctrl-C or a closed terminal it stays out of service; continue with "pxrun resume".
+For guest policies and other arguments, see "pxrun runbooks args maintenance".
 
   pxrun maintenance pve2 -i site.hcl
   pxrun maintenance pve2 --arg containers=restart_container --notify-after 1h`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),

@@ -11,8 +11,8 @@ import (
 )
 
 // clustersHelp is the paragraph about --cluster in the help of commands.
-const clustersHelp = `--cluster takes names and patterns, such as 'prod-*' or '*,!test'. Without it, a runbook with clusters = [...] is for all of them.
-The clusters are read at once, and each has a line in one table. The exit status is that of the worst.`
+const clustersHelp = `--cluster takes names and patterns, such as 'prod-*' or '*,!test'. Without it, a runbook with clusters = [...] runs on
+all that it lists. The clusters are read in parallel and shown in one table. The exit status is the worst of theirs.`
 
 func clusterFlag(f *pflag.FlagSet, to *controller.ClusterChoice) {
 	f.StringSliceVar((*[]string)(to), "cluster", nil, "only these `CLUSTERS`: names or patterns such as 'prod-*', separated by commas")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,30 +9,34 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/topic"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
 
 func newModulesCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "modules", Short: "List the modules, or show one", GroupID: groupLook,
-		Long: long(`Lists what a task can do. "pxrun modules show NAME" documents one module: its arguments, outputs and an example. With -i the modules
-that the files of a site declare are among them.`, exitOK),
+		Use: "modules", Short: "List what tasks can do, by topic, or show one module",
+		Long: long(`Lists the modules by topic. A module is what a task does, such as vm or storage. The site's own modules
+come first, and the steps of the built-in runbooks last.
+
+  pxrun modules show vm`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runModulesList(cmd.Context(), a, o) },
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the modules",
-		Long: long("Lists the modules with one sentence each: the built-in ones, and with -i those of a site.", exitOK),
+		Long: long("Lists the modules of the site and the built-in ones by topic, with one sentence each.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runModulesList(cmd.Context(), a, o) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Show a module's arguments, outputs and an example",
-		Long: long("Shows the documentation of a module, made from its declaration. With --json it prints the JSON schema of its arguments. With -i it\n"+
-			"knows the modules of a site.", exitOK),
+		Long: long(`Shows the documentation of a built-in module or of one of the site. With --json it prints the JSON
+schema of its arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return complete{a}.modules(cmd), cobra.ShellCompDirectiveNoFileComp
@@ -45,14 +50,17 @@ that the files of a site declare are among them.`, exitOK),
 	return cmd
 }
 
-// modules are the built-in ones and, if -i names a site, those that it declares. The paths of these are by their names.
+// modules are the built-in ones and those that the site declares, whose paths are in sources by their names. Files that
+// merely lie in the current folder may be wrong or lack variables.
 func (a *app) modules(ctx context.Context, o siteOptions) (all module.Registry, sources map[string]string, err error) {
-	if len(a.global.inventory) == 0 {
-		return a.Modules, nil, nil
+	var doc *runbooks.Document
+	if len(a.global.inventory) > 0 {
+		doc, err = a.load(ctx, o, false)
+	} else if doc, _, err = a.read(ctx, o, false); doc != nil && len(doc.ModuleDecls) == 0 {
+		doc = nil
 	}
-	doc, err := a.load(ctx, o, false)
-	if err != nil {
-		return all, nil, err
+	if err != nil || doc == nil {
+		return a.Modules, nil, err
 	}
 	sources = map[string]string{}
 	for _, m := range doc.ModuleDecls {
@@ -89,23 +97,35 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 	if err != nil {
 		return err
 	}
-	width := 0
+	own := topic.Topic{Title: "Modules of this site"}
+	var builtIn []string
 	for _, name := range all.Names() {
-		width = max(width, len(name))
-	}
-	for _, name := range all.Names() {
-		m, _ := all.Get(name)
-		var err error
 		if a.global.json {
-			err = report.WriteObject(a.Out, describeModule(m, sources[name]))
+			m, _ := all.Get(name)
+			err = cmp.Or(err, report.WriteObject(a.Out, describeModule(m, sources[name])))
+		} else if sources[name] != "" {
+			own.Modules = append(own.Modules, name)
 		} else {
-			_, err = fmt.Fprintln(a.Out, a.look().Hang(fmt.Sprintf("%-*s  %s%s", width, name, m.Spec().Summary, declaredIn(sources[name]))))
-		}
-		if err != nil {
-			return err
+			builtIn = append(builtIn, name)
 		}
 	}
-	return nil
+	if a.global.json {
+		return err
+	}
+	var sections []section
+	for _, t := range append([]topic.Topic{own}, topic.Group(builtIn)...) {
+		s := section{title: t.Title}
+		for _, name := range t.Modules {
+			m, _ := all.Get(name)
+			s.rows = append(s.rows, row{name, m.Spec().Summary + declaredIn(sources[name])})
+		}
+		if t.Title == topic.Steps && a.OutTerminal && a.global.verbose == 0 {
+			s = section{t.Title + " (-v describes them)", []row{{strings.Join(t.Modules, ", "), ""}}}
+		}
+		sections = append(sections, s)
+	}
+	_, err = fmt.Fprintln(a.Out, a.look().Hang(listing(sections)+"\nShow one with: pxrun modules show NAME"))
+	return err
 }
 
 // declaredIn says where a module is from that is not built in.
@@ -122,15 +142,14 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 		return err
 	}
 	m, ok := all.Get(name)
+	if !ok && len(a.global.inventory) == 0 {
+		m, ok = a.Modules.Get(name)
+	}
 	if _, builtIn := a.Modules.Get(name); builtIn && !ok {
 		return invalid("In this site, %q is a runbook. See the built-in module without -i: pxrun modules show %s", name, name)
 	}
 	if !ok {
-		hint := "pxrun modules"
-		if len(a.global.inventory) == 0 {
-			hint += "; those of a site with -i SITE"
-		}
-		return invalid("%q is not a module.%s\nSee: %s", name, diag.DidYouMean(name, all.Names()), hint)
+		return invalid("%q is not a module.%s\nSee: pxrun modules", name, diag.DidYouMean(name, all.Names()))
 	}
 	if a.global.json {
 		return writeModuleSchema(a, m, sources[name])

@@ -11,14 +11,14 @@ import (
 func newNotifyCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "notify", Short: "Test the notify blocks of a site", GroupID: groupLook,
+		Use: "notify", Short: "Test the site's notifications",
 		Long: long(`A notify block says who gets messages about runs and schedules. See docs/notifications.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	test := &cobra.Command{
 		Use: "test [NAME...]", Short: "Send a test message to each notify block",
-		Long: long(`Sends a test message to the named notify blocks, or to all, whatever moments they ask for, and says for each whether its service
+		Long: long(`Sends a test message to the named notify blocks, or to all, whichever events they subscribe to, and says for each whether its service
 accepted it. It fails unless all did. No host is contacted.
 
   pxrun notify test -i site.hcl

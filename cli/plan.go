@@ -19,12 +19,12 @@ type planOptions struct {
 func newPlanCommand(a *app) *cobra.Command {
 	var o planOptions
 	cmd := &cobra.Command{
-		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what a runbook would change", GroupID: groupRun,
+		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what would change, without changing anything",
 		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
 default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
 
 `+clustersHelp+`
-What is the same on several is shown once.
+Changes that several clusters share are shown once.
 
   pxrun plan site.hcl
   pxrun plan site.hcl --out site.plan && pxrun apply site.plan

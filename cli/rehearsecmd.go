@@ -60,16 +60,16 @@ func newRehearseCommand(a *app) *cobra.Command {
 	var o rehearseOptions
 	var faults []string
 	cmd := &cobra.Command{
-		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Run a runbook on a simulated copy of a cluster", GroupID: groupRun,
+		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Try an upgrade or other runbook on a simulated copy of a cluster",
 		Long: long(`Builds a lab from a cluster and runs the runbook there, as "pxrun apply --auto-approve" would, with the faults that you choose.
 The cluster is that of the site in -i, of the node USER@HOST, or of a file from "pxrun snapshot". It is not changed. RUNBOOK is a
-built-in one or one of the site; the default is rolling_upgrade, and with --only that of plan.
+built-in one or one of the site; the default is rolling_upgrade, or with --only the site's own runbook.
 
 A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/rehearse.md the
 triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
 
 `+clustersHelp+`
-Each is rehearsed on a copy of its own, one after the other.
+Each cluster is rehearsed on a copy of its own, one after the other.
 
   pxrun rehearse -i site.hcl
   pxrun rehearse major_upgrade -i site.hcl

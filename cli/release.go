@@ -16,13 +16,13 @@ func newReleaseCommand(a *app) *cobra.Command {
 	var all bool
 	var unfinished []string
 	cmd := &cobra.Command{
-		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes that runs left in place", GroupID: groupRun,
+		Use: "release [RUN|HOST...]", Short: "List or revert what failed runs left set, such as noout",
 		Long: long(`A run that ends early may leave temporary changes in place, such as maintenance mode. Without arguments, release lists them. With
 runs, hosts or --all it reverts them, newest first, and removes the files of those runs' finished jobs. It connects with the run's
 files, or with those of -i. The exit status is 0 if there was nothing to revert.
 
 Release is refused while another run is working on the same cluster, and for a node that is half upgraded: guests would return to it.
-It frees the lease of a run that was killed on this machine, so the next run need not wait for it to expire. With -i, runs of other
+It frees the cluster's lock (the lease) of a run that was killed on this machine, so the next run need not wait. With -i, runs of other
 machines are found on the nodes.
 
   pxrun release

@@ -22,7 +22,7 @@ func newReplCommand(a *app) *cobra.Command {
 	var o runOptions
 	changes := false
 	cmd := &cobra.Command{
-		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line", GroupID: groupRun,
+		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line",
 		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/lua-runbooks.md. An incomplete statement continues on the next line.
 Local variables stay defined.
 

@@ -27,7 +27,7 @@ type reportOptions struct {
 func newReportCommand(a *app) *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
-		Use: "report [RUN]", Short: "Write a report of a run", GroupID: groupLook,
+		Use: "report [RUN]", Short: "Write a report of a run",
 		Long: long(`Writes a report from a run's journal: the result, a timeline, the tasks on each host, guest migrations and downtime, votes,
 package versions, gate readings, and what was left in place. RUN is an id, or its beginning or end; the default is the last run. A
 resumed run has one report. With -i, runs of other machines are found on the nodes.

@@ -10,7 +10,7 @@ func newResumeCommand(a *app) *cobra.Command {
 	var detach detachOptions
 	var afterBoot bool
 	cmd := &cobra.Command{
-		Use: "resume [RUN]", Short: "Continue an interrupted or failed run", GroupID: groupRun,
+		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
 		Long: long(`Continues RUN (an id, or its beginning or end), or else the last unfinished run. A run that ended before its first task must be
 named. If several are unfinished, resume asks which; with --auto-approve it takes the newest. --arg changes an argument of the
 runbook for the rest of the run.
@@ -18,11 +18,11 @@ runbook for the rest of the run.
 The journal says what was to be done, and the hosts are read again, so completed work is not repeated. This works after an
 interrupt, a failure, a crash and kill -9. The plan is shown and approved as with apply.
 
-The run keeps its terms: pending approvals, rejections, the rest of a soak, package versions. If the files that shape it have
+The run keeps its pending approvals, rejections, remaining soak time and package versions. If its files have
 changed, resume says which. After a crash or the end of a window, --auto-approve then also needs --accept-changes.
 
-With -i the run may be from another machine: its record is read from the nodes. It is taken over only if its controller is dead,
-which takes up to two minutes to establish. See docs/records.md.
+With -i the run may be from another machine: its record is read from the nodes. It is taken over only if the pxrun
+process that ran it is dead, which takes up to two minutes to establish. See docs/records.md.
 
 Sensitive variables and arguments are not recorded. resume asks for them, or takes them from --var, --var-file, the environment or
 --arg.`,

@@ -101,19 +101,10 @@ func wantsJSON(args []string) bool {
 	return false
 }
 
-// The groups of the overview.
-const (
-	groupStart = "start"
-	groupRun   = "run"
-	groupFiles = "files"
-	groupLook  = "look"
-	groupLab   = "lab"
-)
-
 func newRootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pxrun",
-		Short: "Run declarative runbooks against Proxmox VE clusters",
+		Short: "Set up, check and upgrade Proxmox VE clusters from HCL files, over SSH",
 		Long: `pxrun reads HCL files that say which Proxmox VE nodes exist and what must be true of them, connects over SSH, shows what
 it would change, changes it, and proves that it holds. Nothing is installed on the nodes.
 
@@ -123,24 +114,25 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
   pxrun apply site.hcl --lab    the same, against a simulated cluster
   pxrun status -i site.hcl      the cluster's health
 
-` + exitHelp(exitOK, exitFailed, exitChanges, exitInvalid, exitUnreachable, exitPartly, exitRefused, exitLeft, exitRestarting, exitInterrupted),
+` + exitHelp(),
 		SilenceErrors: true, SilenceUsage: true,
 		Args: unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.AddGroup(
-		&cobra.Group{ID: groupStart, Title: "Start:"},
-		&cobra.Group{ID: groupRun, Title: "Run:"}, &cobra.Group{ID: groupLook, Title: "Inspect:"},
-		&cobra.Group{ID: groupFiles, Title: "Check files:"}, &cobra.Group{ID: groupLab, Title: "Simulate:"},
-	)
+	groups := commands(a)
+	for _, g := range groups {
+		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title + ":"})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.title
+			root.AddCommand(cmd)
+		}
+	}
 	a.globalFlags(root)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(commands(a)...)
-	root.SetHelpCommand(newHelpCommand())
 	root.CompletionOptions.DisableDefaultCmd = true
 	wantSubcommands(root)
 	a.addVersionFlag(root)
-	a.wrapHelp(root)
+	a.addHelp(root, groups)
 	useInputParsers(root)
 	return root
 }
@@ -150,7 +142,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.StringArrayVarP(&a.global.inventory, "inventory", "i", nil, "`PATH` of a file or folder with the site; may be given more than once")
 	f.BoolVar(&a.global.noColor, "no-color", false, "no colours; the environment variable NO_COLOR does the same")
 	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "show only warnings and failures")
-	f.CountVarP(&a.global.verbose, "verbose", "v", "show what remote commands print; -vv shows every remote command with its time")
+	f.CountVarP(&a.global.verbose, "verbose", "v", "show all details and what remote commands print; -vv shows every remote command with its time")
 	f.BoolVar(&a.global.json, "json", false, "write JSON for programs: one object a line (see docs/events.md)")
 	f.StringVar(&a.global.stateDir, "state-dir", "", "`FOLDER` of journals, locks and labs (default $PXRUN_STATE_DIR, else $XDG_STATE_HOME/pxrun)")
 	f.StringVar(&a.global.log, "log", "", "write the debug log of pxrun itself to this `FILE`")

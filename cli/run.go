@@ -14,7 +14,7 @@ const scriptTime = 24 * time.Hour
 func newRunCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "run FILE.lua -i PATH [-- ARGUMENT...]", Short: "Run a runbook that is written in Lua", GroupID: groupRun,
+		Use: "run FILE.lua -i PATH [-- ARGUMENT...]", Short: "Run a runbook that is written in Lua",
 		Long: long(`Runs a Lua script against a site. The script reads hosts, runs tasks of any module, and decides what comes next: see
 docs/lua-runbooks.md. Words after -- go into its table args: name=value by name, the others in order.
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,11 +17,12 @@ import (
 func newRunbooksCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "runbooks", Short: "List the runbooks, or show a built-in one", GroupID: groupLook,
-		Long: long(`Lists the runbooks of the site and the built-in ones. Those are written in the same language as your own, with nothing
-hidden: "pxrun runbooks show NAME" prints one. Run it by its name, or use it in a task of a runbook of yours.
+		Use: "runbooks", Short: "List the runbooks and their arguments",
+		Long: long(`Lists the runbooks of the site, then the built-in ones. Run one by its name, or use it as a task in
+a runbook of your own.
 
-  pxrun apply rolling_upgrade -i site.hcl`, exitOK),
+  pxrun runbooks args rolling_upgrade
+  pxrun apply rolling_upgrade --arg containers=restart_container`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
@@ -30,9 +32,17 @@ hidden: "pxrun runbooks show NAME" prints one. Run it by its name, or use it in 
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
+	args := &cobra.Command{
+		Use: "args NAME", Short: "List a runbook's arguments, the usual ones first",
+		Long: long(`Lists the arguments of a built-in runbook or of one of the site: the required ones, the usual ones, then
+the others by topic. On a terminal, a long list only names those others; -v describes them too.`, exitOK),
+		Args: checked(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
+	}
 	show := &cobra.Command{
-		Use: "show NAME", Short: "Print a built-in runbook",
-		Long: long("Prints a built-in runbook as it is run: copy it into your site to change it.", exitOK),
+		Use: "show NAME", Short: "Print the source of a built-in runbook",
+		Long: long(`Prints the source of a built-in runbook. Copy it into your site to change it. For its arguments
+alone, use "pxrun runbooks args NAME".`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return stock.Names(), cobra.ShellCompDirectiveNoFileComp
@@ -41,7 +51,8 @@ hidden: "pxrun runbooks show NAME" prints one. Run it by its name, or use it in 
 	}
 	o.flags(cmd.Flags())
 	o.flags(list.Flags())
-	cmd.AddCommand(list, show)
+	o.flags(args.Flags())
+	cmd.AddCommand(list, args, show)
 	return cmd
 }
 
@@ -52,6 +63,10 @@ type stockObject struct {
 	Description string `json:"description"`
 	Source      string `json:"source,omitempty"`
 	BuiltIn     bool   `json:"built_in"`
+	// Unsure says that the site's files have errors, so that a runbook of it may not be read whole.
+	Unsure bool `json:"files_have_errors,omitempty"`
+
+	arguments []runbooks.Argument // of the site's own
 }
 
 // listedRunbooks are those of the site, then the built-in ones that it does not replace. Files that merely lie in the
@@ -67,16 +82,17 @@ func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject,
 		if err != nil {
 			return nil, err
 		}
-		descriptions := map[string]string{}
-		if doc != nil {
-			for _, r := range doc.Runbooks {
-				if descriptions[r.Name] = a.secrets.Redact(r.Description); !r.BuiltIn && !slices.Contains(own, r.Name) {
-					own = append(own, r.Name) // it came through a pipe
-				}
+		loaded := map[string]runbooks.RunbookInfo{}
+		for _, r := range cmp.Or(doc, &runbooks.Document{}).Runbooks {
+			if loaded[r.Name] = r; !r.BuiltIn && !slices.Contains(own, r.Name) {
+				own = append(own, r.Name) // it came through a pipe
 			}
 		}
 		for _, name := range own {
-			all = append(all, stockObject{Type: "runbook", Name: name, Description: descriptions[name]})
+			all = append(all, stockObject{
+				Type: "runbook", Name: name, Description: a.secrets.Redact(loaded[name].Description),
+				Unsure: problems.HasErrors(), arguments: loaded[name].Arguments,
+			})
 		}
 	}
 	for _, name := range stock.Names() {
@@ -110,7 +126,10 @@ func runRunbooksList(ctx context.Context, a *app, o siteOptions) error {
 			return err
 		}
 	}
-	return nil
+	if a.OutTerminal && !a.global.json {
+		_, err = fmt.Fprintln(a.Out, "\nList the arguments of one with: pxrun runbooks args NAME")
+	}
+	return err
 }
 
 func runRunbooksShow(a *app, name string) error {
@@ -119,7 +138,7 @@ func runRunbooksShow(a *app, name string) error {
 		return invalid("%q is not a built-in runbook.%s\nSee: pxrun runbooks", name, diag.DidYouMean(name, stock.Names()))
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true})
+		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true, false, nil})
 	}
 	_, err := fmt.Fprintln(a.Out, strings.TrimSpace(string(text)))
 	return err

@@ -17,7 +17,7 @@ func newRunsCommand(a *app) *cobra.Command {
 	var most int
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "runs", Short: "List, show, follow or cancel runs", GroupID: groupLook,
+		Use: "runs", Short: "List, show, follow or cancel runs",
 		Long: long(`Lists the runs in the state folder, newest first; with -i also those on the site's nodes. "pxrun runs show RUN" shows one.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },

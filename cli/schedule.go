@@ -12,9 +12,9 @@ import (
 func newScheduleCommand(a *app) *cobra.Command {
 	o := &runOptions{}
 	cmd := &cobra.Command{
-		Use: "schedule", Short: "Run runbooks by the site's schedules", GroupID: groupRun,
+		Use: "schedule", Short: "Run runbooks unattended, at the times that the site sets",
 		Long: long(`Works on the schedule blocks of a site. A timer calls "pxrun schedule tick" every minute; no daemon is needed. Several machines may
-have the same files and timer: they agree through the cluster, and each firing runs once. See docs/unattended.md.
+have the same files and timer: they agree through the cluster, so each scheduled run (a firing) happens once. See docs/unattended.md.
 
   pxrun schedule install -i site.hcl
   pxrun schedule list -i site.hcl
@@ -103,7 +103,7 @@ runs.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterr
 func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
 	var until, reason string
 	cmd := &cobra.Command{
-		Use: "pause NAME", Short: "Skip the firings of a schedule", Args: checked(cobra.ExactArgs(1)),
+		Use: "pause NAME", Short: "Pause a schedule: its runs are skipped", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Skips the firings of a schedule, on all controllers, until a time or until "pxrun schedule resume". A run that is under way goes on.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
@@ -129,8 +129,8 @@ func newScheduleResumeCommand(a *app, o *runOptions) *cobra.Command {
 func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
 	var reject bool
 	cmd := &cobra.Command{
-		Use: "approve NAME", Short: "Approve the firing that a schedule has asked about", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Answers the request of a schedule with an approval block, in your name. The run starts at its time, or at the next tick if that has
+		Use: "approve NAME", Short: "Approve a scheduled run that waits for approval", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Approves, in your name, the next run of a schedule that has an approval block. The run starts at its time, or at the next tick if that has
 passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {

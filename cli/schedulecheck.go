@@ -17,7 +17,7 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 	var o serviceOptions
 	var here bool
 	cmd := &cobra.Command{
-		Use: "check", Short: "Prove that the schedules can run unattended", Args: checked(cobra.NoArgs),
+		Use: "check", Short: "Check that the schedules can run unattended", Args: checked(cobra.NoArgs),
 		Long: long(`Reads the files and secrets, logs in to the hosts, tests the state here and on the clusters, and plans each enabled schedule. It applies
 nothing and sends no message.
 

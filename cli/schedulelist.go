@@ -122,7 +122,7 @@ type firingObject struct {
 func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
 	var count uint16
 	cmd := &cobra.Command{
-		Use: "next [NAME...]", Short: "Show the next firings",
+		Use: "next [NAME...]", Short: "Show when the schedules run next",
 		Long: long(`Shows the next firings of the enabled schedules, with their windows and blackouts. It reads only the files, so it does not know of pauses.`, exitOK),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			s, err := scheduler.Load(cmd.Context(), a.controller(o.network), o.request(a))

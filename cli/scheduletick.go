@@ -67,8 +67,8 @@ func inheritedFlags(cmd *cobra.Command) (words []string) {
 // newScheduleWorkCommand is what a tick starts. A tick of an older pxrun may start it, so its words must not change.
 func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "work NAME", Short: "Work on the pending firing of a schedule", Hidden: true, Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Works on the pending firing of a schedule. "pxrun schedule tick" starts it.`, exitOK, exitFailed),
+		Use: "work NAME", Short: "Carry out a schedule that is due; tick starts this", Hidden: true, Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Carries out a schedule that is due. "pxrun schedule tick" starts this command; you need not.`, exitOK, exitFailed),
 		RunE: a.withOpened(scheduler.OpenOrOffline, o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			a.still = true // several share one output
 			signals.HandsOver.Store(true)

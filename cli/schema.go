@@ -9,7 +9,7 @@ import (
 
 func newSchemaCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "schema", Short: "Write the JSON schema of the files, for editors", GroupID: groupFiles,
+		Use: "schema", Short: "Write the JSON schema of the files, for editors",
 		Long: long(`Writes a JSON schema (2020-12) of inventories and runbooks: every block, and every argument of every module, with what it is. It describes
 files in HCL's JSON syntax, which is how editors, linters and generators look at HCL. "pxrun lsp" is for editors that know language servers.
 

@@ -13,12 +13,12 @@ import (
 func newServeCommand(a *app) *cobra.Command {
 	var o serveOptions
 	cmd := &cobra.Command{
-		Use: "serve", Short: "Show clusters, runs, approvals and schedules in a browser", GroupID: groupLook, Args: checked(cobra.NoArgs),
+		Use: "serve", Short: "Show clusters, runs, approvals and schedules in a browser", Args: checked(cobra.NoArgs),
 		Long: long(`Serves web pages and a JSON API for a site, or for a folder of sites, and starts schedules that are due. Runs are processes of
 their own: they continue when the server stops.
 
 By default it listens on loopback and prints a link that signs you in. Beyond loopback it needs TLS, its own or that of a declared
-proxy, and a way to sign in: tokens or OpenID Connect. Every act goes to an audit log. See docs/serve.md.
+proxy, and a way to sign in: tokens or OpenID Connect. Every action goes to an audit log. See docs/serve.md.
 
   pxrun serve -i sites/
   pxrun serve token create ada --role operate

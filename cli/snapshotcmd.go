@@ -51,11 +51,11 @@ type snapshotOptions struct {
 func newSnapshotCommand(a *app) *cobra.Command {
 	var o snapshotOptions
 	cmd := &cobra.Command{
-		Use: "snapshot [USER@HOST[:PORT] | PATH...]", Short: "Read a cluster into a file, for a rehearsal", GroupID: groupLook,
+		Use: "snapshot [USER@HOST[:PORT] | PATH...]", Short: "Save a description of a cluster to a file, for rehearse",
 		Long: long(`Reads what "pxrun rehearse" needs to build a copy of a cluster: nodes with versions, kernels, memory, processors, networks and disks,
 corosync, HA, storages, guests, Ceph, pending updates and repositories. The cluster is that of the site in -i, or that of the node USER@HOST.
 On Proxmox VE 8 it also runs pve8to9 and the other checks of major_upgrade.
-Nothing is changed on the cluster. Of configuration files only options on a list are taken: passwords, keys, comments and notes are never in the file.
+Nothing is changed on the cluster. Only known, harmless options are copied from configuration files: passwords, keys, comments and notes are never in the file.
 See docs/rehearse.md. With --lab the cluster is the one in the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun snapshot -i site.hcl -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {

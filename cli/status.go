@@ -33,8 +33,8 @@ type statusOptions struct {
 func newStatusCommand(a *app) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
-		Use: "status [PATH...]", Short: "Show the health of clusters, and what is due", GroupID: groupLook,
-		Long: long(`Reads each node of a cluster in one round trip. Shows membership, votes and how many failures they tolerate, links, services, HA,
+		Use: "status [PATH...]", Short: "Show cluster health, pending updates and missing backups",
+		Long: long(`Reads each node of a cluster. Shows membership, quorum and how many nodes may fail, links, services, HA,
 Ceph, storages, guests, and what runs left in place. Each problem comes with a command to inspect it and a fix. Nothing is
 changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 
@@ -43,8 +43,8 @@ A site with several clusters, or a folder whose subfolders are sites, gives one 
 names and patterns, such as 'prod-*' or '*,!test'.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings and upkeep do not affect it, nor does the list of what is declared
-and not in effect, which is that of the last plan, apply or drift. Of several clusters the most serious counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+run has temporary changes in place. Other warnings and upkeep do not affect it. Neither does the list of what is
+configured but not in effect, which comes from the last plan, apply or drift. With several clusters, the worst status counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {

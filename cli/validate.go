@@ -18,7 +18,7 @@ import (
 func newValidateCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "validate [PATH...]", Short: "Check the files of a site without connecting", GroupID: groupFiles,
+		Use: "validate [PATH...]", Short: "Check your files without connecting to a node",
 		Long: long(`Reads all files and reports everything that can be found wrong without a connection: syntax, names, types, references, arguments
 of modules, addresses. Secrets are not read. It shows the next two firings of each schedule. A PATH is a file or a folder;
 without one, those of -i are read, else the current folder. If all PATHs are Lua files, they are checked for syntax errors and

@@ -191,18 +191,9 @@ func withDynamic(blocks []*BlockType) []*BlockType {
 
 // stockArguments are the arguments of a built-in runbook.
 func stockArguments(name string) []AttributeType {
-	text, _ := stock.Source(name)
-	file, _ := parse(text, name) // the tests load every built-in runbook
-	content, _, _ := file.Body.PartialContent(topLevel)
-	var made []AttributeType
-	for _, b := range content.Blocks.OfType("runbook") {
-		inner, _, _ := b.Body.PartialContent(runbookSchema)
-		for _, argument := range inner.Blocks.OfType("argument") {
-			v, _ := declareVariable(argument, nil)
-			made = append(made, AttributeType{Name: v.Name, Doc: v.Description + "."})
-		}
-	}
-	return made
+	return valuesOf(BuiltInArguments(name), func(a Argument) AttributeType {
+		return AttributeType{Name: a.Name, Doc: a.Description + "."}
+	})
 }
 
 // schemaOf is the JSON schema of a module's arguments.

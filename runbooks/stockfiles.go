@@ -65,3 +65,19 @@ func (l *loader) hasItsCluster(name string) bool {
 	}
 	return false
 }
+
+// BuiltInArguments are the arguments of a built-in runbook, in their declared order. It needs no site.
+func BuiltInArguments(name string) []Argument {
+	text, _ := stock.Source(name)
+	file, _ := parse(text, name) // the tests load every built-in runbook
+	content, _, _ := file.Body.PartialContent(topLevel)
+	var declared []*Variable
+	for _, b := range content.Blocks.OfType("runbook") {
+		inner, _, _ := b.Body.PartialContent(runbookSchema)
+		for _, argument := range inner.Blocks.OfType("argument") {
+			v, _ := declareVariable(argument, nil)
+			declared = append(declared, v)
+		}
+	}
+	return argumentsOf(declared)
+}

@@ -37,7 +37,7 @@ runbook "to_nine" {
   description = "Upgrade the cluster from Proxmox VE 8 to 9"
   cluster     = cluster.prod
 
-  # `pxrun runbooks show major_upgrade` shows all arguments.
+  # `pxrun runbooks args major_upgrade` shows all arguments.
   task "major_upgrade" "nodes" {
     to         = 9
     containers = "restart_container"

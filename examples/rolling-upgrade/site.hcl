@@ -38,7 +38,7 @@ runbook "weekly" {
   description = "Upgrade the nodes while the guests run on"
   cluster     = cluster.prod
 
-  # The built-in runbook, with a policy for guests that cannot migrate live. `pxrun runbooks show rolling_upgrade` shows all its arguments.
+  # The built-in runbook, with a policy for guests that cannot migrate live. `pxrun runbooks args rolling_upgrade` shows all its arguments.
   task "rolling_upgrade" "nodes" {
     containers = "restart_container"
     tagged     = { worker = "shutdown" }

@@ -64,7 +64,7 @@ func (a *tokenArgs) Validate() error {
 }
 
 func apiToken() module.Module {
-	spec := module.Spec{Summary: "Declare an API token, and hand its secret over", Doc: apiTokenDoc, ExplicitFacts: true}
+	spec := module.Spec{Summary: "Declare an API token, and deliver its secret", Doc: apiTokenDoc, ExplicitFacts: true}
 	p := reconcile.NewPlanner(reconcile.Kind[tokenArgs]{
 		Collection: tokens, CreateAtItem: true, EmptyClears: true, Lost: "its secret and ACL entries",
 		Wants: normalExpiry[tokenArgs], Check: checkToken, Review: planSecret, After: keepUnreadable,

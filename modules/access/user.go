@@ -61,7 +61,7 @@ func (a *userArgs) Validate() error {
 }
 
 func user() module.Module {
-	return reconcile.Define(module.Spec{Summary: "Declare a user", Doc: userDoc}, reconcile.Kind[userArgs]{
+	return reconcile.Define(module.Spec{Summary: "Declare a Proxmox VE user", Doc: userDoc}, reconcile.Kind[userArgs]{
 		Collection: users, EmptyClears: true,
 		Lost:      "its password, second factors, API tokens and ACL entries",
 		Protected: func(id string, _ object.Values) bool { return id == root },

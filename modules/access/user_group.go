@@ -27,7 +27,7 @@ func (a *userGroupArgs) Validate() error {
 func (a *userGroupArgs) ValidateTask(name string) error { return checkTaskName(a.ID, name, checkName) }
 
 func userGroup() module.Module {
-	spec := module.Spec{Summary: "Declare a group of users", Doc: userGroupDoc}
+	spec := module.Spec{Summary: "Declare a group of Proxmox VE users", Doc: userGroupDoc}
 	return reconcile.Define(spec, reconcile.Kind[userGroupArgs]{
 		Collection: groups, ReadOnly: []string{"users"}, EmptyClears: true,
 		Lost:   "its memberships and ACL entries",

@@ -81,7 +81,7 @@ type outputs struct {
 
 func apiObject() module.Module {
 	return module.Define(module.Spec{
-		Name: name, Summary: "Declare any object of the API by its path", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
+		Name: name, Summary: "Declare any object of the Proxmox VE API that has no module, by its path", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[args, outputs]{
 		Plan: func(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
 			s, err := open(ctx, t, a)

@@ -68,7 +68,7 @@ func (a *initArgs) Validate() error {
 
 func cephInit() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_init", Summary: "Create a whole Ceph cluster: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
+		Name: "ceph_init", Summary: "Set up all of Ceph: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[initArgs, cephOut]{
 		Probes: func(t module.Target, _ initArgs) []module.Probe { return probes(t) },

@@ -33,7 +33,7 @@ const (
 
 func cephKeys() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_keys", Summary: "Report Ceph keys of the old cipher, and rotate those of its daemons on request", Doc: keysDoc, Scope: module.PerCluster,
+		Name: "ceph_keys", Summary: "Report Ceph keys with the insecure cipher; rotate the daemons' keys on request", Doc: keysDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[keysArgs, cephOut]{

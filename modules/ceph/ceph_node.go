@@ -30,7 +30,7 @@ type nodeArgs struct {
 
 func cephNode() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_node", Summary: "Remove a replaced node from Ceph, erase its old OSD disks, or verify its return", Doc: nodeDoc,
+		Name: "ceph_node", Summary: "Remove a replaced node from Ceph, erase its old OSDs, or verify its return", Doc: nodeDoc,
 		Scope: module.PerCluster, Risk: module.RiskDestructive, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[nodeArgs, struct{}]{Plan: planNode})
 }

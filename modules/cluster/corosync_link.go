@@ -46,7 +46,7 @@ type corosyncLinkOut struct {
 
 func corosyncLink() module.Module {
 	return module.Define(module.Spec{
-		Name: "corosync_link", Summary: "Add and change the cluster's links, one at a time, as the inventory has them", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		Name: "corosync_link", Summary: "Add or change corosync links to match the inventory, one at a time", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 	}, module.Funcs[corosyncLinkArgs, corosyncLinkOut]{
 		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },

@@ -131,7 +131,7 @@ type datacenterOut struct {
 
 func datacenter() module.Module {
 	return module.Define(module.Spec{
-		Name: "datacenter", Summary: "Set individual cluster-wide options", Doc: datacenterDoc, Scope: module.PerCluster,
+		Name: "datacenter", Summary: "Set options of datacenter.cfg", Doc: datacenterDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[datacenterArgs, datacenterOut]{
 		Probes: func(t module.Target, _ datacenterArgs) []module.Probe {

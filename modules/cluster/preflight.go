@@ -87,7 +87,7 @@ type preflightOut struct {
 // preflight makes the module. now is the controller's clock, against which those of the nodes are compared.
 func preflight(now func() time.Time) module.Module {
 	return module.Define(module.Spec{
-		Name: "preflight", Summary: "Check everything that forming or running a cluster needs, without changing anything",
+		Name: "preflight", Summary: "Check the preconditions for forming or running a cluster",
 		Doc: preflightDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,

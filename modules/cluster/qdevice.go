@@ -60,7 +60,7 @@ type qdeviceOut struct {
 
 func qdevice() module.Module {
 	return module.Define(module.Spec{
-		Name: "qdevice", Summary: "Give a cluster with an even number of nodes an arbiter's vote", Doc: qdeviceDoc, Scope: module.PerCluster,
+		Name: "qdevice", Summary: "Add a QDevice, the tie-breaking vote for an even number of nodes", Doc: qdeviceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[qdeviceArgs, qdeviceOut]{
 		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },

@@ -40,7 +40,7 @@ type firewallModule struct{ module.Module }
 // All returns the modules of the package.
 func All() []module.Module {
 	return []module.Module{firewallModule{module.Define(module.Spec{
-		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, without locking anybody out", Doc: doc,
+		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, with a lock-out guard", Doc: doc,
 		Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[args, outputs]{
 		Probes: probes, Plan: plan,

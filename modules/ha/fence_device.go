@@ -56,7 +56,7 @@ type fenceDeviceOut struct {
 
 func fenceDevice(turns *turns) module.Module {
 	return module.Define(module.Spec{
-		Name: "fence_device", Summary: "Check a node's management controller, or switch its power", Doc: fenceDeviceDoc, Scope: module.PerHost, Risk: module.RiskDestructive,
+		Name: "fence_device", Summary: "Check a node's BMC (IPMI), or switch its power", Doc: fenceDeviceDoc, Scope: module.PerHost, Risk: module.RiskDestructive,
 		MayBeAway:     true,
 		ExplicitFacts: true,
 		Purpose:       module.Check,

@@ -58,7 +58,7 @@ type haGroupOut struct {
 
 func haGroup() module.Module {
 	m := module.Define(module.Spec{
-		Name: "ha_group", Summary: "Choose the nodes on which HA guests run", Doc: haGroupDoc, Scope: module.PerCluster,
+		Name: "ha_group", Summary: "Declare an HA group: the nodes on which its guests run", Doc: haGroupDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
 		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return probes(t) },

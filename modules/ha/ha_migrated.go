@@ -29,7 +29,7 @@ const conversionGate = "HA groups become rules"
 
 func haMigrated() module.Module {
 	return module.Define(module.Spec{
-		Name: "ha_migrated", Summary: "Wait until Proxmox VE 9 has converted the HA groups, and compare the rules with them", Doc: migratedDoc, Scope: module.PerCluster,
+		Name: "ha_migrated", Summary: "Wait until Proxmox VE 9 has turned HA groups into rules, and compare them", Doc: migratedDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[migratedArgs, struct{}]{

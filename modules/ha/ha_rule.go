@@ -69,7 +69,7 @@ type haRuleOut struct {
 
 func haRule() module.Module {
 	m := module.Define(module.Spec{
-		Name: "ha_rule", Summary: "Keep guests under high availability on nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
+		Name: "ha_rule", Summary: "Declare an HA rule: keep guests on certain nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
 		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return probes(t) },

@@ -29,7 +29,7 @@ func (a bootReadyArgs) rules() gates.BootRules {
 
 func bootReady() module.Module {
 	return module.Define(module.Spec{
-		Name: "boot_ready", Summary: "Check that a node will come back from its next restart, and repair what is safe to repair", Doc: bootReadyDoc, Serves: true,
+		Name: "boot_ready", Summary: "Check that a node will survive its next reboot, and fix what is safe to fix", Doc: bootReadyDoc, Serves: true,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[bootReadyArgs, struct{}]{Plan: planBootReady})

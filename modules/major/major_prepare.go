@@ -23,7 +23,7 @@ type prepareArgs struct {
 
 func majorPrepare() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_prepare", Summary: "Save each node's configuration, and repair what would disturb the upgrade to Proxmox VE 9", Doc: prepareDoc, Scope: module.PerCluster,
+		Name: "major_prepare", Summary: "Back up each node's configuration, and fix obstacles to Proxmox VE 9", Doc: prepareDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[prepareArgs, struct{}]{Probes: surveyProbes[prepareArgs], Plan: planPrepare})

@@ -49,7 +49,7 @@ type declaration interface {
 }
 
 func define[A declaration](name string, k kind, what, doc string) module.Module {
-	spec := module.Spec{Name: name, Summary: "Give guests " + what + " of their node, under one name", Doc: doc}
+	spec := module.Spec{Name: name, Summary: "Declare a resource mapping, through which guests use " + what + " of their node", Doc: doc}
 	return reconcile.Define(spec, reconcile.Kind[A]{
 		Collection: &reconcile.Collection{
 			Name: name, Noun: k.noun, Path: "/cluster/mapping/" + k.name, Key: "id", List: k.list,

@@ -58,7 +58,7 @@ type networkCheckOut struct {
 
 func networkCheck() module.Module {
 	return module.Define(module.Spec{
-		Name: "network_check", Summary: "Measure the links between the nodes for a while, and check bonds and MTU, without changing anything", Doc: networkCheckDoc, Scope: module.PerCluster,
+		Name: "network_check", Summary: "Measure the links between the nodes, and check bonds and MTU", Doc: networkCheckDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[networkCheckArgs, networkCheckOut]{

@@ -81,7 +81,7 @@ type recovery struct {
 
 func recoveryModule() module.Module {
 	return module.Define(module.Spec{
-		Name: "recovery", Summary: "One step of the recovery of lost guests from their backups", Doc: recoveryDoc,
+		Name: "recovery", Summary: "Do one step of restoring lost guests from their backups", Doc: recoveryDoc,
 		Scope: module.PerCluster, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[recoveryArgs, recoveryOut]{
 		Plan: func(ctx context.Context, t module.Target, a recoveryArgs) ([]module.Change, error) {

@@ -45,7 +45,7 @@ func (a gateArgs) ScriptWarnings() []*schema.Error {
 
 func newGate() module.Module {
 	return module.Define(module.Spec{
-		Name: "gate", Summary: "Ask a Lua script whether the run may continue", Doc: gateDoc,
+		Name: "gate", Summary: "Run a Lua check that decides whether the run may continue", Doc: gateDoc,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[gateArgs, struct{}]{Plan: planGate})

@@ -88,7 +88,7 @@ type replicationOut struct {
 
 func replication() module.Module {
 	m := module.Define(module.Spec{
-		Name: "replication", Summary: "Keep a copy of a guest's disks on another node", Doc: replicationDoc, Scope: module.PerCluster,
+		Name: "replication", Summary: "Declare a replication job, which copies a guest's disks to another node", Doc: replicationDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[replicationArgs, replicationOut]{
 		Probes: func(t module.Target, _ replicationArgs) []module.Probe { return probes(t) },

@@ -81,7 +81,7 @@ func (a accountArgs) Validate() error {
 
 func newAccount() module.Module {
 	return accountModule{module.Define(module.Spec{
-		Name: "account", Summary: "Keep a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
+		Name: "account", Summary: "Declare a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
 	}, module.Funcs[accountArgs, struct{}]{
 		Probes: func(t module.Target, a accountArgs) []module.Probe {
 			return probesOf(t, slices.Concat([]transport.Command{login.Probe()}, a.reads(), a.passwordReads())...)

@@ -93,7 +93,7 @@ func onPmxcfs(p string) bool { return p == "/etc/pve" || strings.HasPrefix(p, "/
 
 func newFile() module.Module {
 	return module.Define(module.Spec{
-		Name: "file", Summary: "Keep a file, directory or link as it is described", Doc: fileDoc,
+		Name: "file", Summary: "Declare a file, directory or link, with its content, owner and mode", Doc: fileDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[fileArgs, fileResult]{
 		Probes: func(t module.Target, a fileArgs) []module.Probe { return probesOf(t, login.Probe(), a.probe()) },

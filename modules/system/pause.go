@@ -28,7 +28,7 @@ func (a pauseArgs) Validate() error {
 
 func newPause() module.Module {
 	return module.Define(module.Spec{
-		Name: "pause", Summary: "Wait for a time, or for a person's consent", Doc: pauseDoc, Scope: module.PerCluster,
+		Name: "pause", Summary: "Wait for a time, or for a person's approval", Doc: pauseDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[pauseArgs, struct{}]{Plan: planPause})

@@ -126,7 +126,7 @@ type drainer struct {
 func drain(ownBootID, ownMachine func() string) module.Module {
 	d := drainer{ownBootID, ownMachine}
 	return module.DefineRoller(module.Spec{
-		Name: "drain", Summary: "Take a node out of service, migrate its running guests and verify that each arrived", Doc: drainDoc,
+		Name: "drain", Summary: "Take a node out of service, and migrate its running guests away", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

@@ -33,7 +33,7 @@ type guestsRunningOut struct {
 
 func guestsRunning() module.Module {
 	return lossReporter{module.Define(module.Spec{
-		Name: "guests_running", Summary: "Check that the guests that ran before the run still run; restart those that it stopped or moved, or that went down with a node", Doc: guestsRunningDoc,
+		Name: "guests_running", Summary: "Check that all guests still run, and start those that the run took down", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Check,

@@ -45,7 +45,7 @@ func (a *handoverArgs) Validate() error {
 
 func handover() module.Module {
 	return module.Define(module.Spec{
-		Name: handoverModule, Summary: "Verify that the cluster can do without a drained node, and wait while a person works on it", Doc: handoverDoc,
+		Name: handoverModule, Summary: "Check that the cluster can spare a drained node; wait for work on it", Doc: handoverDoc,
 		Risk:          module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

@@ -62,7 +62,7 @@ const majorGate = "upgrade to Proxmox VE 9"
 
 func majorDownload() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_download", Summary: "Simulate, check and download the upgrade to Proxmox VE 9, without changing the node's sources", Doc: majorDownloadDoc,
+		Name: "major_download", Summary: "Simulate and download the upgrade to Proxmox VE 9, without installing it", Doc: majorDownloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

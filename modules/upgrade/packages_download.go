@@ -31,7 +31,7 @@ type downloadOut struct {
 
 func packagesDownload() module.Module {
 	return module.Define(module.Spec{
-		Name: "packages_download", Summary: "Fetch the package lists and the packages of an upgrade, and install nothing", Doc: downloadDoc,
+		Name: "packages_download", Summary: "Download the package lists and the packages of an upgrade", Doc: downloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

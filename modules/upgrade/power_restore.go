@@ -29,7 +29,7 @@ type powerRestoreArgs struct {
 
 func powerRestore() module.Module {
 	return module.Define(module.Spec{
-		Name: "power_restore", Summary: "Start the guests that ran before power_off, in order, and revert its settings", Doc: powerRestoreDoc,
+		Name: "power_restore", Summary: "Start the guests that ran before power_off, and revert its settings", Doc: powerRestoreDoc,
 		Scope: module.PerCluster, Purpose: module.Procedure,
 	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
 }

@@ -73,7 +73,7 @@ type rebooter struct {
 func reboot(ownBootID func() string) module.Module {
 	r := rebooter{ownBootID}
 	return module.Define(module.Spec{
-		Name: "reboot", Summary: "Restart a node once if needed and if the cluster tolerates it, and wait for it to return", Doc: rebootDoc, Risk: module.RiskDisruptive,
+		Name: "reboot", Summary: "Reboot a node if it needs it and the cluster can spare it, and wait for it", Doc: rebootDoc, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[rebootArgs, rebootOut]{

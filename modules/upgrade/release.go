@@ -37,7 +37,7 @@ type releaseOut struct {
 
 func release() module.Module {
 	return module.Define(module.Spec{
-		Name: "release", Summary: "Return a drained node to service: Ceph, HA, stopped guests, and guests that migrate back", Doc: releaseDoc,
+		Name: "release", Summary: "Return a drained node to service: Ceph, HA and its guests", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

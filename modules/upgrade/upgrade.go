@@ -68,7 +68,7 @@ type upgradeOut struct {
 
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
-		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it has to be restarted", Doc: upgradeDoc, Risk: module.RiskDisruptive,
+		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it needs a reboot", Doc: upgradeDoc, Risk: module.RiskDisruptive,
 		PinsPackages:  true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,

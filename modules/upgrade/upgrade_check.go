@@ -42,7 +42,7 @@ func (a upgradeCheckArgs) limits() packages.Limits {
 
 func upgradeCheck() module.Module {
 	return module.Define(module.Spec{
-		Name: checkModule, Summary: "Check, before any node is drained, that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
+		Name: checkModule, Summary: "Check that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[upgradeCheckArgs, struct{}]{

@@ -1,7 +1,7 @@
 # Takes Ceph to its next release. No guest moves and no node reboots.
 
 runbook "ceph_upgrade" {
-  description = "Upgrade Ceph by one release: packages on all nodes, then monitors, managers, OSDs and metadata servers"
+  description = "Upgrade Ceph by one release: install it, then restart its daemons in order"
 
   argument "to" {
     type        = string

@@ -1,7 +1,7 @@
 # Brings a cluster back after cluster_stop, also after one that did not finish.
 
 runbook "cluster_start" {
-  description = "Wake the nodes, wait for quorum and Ceph, and start the guests that ran before cluster_stop"
+  description = "Wake the nodes after cluster_stop, wait for quorum and Ceph, and start the guests"
 
   argument "dead" {
     type        = list(string)

@@ -1,7 +1,7 @@
 # Reports all problems of a cluster. Changes nothing.
 
 runbook "health_check" {
-  description = "Check the health of a cluster: quorum, links, HA, Ceph, storages, guests, leftovers of runs"
+  description = "Check quorum, links, HA, Ceph, storages, guests and what earlier runs left set"
 
   argument "ignore" {
     type        = list(string)

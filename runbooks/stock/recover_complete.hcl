@@ -1,7 +1,7 @@
 # Ends a recovery. The site is then applied with a plan of its own, which has its backup jobs and its replication.
 
 runbook "recover_complete" {
-  description = "Confirm that a recovery is complete, and let backups, pruning and replication go on"
+  description = "Confirm that a recovery is complete, and resume backups, pruning and replication"
 
   arguments "recover" "runbook" {}
 

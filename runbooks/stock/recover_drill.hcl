@@ -1,7 +1,7 @@
 # Restores the backups that a recovery would take as isolated copies, one after the other, and removes them.
 
 runbook "recover_drill" {
-  description = "Restore chosen guests as isolated copies, and report the data lost and the time taken"
+  description = "Restore guests as isolated copies, and report the backups' age and the time taken"
 
   arguments "recover" "from newest guests tags pools except" {}
 

@@ -1,7 +1,7 @@
 # Returns nodes to service after a rolling run has left them out, if they are healthy. Use --limit to select nodes.
 
 runbook "release_nodes" {
-  description = "Return drained nodes to service: end maintenance and noout, restore stopped and migrated guests"
+  description = "Return drained nodes to service: end maintenance and noout, bring guests back"
 
   argument "ignore_checks" {
     type        = list(string)

@@ -2,7 +2,7 @@
 # to it. That part gets a plan and an approval of its own, when the new machine can be read.
 
 runbook "replace_node" {
-  description = "Take a living or dead node out, wait for its reinstalled machine, and set that up from the site"
+  description = "Remove a working or dead node, wait for its reinstallation, and set it up again"
 
   argument "node" {
     type        = string

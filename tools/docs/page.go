@@ -2,10 +2,10 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/topic"
 	"github.com/pxrun/pxrun/internal/base/docwidth"
 )
 
@@ -22,11 +22,19 @@ func pages(all []module.Module) map[string]string {
 
 func index(all []module.Module) string {
 	var b strings.Builder
-	b.WriteString(header + "# Modules\n\nWhat a task can do. `pxrun modules show NAME` prints the same pages.\n\n| module | what it does | runs |\n|---|---|---|\n")
-	sorted := slices.SortedFunc(slices.Values(all), func(a, b module.Module) int { return strings.Compare(a.Spec().Name, b.Spec().Name) })
-	for _, m := range sorted {
-		spec := m.Spec()
-		fmt.Fprintf(&b, "| [`%s`](%s.md) | %s | %s |\n", spec.Name, spec.Name, spec.Summary, scope(spec.Scope))
+	b.WriteString(header + "# Modules\n\nWhat a task can do. `pxrun modules show NAME` prints the same pages.\n")
+	registry := module.NewRegistry(all...)
+	for _, t := range topic.Group(registry.Names()) {
+		fmt.Fprintf(&b, "\n## %s\n\n", t.Title)
+		if t.Title == topic.Steps {
+			b.WriteString("You need these only to write or change a procedure such as `rolling_upgrade`.\n\n")
+		}
+		b.WriteString("| module | what it does | runs |\n|---|---|---|\n")
+		for _, name := range t.Modules {
+			m, _ := registry.Get(name)
+			runs := strings.TrimSuffix(scope(m.Spec().Scope), " of the task")
+			fmt.Fprintf(&b, "| [`%s`](%[1]s.md) | %s | %s |\n", name, m.Spec().Summary, runs)
+		}
 	}
 	return b.String()
 }

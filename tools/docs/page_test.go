@@ -32,3 +32,15 @@ func TestWriteRemovesPagesOfModulesThatAreNoMore(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "text", string(text))
 }
+
+func TestNoCellOfTheManualOnlyPointsBelow(t *testing.T) {
+	pages, err := filepath.Glob(filepath.Join(dir, "*.md"))
+	require.NoError(t, err)
+	others, err := filepath.Glob(filepath.Join(dir, "..", "*.md"))
+	require.NoError(t, err)
+	for _, path := range append(pages, others...) {
+		text, err := os.ReadFile(path)
+		require.NoError(t, err)
+		require.NotRegexp(t, `\| [^|\w]*More below`, string(text), path)
+	}
+}

@@ -143,7 +143,7 @@ func TestEditorsCompleteExplainAndFormat(t *testing.T) {
 
 	var hover *hoverResult
 	e.ask("textDocument/hover", "run.hcl", 2, 10, &hover)
-	require.Contains(t, hover.Contents.Value, "Ask a Lua script whether the run may continue")
+	require.Contains(t, hover.Contents.Value, "Run a Lua check that decides whether the run may continue")
 	hover = nil
 	e.ask("textDocument/hover", "run.hcl", 5, 0, &hover)
 	require.Nil(t, hover)

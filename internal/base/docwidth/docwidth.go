@@ -40,7 +40,8 @@ func Fit(page string) string {
 
 func width(text string) int { return utf8.RuneCountInString(text) }
 
-// splitRow divides a row into what fits and a list item, which is named after the row's first cell.
+// splitRow divides a row into what fits and a list item, which is named after the row's first cell. If not even the
+// first sentence fits, the cell keeps its beginning and the item has all of it.
 func splitRow(row string) (kept, item string) {
 	row = strings.TrimSuffix(row, " |")
 	name, _, _ := strings.Cut(strings.TrimPrefix(row, "| "), " | ")
@@ -48,14 +49,21 @@ func splitRow(row string) (kept, item string) {
 	for strings.HasSuffix(row[:cut], `\| `) {
 		cut = strings.LastIndex(row[:cut-len("| ")], "| ") + len("| ")
 	}
-	end := cut
+	end, kept := cut, row[:cut]
+	sentences, clauses := false, false
 	for _, word := range words(row[cut:]) {
 		end += len(word) + 1
-		if end < len(row) && strings.HasSuffix(word, ".") && width(row[:end]+more) <= Limit {
-			cut = end
+		if end >= len(row) || width(row[:end]+more) > Limit {
+			break
+		}
+		clause := strings.ContainsAny(word[max(0, len(word)-1):], ",;:")
+		if strings.HasSuffix(word, ".") {
+			kept, cut, sentences = row[:end], end, true
+		} else if !sentences && (clause || !clauses) && width(row[:end]+"… "+more) <= Limit {
+			kept, clauses = strings.TrimRight(row[:end], ",;:… ")+" … ", clause
 		}
 	}
-	return row[:cut] + more, "- " + name + ": " + strings.ReplaceAll(row[cut:], `\|`, "|")
+	return kept + more, "- " + name + ": " + strings.ReplaceAll(row[cut:], `\|`, "|")
 }
 
 // words splits a text at spaces, except in code spans.

@@ -23,7 +23,11 @@ func TestFit(t *testing.T) {
 		},
 		"a row of one sentence, with a bar": {
 			"| `n` | " + a + ` \| ` + b + " |\n",
-			"| `n` | More below. |\n\n- `n`: " + a + " |\n  " + b + "\n",
+			"| `n` | " + a + ` \| … More below. |` + "\n\n- `n`: " + a + " |\n  " + b + "\n",
+		},
+		"a row of one sentence keeps the clauses that fit": {
+			"| `n` | one: " + a + ", or " + b + " |\n",
+			"| `n` | one: " + a + " … More below. |\n\n- `n`: one: " + a + ", or\n  " + b + "\n",
 		},
 	} {
 		require.Equal(t, page.want, Fit(page.given), name)

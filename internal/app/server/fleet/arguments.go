@@ -30,7 +30,8 @@ type Argument struct {
 	DefaultItems []string `json:"-"`
 }
 
-func argumentOf(a runbooks.Argument) Argument {
+// ArgumentOf describes a declared argument without its secrets.
+func ArgumentOf(a runbooks.Argument) Argument {
 	v := Argument{
 		Name: a.Name, Description: a.Description, Type: a.Type, Required: a.Default.Type() == cty.NilType, Sensitive: a.Sensitive,
 		Choices: runbooks.Words(a.Choices), Nodes: a.Nodes, Group: a.Group,

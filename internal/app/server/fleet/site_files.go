@@ -146,7 +146,7 @@ func (f *Fleet) runbookOf(r runbooks.RunbookInfo) Runbook {
 		book.Cluster, book.Clusters = "", r.Clusters
 	}
 	for _, a := range r.Arguments {
-		book.Arguments = append(book.Arguments, redacted(f, argumentOf(a)))
+		book.Arguments = append(book.Arguments, redacted(f, ArgumentOf(a)))
 	}
 	return book
 }
