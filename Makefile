@@ -131,10 +131,11 @@ demo: build ## pxrun demo: three simulated nodes are upgraded while their guests
 demo-night: build ## three controllers share a scheduled upgrade and one is killed, in a simulated lab
 	@$(PLAIN) GO='$(GO)' ./examples/demo-night.sh
 
-# script, of util-linux, gives the demo a terminal. It is narrow, so that the picture can be read on a phone.
-picture: build ## draw docs/demo.svg from the output of pxrun demo
-	TERM=xterm LC_ALL=C.UTF-8 NO_COLOR= script -qc 'stty cols 68 rows 50; ./pxrun demo' /dev/null </dev/null | \
+# script, of util-linux, gives the demo a terminal.
+picture: build ## draw the README's pictures, from pxrun demo and pxrun serve; needs Chromium
+	TERM=xterm LC_ALL=C.UTF-8 NO_COLOR= script -qc 'stty cols 80 rows 50; ./pxrun demo' /dev/null </dev/null | \
 	  $(PLAIN) $(GO) run ./tools/picture docs/demo.svg
+	tools/picture/page.sh ./pxrun docs/page.webp
 
 clean: ## remove what the targets made
 	rm -rf pxrun cover.prof dist

@@ -11,10 +11,10 @@ import (
 )
 
 const demo = "$ pxrun apply\r\nplanning\r\n\x1b[1A\r\x1b[JPlan\r\n  \x1b[1mWhat happens\x1b[m  a < b\r\n\r\n" +
-	"Apply it\r\n--state-dir /tmp/x\r\n▸ pve1\r\n0/3  nodes done\r\n\x1b[1A\r\x1b[J" +
-	"▸ pve2\r\n1/3  nodes done\r\n  pve2  packages  upgrade \x1b[2m 0:01\x1b[m\r\n\x1b[2A\r\x1b[J▸ pve3\r\nThe lab confirms\r\n"
+	"Apply it\r\n--state-dir /tmp/x\r\n▸ pve1\r\n0/3  nodes done\r\n\x1b[1A\r\x1b[Jmoved\r\n✓ pve1 ok\r\n" +
+	"▸ pve2\r\n✓ pve2 ok\r\n▸ pve3\r\n✓ pve3 ok\r\nDone.\x1b[2m 0:01\x1b[m\r\n\r\nThe lab confirms\r\n"
 
-func TestThePictureShowsTheScreenDuringTheSecondUpgrade(t *testing.T) {
+func TestThePictureShowsTheRunToItsResult(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "demo.svg")
 	require.NoError(t, run([]string{file}, strings.NewReader(demo)))
 	data, err := os.ReadFile(file)
@@ -23,16 +23,16 @@ func TestThePictureShowsTheScreenDuringTheSecondUpgrade(t *testing.T) {
 		Texts []string `xml:"text"`
 	}
 	require.NoError(t, xml.Unmarshal(data, &picture))
-	require.Equal(t, "$ pxrun apply|⋮|What happens|a < b|⋮|▸ pve1|▸ pve2|1/3|nodes done|pve2|packages|upgrade|0:01",
+	require.Equal(t, "$ pxrun apply|⋮|What happens|a < b|⋮|▸ pve1|moved|✓ pve1 ok|⋮|✓ pve2 ok|⋮|✓ pve3 ok|Done.|0:01",
 		strings.Join(picture.Texts, "|"))
 	require.Contains(t, string(data), `<text x="28" y="59" textLength="96" class="bold">What happens<`)
 }
 
 func TestOtherOutputGivesNoPicture(t *testing.T) {
 	for _, c := range []struct{ old, now, want string }{
-		{"The lab confirms", "failed", "did not end well"},
-		{"packages", "reboot", "upgrade of a second node"},
-		{"What happens", "Steps", "in this order"},
+		{"Done.", "Failed.", "lacks (?m)^Done"},
+		{"✓ pve3", "✗ pve3", "lacks (?m)^✓"},
+		{"What happens", "Steps", "lacks (?m)^  What"},
 		{"[2m", "[35m", "unknown style"},
 	} {
 		file := filepath.Join(t.TempDir(), "demo.svg")
