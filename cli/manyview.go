@@ -98,7 +98,7 @@ func (v *clusterView) Suspend(f func() error) error {
 }
 
 func (v *clusterView) Plan(p *engine.Plan) error {
-	if v.all.global.json || v.all.global.quiet && p.Blocked() == nil {
+	if v.all.global.json || v.all.hidesPlans() && p.Blocked() == nil {
 		return nil
 	}
 	return v.Suspend(func() error { return v.all.writePlanTo(v, p) })
@@ -132,7 +132,7 @@ func (v *clusterView) Info(text string) {
 func (v *clusterView) Warn(text string) { v.all.Warn("[" + v.name + "] " + text) }
 
 func (v *view) Plans(parts []*controller.Part) error {
-	if v.global.json && v.command != "plan" || v.global.quiet && controller.Worst(parts) == exitOK {
+	if v.global.json && v.command != "plan" || v.hidesPlans() && controller.Worst(parts) == exitOK {
 		return nil
 	}
 	var all []report.ClusterPlan
@@ -143,7 +143,10 @@ func (v *view) Plans(parts []*controller.Part) error {
 		}
 		all = append(all, c)
 	}
-	return v.writeClusters(parts, func(w io.Writer, l report.Look) error { return report.Plans(w, parts[0].Request.Runbook, all, l) })
+	return v.writeClusters(parts, func(w io.Writer, l report.Look) error {
+		l.Summary = v.global.quiet && controller.Worst(parts) == exitOK
+		return report.Plans(w, parts[0].Request.Runbook, all, l)
+	})
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {

@@ -63,11 +63,14 @@ func (v *view) Suspend(f func() error) error {
 
 // Plan writes the plan for people. Programs have read it in the events.
 func (v *view) Plan(p *engine.Plan) error {
-	if v.global.json || v.global.quiet && p.Blocked() == nil {
+	if v.global.json || v.hidesPlans() && p.Blocked() == nil {
 		return nil
 	}
 	return v.Suspend(func() error { return v.writePlan(p) })
 }
+
+// hidesPlans reports whether -q leaves out plans altogether. The command plan shows their summary.
+func (a *app) hidesPlans() bool { return a.global.quiet && a.command != "plan" }
 
 func (a *app) writePlan(p *engine.Plan) error { return a.writePlanTo(a.Out, p) }
 
@@ -76,7 +79,9 @@ func (a *app) writePlanTo(out io.Writer, p *engine.Plan) error {
 	if a.level() >= report.Verbose {
 		show = report.Plan
 	}
-	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return show(w, p, l) })
+	look := a.look()
+	look.Summary = a.global.quiet && a.command == "plan" && p.Blocked() == nil
+	return output.Masked(out, &a.secrets, look, func(w io.Writer, l report.Look) error { return show(w, p, l) })
 }
 
 func (v *view) Problems(problems diag.List) error { return v.writeProblems(problems) }

@@ -121,6 +121,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	before := r.footing(c.Host)
 	r.begun(n, c)
+	if n.spec.Purpose != module.Check || !c.Imperative || c.Risk != module.RiskNone || c.Hook != "" {
+		r.records[n.index].acted.Store(true)
+	}
 	r.owe(n, c, false)
 	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: shown, HookDue: n.task.After != nil}); err != nil {
 		return err

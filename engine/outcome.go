@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -15,12 +16,18 @@ type record struct {
 
 	mu    sync.Mutex
 	begun bool
+	// acted says that a change was more than a look.
+	acted atomic.Bool
 	// announced says that the beginning of the task was told.
 	announced bool
 	start     time.Time
-	reason    string // why it was not run, or not everywhere
-	skipped   bool   // the reason is no failure
-	outcomes  map[string]*outcome
+	// busy is how long any host has been in the task, up to since. working hosts are in it now.
+	busy     time.Duration
+	working  int
+	since    time.Time
+	reason   string // why it was not run, or not everywhere
+	skipped  bool   // the reason is no failure
+	outcomes map[string]*outcome
 
 	doneElsewhere, notDoneElsewhere []made
 }
@@ -51,6 +58,16 @@ func (rec *record) begin(now time.Time) {
 	if !rec.begun {
 		rec.begun, rec.start = true, now
 	}
+}
+
+// count notes that a host begins the task, or with -1 ends it.
+func (rec *record) count(hosts int, now time.Time) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if rec.working > 0 {
+		rec.busy += now.Sub(rec.since)
+	}
+	rec.working, rec.since = rec.working+hosts, now
 }
 
 // announce reports whether the beginning of the task is still to be told: that it is left out on a host is no beginning.

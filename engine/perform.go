@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -229,8 +230,10 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 			k.at(n.task.Path)
 		}
 	}
+	r.records[n.index].count(1, start)
 	o := r.items(ctx, n, subject, on, items)
 	o.took = r.e.cfg.Clock.Now().Sub(start)
+	r.records[n.index].count(-1, start.Add(o.took))
 	return o
 }
 
@@ -241,6 +244,9 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	status := event.Skipped
 	var failed []string
 	for host, o := range ended {
+		if o.status == event.Changed && n.spec.Purpose == module.Check && !rec.acted.Load() {
+			o.status, o.done = event.OK, nil
+		}
 		rec.put(host, o)
 		if o.result.Status == "" {
 			o.result.Status = o.status
@@ -293,12 +299,15 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 	if len(rec.outcomes) == 0 && rec.reason != "" && !rec.skipped {
 		status = event.Failed
 	}
-	start := rec.start
+	took := r.e.cfg.Clock.Now().Sub(rec.start)
+	if rec.n.block != nil { // other tasks run between its hosts
+		took = rec.busy
+	}
 	rec.mu.Unlock()
 	if r.e.continuesAfterRestart(status) {
 		return
 	}
-	r.e.tell(ctx, rec.n.task.Path, "", event.StepDone{Status: status, Duration: r.e.cfg.Clock.Now().Sub(start)})
+	r.e.tell(ctx, rec.n.task.Path, "", event.StepDone{Status: status, Duration: took})
 }
 
 // item performs a task for one subject and item, again if it fails and the task allows it.

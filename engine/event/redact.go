@@ -195,7 +195,8 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 		c.Facts[i] = redactValue(fact, redact)
 	}
 	c.Impact.Warnings, c.Impact.Effects = redactAll(c.Impact.Warnings, redact), redactAll(c.Impact.Effects, redact)
-	c.Impact.Outages = redactAll(c.Impact.Outages, redact)
+	c.Impact.Outages, c.Impact.Disks = redactAll(c.Impact.Outages, redact), redactAll(c.Impact.Disks, redact)
+	c.Impact.On, c.Impact.Off = redact(c.Impact.On), redact(c.Impact.Off)
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	c.Intent = redactValue(c.Intent, redact)

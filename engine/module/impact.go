@@ -15,6 +15,14 @@ type Impact struct {
 	Outages []string
 	// Moves is the number of migrations.
 	Moves int
+	// Migrations say which guests move, from where to where.
+	Migrations []Moved
+	// Disks are the disks of the change's host that are taken, each with its use: "sdb as OSD".
+	Disks []string
+	// On and Off name what is switched on or off: "the firewall of the cluster".
+	On, Off string
+	// Access names the keys of After that decide who has access, or is "*". A plan never leaves their values out.
+	Access []string
 	// Packages are those that are downloaded, installed or removed. A plan lists them once, instead of Before and After,
 	// with their Effects: "the HA daemons restart".
 	Packages []Version
@@ -34,4 +42,14 @@ type Stop struct {
 	Guest string // "vm 104 (web)"
 	// For is about how long; 0 is unknown.
 	For time.Duration
+}
+
+// Switch sets On or Off if something is switched.
+func (i *Impact) Switch(what string, wasOn, isOn bool) {
+	switch {
+	case isOn && !wasOn:
+		i.On = what
+	case wasOn && !isOn:
+		i.Off = what
+	}
 }

@@ -55,6 +55,12 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
 		Intent: forecast.Disks{Names: []string{d.Device}},
 	}
+	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}
+	for _, device := range []string{d.DBDevice, d.WALDevice} {
+		if device != "" {
+			c.Impact.Disks = append(c.Impact.Disks, "DB or WAL: "+path.Base(device))
+		}
+	}
 	wipe := m.Found != ceph.Free
 	if wipe {
 		c.Summary = fmt.Sprintf("WIPE %s on %s and create an OSD on it", path.Base(d.Device), d.host)

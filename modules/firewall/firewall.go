@@ -159,6 +159,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		Before: map[string]any{"content": have}, After: map[string]any{"content": text}, Setting: true,
 		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, text) },
 	}
+	c.Impact.Switch("the firewall of "+w.at.String(), w.texts.file(w.at).Enabled(), want.Enabled())
 	if !module.SituationOf(t).Comparing {
 		if err := w.prove(t, want, t.Warn); err != nil {
 			return nil, err

@@ -214,6 +214,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 				return s.mover(w.actor, args).Run(ctx, t)
 			},
 		}
+		c.Impact.Migrations = []module.Moved{{Guest: g.String(), From: from, To: s.Target}}
 		if s.ByHA {
 			c.Summary += " through the HA manager"
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -79,9 +80,13 @@ func (w *world) changes(steps []step) []module.Change {
 		if s.predicted == "" && w.projected[object] {
 			s.predicted = "an earlier task changes it first"
 		}
+		impact := module.Impact{Stops: s.stops}
+		if _, resource := s.leaves.(ha.Resource); resource {
+			impact.Switch("HA for "+object, s.action == module.Delete, s.action == module.Create)
+		}
 		out[i] = module.Change{
 			ID: "ha/" + s.id, Host: host, Summary: s.summary, Action: s.action, Risk: s.risk, Before: s.before, After: s.after, Predicted: s.predicted,
-			Impact: module.Impact{Stops: s.stops},
+			Impact: impact,
 			Facts:  s.facts, Intent: effect{object, s.leaves, s.action == module.Delete},
 			Apply: func(ctx context.Context, t module.Target) error {
 				if s.first != nil {

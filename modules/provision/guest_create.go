@@ -81,6 +81,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
 	}
 	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
+	c.Impact.Access = []string{"ssh*keys", "*password"}
 	c.Slots = p.storageSlots(cmp.Or(o.only, c.Host), storagesOf(g))
 	for _, slot := range o.holds {
 		c.Slots[slot] = 1

@@ -67,6 +67,9 @@ func (v *verdict) changes() []module.Change {
 		ID: v.host + "/pool/" + a.Pool, Host: v.host, Action: module.Create, Summary: "create " + what, After: shown,
 		Facts: []any{a.Pool, a.Type == zfsPool, a.RAID, a.Disks}, Intent: forecast.Disks{Pool: a.Pool, Names: a.Disks}, Apply: v.create,
 	}
+	for _, d := range v.disks {
+		c.Impact.Disks = append(c.Impact.Disks, "pool "+a.Pool+": "+path.Base(d.name))
+	}
 	if v.unfinished {
 		c.Summary += " in its empty volume group"
 	}

@@ -241,10 +241,12 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 	for _, option := range stale {
 		before[option], after[option] = "(another secret)", "(secret)"
 	}
+	var impact module.Impact
+	impact.Switch("storage "+a.ID, before["disable"] != "1", after["disable"] != "1")
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
 		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
-		Before: before, After: after, Predicted: w.forecast,
+		Before: before, After: after, Predicted: w.forecast, Impact: impact,
 		Apply: func(ctx context.Context, t module.Target) error { return update(ctx, t, actor, a, diffs, stale) },
 	}}, nil
 }

@@ -208,7 +208,7 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	if c.Before, c.After = before, after; !s.exists {
 		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, account(a.Name)
 	}
-	c.Facts = []any{a.Name}
+	c.Facts, c.Impact.Access = []any{a.Name}, []string{"*"}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
 	return []module.Change{c}
 }

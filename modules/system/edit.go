@@ -55,7 +55,7 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	intent.path = have.path
 	c := module.Change{
 		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
-		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply, Predicted: coming,
+		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
 	}
 	if c.Before, c.After = changedLines(have.text, text); e.secret {
 		c.Before, c.After = nil, secret.Masked

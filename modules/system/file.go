@@ -156,7 +156,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
-		Before: before, After: after, Intent: a.intent(want), Predicted: coming,
+		Before: before, After: after, Intent: a.intent(want), Predicted: coming, Impact: impactOfFile(a.Path),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}
 	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
@@ -256,4 +256,14 @@ func (a fileArgs) intent(want content) any {
 		e.change = func(text string) (string, error) { return text, nil }
 	}
 	return e
+}
+
+// accessFiles matches the paths of files that decide who may log in, connect or act as root.
+var accessFiles = lazy.Compile(`ssh|authorized_keys|sudoers|doas|polkit|cron|nftables|^/etc/(pam|security|pve|exports)`)
+
+func impactOfFile(path string) (impact module.Impact) {
+	if accessFiles.MatchString(path) {
+		impact.Access = []string{"*"}
+	}
+	return impact
 }

@@ -236,6 +236,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 			Before: before, After: after,
 			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb, u) },
 		})
+		changes[len(changes)-1].Impact.Switch(a.unit(), verb == "stop" || verb == "disable", verb == "start" || verb == "enable")
 	}
 	masked := u.load == "masked" || strings.HasPrefix(u.file, "masked")
 	unmask := masked && a.Masked != nil && !*a.Masked

@@ -210,6 +210,9 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	}
 	var restarted []string
 	for _, p := range plans {
+		if p.ByHA {
+			c.Impact.Migrations = append(c.Impact.Migrations, migrationOf(p)...)
+		}
 		if p.ByHA && p.Fate == rolling.Moves && p.Way == guest.Restart {
 			restarted, c.Risk = append(restarted, p.Guest), module.RiskDisruptive
 			c.Impact.Stops = append(c.Impact.Stops, module.Stop{Guest: p.Guest, For: time.Duration(p.Downtime) * time.Second})
@@ -247,7 +250,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 	if p.Way == guest.Restart {
 		c.Risk, c.Impact.Stops = module.RiskDisruptive, []module.Stop{{Guest: g.String(), For: time.Duration(p.Downtime) * time.Second}}
 	}
-	c.Implied, c.Impact.Routine = p.Way == guest.Live, p.Way == guest.Live
+	c.Implied, c.Impact.Routine, c.Impact.Migrations = p.Way == guest.Live, p.Way == guest.Live, migrationOf(p)
 	if inBlock || e.args.BringHome != string(rolling.ReturnNever) {
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,

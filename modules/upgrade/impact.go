@@ -36,6 +36,7 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 		for _, s := range r.Steps {
 			manual := slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == s.Node && n.Work.Manual })
 			for _, g := range slices.Concat(s.Guests, s.Home) {
+				impact.Migrations = append(impact.Migrations, migrationOf(g)...)
 				for _, note := range g.Notes {
 					if noted[note] == nil {
 						notes = append(notes, note)
@@ -70,6 +71,14 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+text)
 	}
 	return impact
+}
+
+// migrationOf is empty for a guest that stays on its node.
+func migrationOf(p rolling.Plan) []module.Moved {
+	if p.Fate != rolling.Moves {
+		return nil
+	}
+	return []module.Moved{{Guest: p.Guest, From: p.From, To: p.To}}
 }
 
 // someGuests names a few guests and counts the rest.

@@ -16,7 +16,12 @@ const unlimited = 1 << 24
 func Masked(out io.Writer, secrets *secret.Redactor, look report.Look, render func(io.Writer, report.Look) error) error {
 	var text strings.Builder
 	if !secrets.Empty() {
-		if err := render(&text, report.Look{Unicode: look.Unicode, Width: unlimited}); err != nil {
+		look.Mask = secrets.Redact
+		bare := look
+		if bare.Color = false; look.Width > 0 {
+			bare.Width = unlimited
+		}
+		if err := render(&text, bare); err != nil {
 			return err
 		}
 		if masked := secrets.Redact(text.String()); masked != text.String() {

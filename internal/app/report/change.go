@@ -95,21 +95,14 @@ func compact(v any) string {
 // detail shows what is different: a diff of texts, old → new of single values, one line for each key of an object.
 // Long values are wrapped to the room.
 func (l Look) detail(c module.Change, room int) []string {
-	before, after := jsonValue(c.Before), jsonValue(c.After)
-	if before == nil && after == nil {
-		return nil
+	before, after := asObjects(c)
+	if _, single := after[""]; !single {
+		return l.objectDiff(before, after, room)
 	}
-	oldText, oldIsText := before.(string)
-	newText, newIsText := after.(string)
-	if (oldIsText || before == nil) && (newIsText || after == nil) && strings.Contains(oldText+newText, "\n") {
-		return l.textDiff(oldText, newText)
+	if was, is, lines := texts(before[""], after[""]); lines {
+		return l.textDiff(was, is)
 	}
-	oldKeys, oldIsObject := before.(map[string]any)
-	newKeys, newIsObject := after.(map[string]any)
-	if (oldIsObject || before == nil) && (newIsObject || after == nil) {
-		return l.objectDiff(oldKeys, newKeys, room)
-	}
-	return hang(l.arrow(before, after), room, 2)
+	return hang(l.arrow(before[""], after[""]), room, 2)
 }
 
 // jsonValue brings structs and typed maps into the few shapes that detail shows.
@@ -179,23 +172,34 @@ func (l Look) diffLine(line string) string {
 	}
 }
 
-func (l Look) objectDiff(before, after map[string]any, room int) []string {
-	keys := slices.Collect(maps.Keys(after))
-	for key := range before {
-		if _, both := after[key]; !both {
-			keys = append(keys, key)
-		}
+// asObjects are the values before and after a change. Those that are not objects stand under the key "".
+func asObjects(c module.Change) (before, after map[string]any) {
+	was, is := jsonValue(c.Before), jsonValue(c.After)
+	before, wasObject := was.(map[string]any)
+	after, isObject := is.(map[string]any)
+	if (wasObject || was == nil) && (isObject || is == nil) {
+		return before, after
 	}
-	slices.Sort(keys)
-	width := 0
-	for _, key := range keys {
-		width = max(width, len(key))
-	}
-	keys = slices.DeleteFunc(keys, func(key string) bool {
+	return map[string]any{"": was}, map[string]any{"": is}
+}
+
+func allKeys(a, b map[string]any) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))))
+}
+
+func differingKeys(before, after map[string]any) []string {
+	return slices.DeleteFunc(allKeys(before, after), func(key string) bool {
 		was, had := before[key]
 		is, has := after[key]
 		return had && has && compact(was) == compact(is)
 	})
+}
+
+func (l Look) objectDiff(before, after map[string]any, room int) []string {
+	keys, width := differingKeys(before, after), 0
+	for _, key := range allKeys(before, after) {
+		width = max(width, len(key))
+	}
 	if len(keys) > objectEntries && !l.Whole {
 		return []string{l.paint(caution, fmt.Sprintf("(%d entries; -v shows them)", len(keys)))}
 	}

@@ -18,6 +18,9 @@ type Look struct {
 	Unicode bool // more than ASCII is understood
 	Width   int  // columns; 0 means that lines are never cut
 	Whole   bool // no diff, script or list of a plan is shortened
+	Summary bool // of a plan, only the warnings and the summary are shown
+	// Mask, if set, hides secrets in the texts that a folded plan rearranges.
+	Mask func(string) string
 }
 
 // role is what a piece of text means. Colours follow from it; meaning never rests on colour alone.

@@ -112,45 +112,52 @@ func PlanResult(p *engine.Plan) string {
 
 // Plans writes one plan for several clusters: a line for each, and then once what is the same on several.
 func Plans(w io.Writer, runbook string, all []ClusterPlan, l Look) error {
-	v := &manyView{planView: planView{Look: l, plan: &engine.Plan{Runbook: runbook}}, all: all}
+	_, err := io.WriteString(w, l.fitting(func(folded bool) string {
+		v := &manyView{planView: planView{Look: l, plan: &engine.Plan{Runbook: runbook}, folded: folded}, all: all}
+		return v.render()
+	}))
+	return err
+}
+
+func (v *manyView) render() string {
 	var rows []Row
 	var out []string
 	busy := 0
-	for _, c := range all {
+	for _, c := range v.all {
 		if rows = append(rows, c.Row); c.Out {
 			out = append(out, c.Cluster)
 		} else if c.Plan != nil && !c.Plan.Empty() {
 			v.plan.Tasks, busy = append(v.plan.Tasks, c.Plan.Tasks...), busy+1
-			v.short = v.short || !l.Whole && slices.ContainsFunc(c.Plan.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
+			v.short = v.short || !v.Whole && slices.ContainsFunc(c.Plan.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
 		}
 	}
-	if err := Clusters(v, fmt.Sprintf("Plan for %s on %s", runbook, Count(len(all), "cluster")), rows, l); err != nil {
-		return err
-	}
-	v.column = v.nameWidth()
+	title := fmt.Sprintf("Plan for %s on %s", v.plan.Runbook, Count(len(v.all), "cluster"))
+	_ = Clusters(v, title, rows, v.Look) // a builder does not fail
+	v.column, v.folded = v.nameWidth(), v.folded && !v.short
 	var steps []string
 	for _, t := range v.plan.Tasks {
 		steps = appendNew(steps, t.Step)
 	}
-	for _, step := range steps {
-		v.step(step)
+	if !v.Summary {
+		for _, step := range steps {
+			v.step(step)
+		}
+		v.packages()
 	}
-	v.packages()
 	v.remarks()
 	v.paragraph()
 	if len(out) > 0 {
 		v.hanging(v.paint(bad, "Left out:")+" ", plain, strings.Join(out, ", ")+". Nothing will be changed there.")
 	}
 	switch text := fmt.Sprintf("%s on %s.", planCounts(v.plan), Count(busy, "cluster")); {
-	case busy > 0 && (v.short || v.counted):
-		v.hanging(v.paint(strong, "Plan:")+" ", plain, text+" -v shows all.")
+	case busy > 0 && !v.Summary && (v.short || v.folded || v.counted):
+		v.hanging(v.paint(strong, "Plan:")+" ", plain, text+" -v shows all."+v.legend)
 	case busy > 0:
 		v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
 	case len(out) == 0:
 		v.line("%s", v.paint(strong, "No changes."))
 	}
-	_, err := io.WriteString(w, v.String())
-	return err
+	return v.String()
 }
 
 // manyView writes the plans of several clusters. Its plan has the tasks of all that will be applied.
@@ -207,7 +214,9 @@ func (v *manyView) step(step string) {
 	if len(pieces.keys) == 0 {
 		return
 	}
-	v.paragraph()
+	if !v.folded || v.plan.Tasks[0].Step == step {
+		v.paragraph()
+	}
 	if len(changes) == 0 {
 		v.line("%s %s", v.paint(caution, "?"), title)
 	} else {
@@ -215,8 +224,10 @@ func (v *manyView) step(step string) {
 		v.line("%s %s%s", v.paint(r, mark), pad(title, v.column), v.paint(dim, Count(len(changes), "change")))
 	}
 	for _, s := range pieces.sections(len(v.all)) {
-		v.hanging("  ", accent, "on "+s.names)
-		if t := v.shared(s, tasks); v.short {
+		if !v.folded || len(s.clusters) < len(v.all) {
+			v.hanging("  ", accent, "on "+s.names)
+		}
+		if t := v.shared(s, tasks); v.short || v.folded {
 			v.shortChanges("", taskChanges(t), func(hosts []string) string { return hostList(hosts, 3) }, "    ")
 		} else {
 			v.taskBody(v.sharedForecast(t))

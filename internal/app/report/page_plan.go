@@ -53,7 +53,7 @@ func NewPlanOutlook(p *engine.Plan) PlanOutlook {
 		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
 	}
 	if p.Blocked() == nil {
-		outlookOf(p).rows(math.MaxInt, func(label string, r role, text string) {
+		outlookOf(p).rows(math.MaxInt, " → ", func(label string, r role, text string) {
 			o.Rows = append(o.Rows, outlookRow{label, Clean(strings.ReplaceAll(text, hard, " ")), r.class()})
 		})
 	}

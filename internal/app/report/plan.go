@@ -15,7 +15,8 @@ import (
 // Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
 func Plan(w io.Writer, p *engine.Plan, l Look) error {
 	l.Whole = true
-	return (&planView{Look: l, plan: p}).write(w)
+	_, err := io.WriteString(w, (&planView{Look: l, plan: p}).render())
+	return err
 }
 
 // manyTasks is how many tasks may say the same before it is said once for all of them.
@@ -28,19 +29,26 @@ type planView struct {
 	plan    *engine.Plan
 	counted bool // a list of hosts was shortened
 	short   bool // see ShortPlan
+	folded  bool // see fitting
 	// common are the forecasts of many tasks, and whether each has been told.
 	common map[string]bool
-	column int // see nameWidth
+	column int    // see nameWidth
+	legend string // explains the marks of a folded plan
 }
 
-func (v *planView) write(w io.Writer) error {
+func (v *planView) render() string {
+	if v.Summary {
+		v.warnings()
+		v.total()
+		return strings.TrimPrefix(v.String(), "\n")
+	}
 	v.heading()
 	if v.plan.Partial != nil {
 		selected := *v.plan
 		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Skipped == engine.NotSelected })
 		v.plan = &selected
 	}
-	if v.column = v.nameWidth(); v.short {
+	if v.column = v.nameWidth(); v.short || v.folded {
 		v.shortTasks()
 	} else {
 		v.common = commonForecasts(v.plan)
@@ -59,8 +67,7 @@ func (v *planView) write(w io.Writer) error {
 	}
 	v.problems()
 	v.total()
-	_, err := io.WriteString(w, v.String())
-	return err
+	return v.String()
 }
 
 func (v *planView) line(format string, args ...any) {
@@ -439,11 +446,13 @@ func (v *planView) total() {
 	o := outlookOf(v.plan)
 	o.hosts = v.hosts
 	switch text += "."; {
-	case v.short && o.forecast:
+	case v.Summary:
+	case (v.short || v.folded) && o.forecast:
 		text += " Some are forecasts; -v shows all."
-	case v.short || v.counted:
+	case v.short || v.folded || v.counted:
 		text += " -v shows all."
 	}
+	text += v.legend
 	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
 	if !v.saved {
 		v.outlook(o)

@@ -32,18 +32,22 @@ type outlook struct {
 	untimed         []string // tasks
 	stops           map[string]time.Duration
 	outages         []string
-	placed          bool     // a course has decided what happens to each guest
-	disruptive      []string // tasks
-	opaque          []string // tasks
-	deferred        []string // tasks
-	forecast        bool     // some changes are planned anew in the run
+	disks           []PlanItem
+	on, off         []PlanItem
+	guests          []string            // that move
+	routes          map[string][]string // of those guests
+	placed          bool                // a course has decided what happens to each guest
+	disruptive      []string            // tasks
+	opaque          []string            // tasks
+	deferred        []string            // tasks
+	forecast        bool                // some changes are planned anew in the run
 	final           []PlanItem
 	worthAttention  bool
 	hosts           func(hosts []string, most int) string
 }
 
 func outlookOf(p *engine.Plan) outlook {
-	o := outlook{stops: map[string]time.Duration{}, hosts: Look{Whole: true}.hosts}
+	o := outlook{stops: map[string]time.Duration{}, routes: map[string][]string{}, hosts: Look{Whole: true}.hosts}
 	timed := map[string]bool{}
 	for _, b := range p.Blocks {
 		if len(b.Order) == 0 {
@@ -55,6 +59,7 @@ func outlookOf(p *engine.Plan) outlook {
 		o.work += b.Impact.Takes
 		o.soak += b.Soak * time.Duration(cmp.Or(b.Rounds, (len(b.Order)-1)/max(b.AtOnce, 1)+1)-1)
 		o.add(b.Impact)
+		o.move(b.Impact.Migrations)
 	}
 	for _, t := range p.Tasks {
 		o.task(stepName(t.Step, p.Runbook), t, timed[t.Block])
@@ -74,6 +79,50 @@ func (o *outlook) add(i module.Impact) {
 	}
 }
 
+func (o *outlook) move(migrations []module.Moved) {
+	for _, m := range migrations {
+		if m.Guest = strings.ReplaceAll(m.Guest, " ", hard); o.routes[m.Guest] == nil {
+			o.guests, o.routes[m.Guest] = append(o.guests, m.Guest), []string{m.From}
+		}
+		o.routes[m.Guest] = append(o.routes[m.Guest], m.To)
+	}
+}
+
+// moving says where each guest goes. Of a rollout over several nodes, a short plan only names the first guests.
+func (o outlook) moving(most int, arrow string) (lines []string) {
+	if len(o.order) > 1 && most == shortStops {
+		return []string{hostList(o.guests, most)}
+	}
+	var routes []PlanItem
+	for _, guest := range o.guests {
+		routes = withItem(routes, PlanItem{Text: strings.Join(o.routes[guest], arrow)}, guest)
+	}
+	for _, route := range routes {
+		lines = append(lines, route.Text+": "+strings.Join(route.Hosts, ", "))
+	}
+	return lines
+}
+
+// named lists items in one text, those of the same hosts together.
+func (o outlook) named(items []PlanItem) string {
+	var byHosts []PlanItem
+	for _, item := range items {
+		byHosts = withItem(byHosts, PlanItem{Text: o.hosts(item.Hosts, 3)}, item.Text)
+	}
+	var parts []string
+	for _, group := range byHosts {
+		var kinds []PlanItem // "HA for vm:100, vm:101"
+		for _, text := range group.Hosts {
+			last := strings.LastIndex(text, " ") + 1
+			kinds = withItem(kinds, PlanItem{Text: text[:last]}, text[last:])
+		}
+		for _, kind := range kinds {
+			parts = append(parts, strings.TrimSuffix(kind.Text+strings.Join(kind.Hosts, ", ")+" on "+group.Text, " on "))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
 // unknownTime sorts before every estimate.
 const unknownTime = time.Duration(math.MaxInt64)
 
@@ -86,6 +135,22 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	var longest, sum time.Duration
 	for c := range eachChange(t) {
 		o.add(c.Impact)
+		if !timed { // or else the course has them
+			o.move(c.Impact.Migrations)
+		}
+		for _, disk := range c.Impact.Disks {
+			o.disks = withItem(o.disks, PlanItem{Text: disk}, c.Host)
+		}
+		where := c.Host
+		if c.Setting || len(t.Hosts) < len(t.On) { // it holds for the cluster, on whichever node it is made
+			where = ""
+		}
+		if c.Impact.On != "" {
+			o.on = withItem(o.on, PlanItem{Text: c.Impact.On}, where)
+		}
+		if c.Impact.Off != "" {
+			o.off = withItem(o.off, PlanItem{Text: c.Impact.Off}, where)
+		}
 		o.forecast = o.forecast || c.Predicted != ""
 		if c.Action == module.Reboot {
 			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || c.Predicted != ""
@@ -253,15 +318,12 @@ func (v *planView) outlook(o outlook) {
 	if v.short {
 		most = shortStops
 	}
-	o.rows(most, func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })
+	o.rows(most, v.pick(" → ", " -> "), func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })
 }
 
-// rows gives the lines of a plan that interrupts or destroys something, or goes from host to host. Only the first
-// line of a row has its label.
-func (o outlook) rows(most int, line func(label string, r role, text string)) {
-	if !o.worthAttention {
-		return
-	}
+// rows gives the lines of the summary. Only the first line of a row has its label. Times and what stops are for a plan
+// that interrupts or destroys something, or goes from host to host.
+func (o outlook) rows(most int, arrow string, line func(label string, r role, text string)) {
 	row := func(label string, r role, texts ...string) {
 		for _, text := range texts {
 			if text != "" {
@@ -270,6 +332,16 @@ func (o outlook) rows(most int, line func(label string, r role, text string)) {
 			}
 		}
 	}
+	if o.worthAttention {
+		row("What happens", plain, o.what())
+	}
+	row("Disks taken", caution, o.named(o.disks))
+	row("Switched on", plain, o.named(o.on))
+	row("Switched off", caution, o.named(o.off))
+	row("What moves", plain, o.moving(most, arrow)...)
+	if !o.worthAttention {
+		return
+	}
 	stops, final := plain, plain
 	if len(o.stops)+len(o.outages) > 0 {
 		stops = caution
@@ -277,7 +349,6 @@ func (o outlook) rows(most int, line func(label string, r role, text string)) {
 	if len(o.final) > 0 {
 		final = caution
 	}
-	row("What happens", plain, o.what())
 	row("How long", plain, o.duration())
 	row("What stops", stops, o.stopping(most)...)
 	row("Cannot be undone", final, o.irreversible()...)

@@ -22,7 +22,10 @@ const (
 // reasons for forecasts are left out. Problems, warnings, the start of each diff and what cannot be undone are always shown.
 func ShortPlan(w io.Writer, p *engine.Plan, l Look) error {
 	rollout := slices.ContainsFunc(p.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
-	return (&planView{Look: l, plan: p, short: rollout}).write(w)
+	_, err := io.WriteString(w, l.fitting(func(folded bool) string {
+		return (&planView{Look: l, plan: p, short: rollout, folded: folded && !rollout}).render()
+	}))
+	return err
 }
 
 // shortTasks lists the changes of all tasks, and names the other tasks in one line.
@@ -69,6 +72,10 @@ func hasClosedGate(t engine.TaskPlan) bool {
 }
 
 func (v *planView) shortChanges(name string, changes []module.Change, who func([]string) string, margin string) {
+	if v.folded {
+		v.foldedChanges(name, changes, who, margin)
+		return
+	}
 	variants, label := 0, ""
 	if name != "" {
 		label = v.paint(strong, name) + "  "

@@ -57,8 +57,9 @@ type tracker struct {
 	turns     []*turnState             // hosts of rolling blocks under way
 	waits     []*waitState
 	rollout   rollout
-	rolls     bool      // the run has a rolling block with a course
-	working   time.Time // when the first task after the plan started
+	warnedBy  map[string]string // the first task that gave a warning, by host and text
+	rolls     bool              // the run has a rolling block with a course
+	working   time.Time         // when the first task after the plan started
 }
 
 // stepState is one task under way.
@@ -85,7 +86,7 @@ type hostState struct {
 }
 
 func newTracker() *tracker {
-	return &tracker{steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{}}
+	return &tracker{steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{}, warnedBy: map[string]string{}}
 }
 
 func (t *tracker) meet(host string) {
@@ -111,6 +112,8 @@ func (t *tracker) see(e event.Event) *stepState {
 		for _, host := range b.Hosts {
 			t.meet(host)
 		}
+	case event.Warning:
+		t.warnedBy[e.Host+b.Text] = cmp.Or(t.warnedBy[e.Host+b.Text], e.Step)
 	case event.BlockPlanned:
 		t.rolls = true
 	case event.HostConnected:

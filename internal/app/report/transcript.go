@@ -30,6 +30,9 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 		return t.ended(s, b)
 	case event.Warning:
+		if e.Step != "" && t.warnedBy[e.Host+b.Text] != e.Step { // another task has said the same
+			return nil
+		}
 		if !b.Finding || t.Level == Quiet { // the plan and the summary have the list
 			return t.remark(e, caution, b.Text)
 		}

@@ -3,6 +3,7 @@ package rolling
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -111,8 +112,14 @@ func (p Proof) Overview() Table {
 	for _, node := range p.ReleaseOnly {
 		t.add("", "-", node, "release", "0", "-", "-", "-", "-", "-", "-", "it is still out of service")
 	}
+	rounded := 0.0 // seconds that rounding has dropped so far: the next node gets them, so that the column adds up
 	for k, r := range p.Rounds {
 		for _, s := range r.Steps {
+			if len(r.Steps) == 1 && s.Seconds > 150 {
+				exact := s.Seconds + rounded
+				s.Seconds = math.Round(exact/60) * 60
+				rounded = exact - s.Seconds
+			}
 			mark := ""
 			switch {
 			case s.Blocked > 0 || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.Node == s.Node }):

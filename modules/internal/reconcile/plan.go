@@ -222,6 +222,9 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 		Intent: step.Want.Values,
 		Apply:  func(ctx context.Context, t module.Target) error { return p.write(ctx, t, node, a, step) },
 	}
+	if strings.HasPrefix(p.Path, "/access") || strings.Contains(p.Path, "/firewall") {
+		c.Impact.Access = []string{"*"}
+	}
 	fields := forecast.Fields{}
 	forecast.Add(&c, fields)
 	switch step.Action {
@@ -242,6 +245,12 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 		var names []string
 		for _, d := range step.Diffs {
 			before[d.Name], after[d.Name], fields[d.Name], names = d.Have, d.Want, d.Want, append(names, d.Name)
+			switch d.Name {
+			case "enable", "enabled":
+				c.Impact.Switch(name, d.Want == "0", d.Want == "1")
+			case "disable":
+				c.Impact.Switch(name, d.Have == "1", d.Want != "1")
+			}
 		}
 		shown := p.shown(after)
 		for _, field := range step.Secrets {
