@@ -25,6 +25,11 @@ var nextStep = lazy.Compile(`(?m)^ +next: .*`)
 // advise rewrites the next step of an error, and the fixes and overrides of its refusals, once.
 func (n *node) advise(err error) error {
 	all := refusals(err)
+	for _, r := range all {
+		if r.Choices == nil && n.task.Choices != nil {
+			r.Choices = new(n.task.Choices(r))
+		}
+	}
 	if _, done := errors.AsType[*advisedError](err); done || n.task.Advise == nil || err == nil {
 		return err
 	}

@@ -109,6 +109,8 @@ type Task struct {
 	Aside bool
 	// Advise rewrites the override of a refusal for users who do not write the task themselves; nil leaves it as the module says it.
 	Advise func(override string) string
+	// Choices gives module.Refusal.Choices for a refusal as the module made it; may be nil.
+	Choices func(*module.Refusal) []module.Choice
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.
 	Checks        []*Hook
 	Before, After *Hook

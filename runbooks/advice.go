@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/zclconf/go-cty/cty"
@@ -22,18 +23,24 @@ type advice struct {
 	// flags says that arguments are given with --arg. values are those that they have now.
 	flags  bool
 	values cty.Value
+	// passed is builder.passed.
+	passed map[string]string
 }
 
-// adviceFor is nil for a task of the site's own files, which includes the hooks of a built-in runbook.
-func (bu *builder) adviceFor(task *hcl.Block, m module.Module, p position) func(string) string {
-	body, ok := task.Body.(*hclsyntax.Body)
-	if !ok || !strings.HasPrefix(task.DefRange.Filename, builtInFolder) {
-		return nil
-	}
+// advise sets Advise and Choices. The former stays nil for a task of the site's own files, which includes hooks.
+func (bu *builder) advise(t *engine.Task, task *hcl.Block, p position) {
 	a := advice{
-		runbook: bu.hooksOf, arguments: map[string]string{},
+		arguments: map[string]string{}, passed: bu.passed,
 		flags: bu.l.opts.CommandLine && len(bu.calls) == 1, values: bu.env.base.Variables["arg"],
 	}
+	body, ok := task.Body.(*hclsyntax.Body)
+	if !ok || !strings.HasPrefix(task.DefRange.Filename, builtInFolder) {
+		if a.arguments = plainArguments(task); len(a.arguments) > 0 {
+			t.Choices = a.choices
+		}
+		return
+	}
+	a.runbook = bu.hooksOf
 	if p.rolling != nil {
 		for _, attr := range rollingSchema.Attributes {
 			a.arguments[attr.Name] = ""
@@ -42,10 +49,57 @@ func (bu *builder) adviceFor(task *hcl.Block, m module.Module, p position) func(
 	for _, name := range bu.args { // advice may name an attribute of the block or of a later task
 		a.arguments[name] = name
 	}
-	for _, f := range m.Args().Fields() {
+	for _, f := range t.Module.Args().Fields() {
 		a.arguments[f.Name] = argumentIn(body.Attributes[f.Name])
 	}
-	return a.rewrite
+	t.Choices, t.Advise = a.choices, func(text string) string {
+		text, _ = a.rewrite(text)
+		return text
+	}
+}
+
+// plainArguments maps the attributes of a block that are just arg.NAME to that name.
+func plainArguments(b *hcl.Block) map[string]string {
+	names := map[string]string{}
+	if body, ok := b.Body.(*hclsyntax.Body); ok {
+		for name, attr := range body.Attributes {
+			if ref, _ := hcl.AbsTraversalForExpr(attr.Expr); len(ref) == 2 && argumentIn(attr) != "" {
+				names[name] = argumentIn(attr)
+			}
+		}
+	}
+	return names
+}
+
+// passedBy is builder.passed for the runbook that a task uses.
+func (bu *builder) passedBy(task *hcl.Block) map[string]string {
+	passed := plainArguments(task)
+	for name, argument := range passed {
+		passed[name] = outermost(bu.passed, argument)
+	}
+	return passed
+}
+
+func outermost(passed map[string]string, argument string) string {
+	if passed == nil {
+		return argument
+	}
+	return passed[argument]
+}
+
+var alternative = lazy.Compile(`[,;] or `)
+
+// choices words its texts without flags, since they are not for a shell.
+func (a advice) choices(r *module.Refusal) (all []module.Choice) {
+	a.flags = false
+	for i, ways := range []string{r.Fix, r.Override} {
+		for _, way := range alternative.Compiled().Split(ways, -1) {
+			if text, arguments := a.rewrite(way); text != "" {
+				all = append(all, module.Choice{Text: text, Override: i == 1, Arguments: arguments})
+			}
+		}
+	}
+	return all
 }
 
 // argumentIn is the first argument of the runbook that an attribute refers to.
@@ -76,23 +130,26 @@ var (
 )
 
 // rewrite replaces attributes by arguments, and says which have none. A plain word such as "wait" is an attribute only in
-// "wait = 1" or "a longer wait".
-func (a advice) rewrite(override string) string {
-	var missing []string
-	text := adviceWord.ReplaceAllStringFunc(override, func(match string) string {
+// "wait = 1" or "a longer wait". It also returns module.Choice.Arguments.
+func (a advice) rewrite(override string) (text, settings string) {
+	var missing, arguments []string
+	text = adviceWord.ReplaceAllStringFunc(override, func(match string) string {
 		parts := adviceWord.FindStringSubmatch(match)
 		lead, name, value := parts[1], parts[2], parts[3]
 		argument, isAttribute := a.arguments[name]
-		switch {
-		case !isAttribute || match == name && !strings.Contains(name, "_"):
+		if !isAttribute || match == name && !strings.Contains(name, "_") {
 			return match
+		}
+		whole := a.withPresent(argument, value)
+		arguments = append(arguments, outermost(a.passed, argument)+"="+argumentValue(whole))
+		switch {
 		case argument == "":
 			if !slices.Contains(missing, name) {
 				missing = append(missing, name)
 			}
 			return match
 		case a.flags:
-			return lead + "--arg " + argument + "=" + flagValue(a.withPresent(argument, value))
+			return lead + "--arg " + argument + "=" + flagValue(whole)
 		case value == "":
 			return lead + argument
 		}
@@ -102,7 +159,10 @@ func (a advice) rewrite(override string) string {
 	if len(missing) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)", strings.Join(missing, ", "), a.runbook)
 	}
-	return text
+	if slices.ContainsFunc(arguments, func(text string) bool { return text[0] == '=' }) { // no argument reaches it
+		return text, ""
+	}
+	return text, strings.Join(arguments, "\n")
 }
 
 // withPresent adds the elements that an argument has now to a list or map, because a second --arg replaces the first.
@@ -143,15 +203,20 @@ func literalOf(source string) (cty.Value, bool) {
 
 var shellSafe = lazy.Compile(`^[\w./:%+-]+$`)
 
-// flagValue is an HCL value as --arg takes it, quoted for a shell.
+// argumentValue is an HCL value as NAME=VALUE takes it.
+func argumentValue(value string) string {
+	if v, ok := literalOf(value); ok && v.Type() == cty.String {
+		return v.AsString()
+	}
+	return value
+}
+
+// flagValue is argumentValue, quoted for a shell.
 func flagValue(value string) string {
 	if value == "" {
 		return "VALUE"
 	}
-	if v, ok := literalOf(value); ok && v.Type() == cty.String {
-		value = v.AsString()
-	}
-	if shellSafe.MatchString(value) {
+	if value = argumentValue(value); shellSafe.MatchString(value) {
 		return value
 	}
 	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"

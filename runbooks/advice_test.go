@@ -3,6 +3,7 @@ package runbooks
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -16,7 +17,8 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 		"wait = 1, or wait = 2":                     "wait = 1, or wait = 2 (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 	} {
-		require.Equal(t, want, a.rewrite(override))
+		text, _ := a.rewrite(override)
+		require.Equal(t, want, text)
 	}
 }
 
@@ -42,6 +44,24 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
 		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
 	} {
-		require.Equal(t, tt[1], a.rewrite(tt[0]))
+		text, _ := a.rewrite(tt[0])
+		require.Equal(t, tt[1], text)
 	}
+}
+
+func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
+	a := advice{
+		flags:     true,
+		arguments: map[string]string{"mode": "reboot", "ignore": "checks", "wait": "within", "hold": "hold"},
+		passed:    map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
+		values:    cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
+	}
+	require.Equal(t, []module.Choice{
+		{Text: "repair it"},
+		{Text: "a longer within", Arguments: "within="},
+		{Text: `reboot = "never", checks = ["pgs"]`, Override: true, Arguments: "restart=never\n" + `checks=["pgs", "ha"]`},
+		{Text: `reboot = "never", hold = ["a"]`, Override: true},
+	}, a.choices(&module.Refusal{
+		Fix: "repair it, or a longer wait", Override: `mode = "never", ignore = ["pgs"]; or mode = "never", hold = ["a"]`,
+	}))
 }

@@ -176,6 +176,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		inner.objectPrefix += strings.NewReplacer("[", ".", "]", "").Replace(label) + "." // web[a] is an item
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
+	inner.passed = bu.passedBy(b)
 	values, missing := bu.givenTo(b, declared)
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocate(len(l.diags), call)

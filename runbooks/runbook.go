@@ -58,6 +58,8 @@ type builder struct {
 	checks     []func()
 	// args are the names of the runbook's arguments.
 	args []string
+	// passed maps the arguments to those of the outermost runbook that set them. It is nil in that runbook.
+	passed map[string]string
 	// hooksOf is the runbook whose hooks apply, points the places for hooks that it has.
 	hooksOf string
 	points  []string

@@ -59,7 +59,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, Procedure: bu.procedure,
 	}
 	bu.constants(t, content)
-	t.Advise = bu.adviceFor(b, m, p)
+	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])
 	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {

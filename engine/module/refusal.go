@@ -22,6 +22,16 @@ type Refusal struct {
 	Decision string `json:"decision,omitempty"`
 	// Guest, if set, is the guest that Saw begins with: "ct 200 (dns)". A plan shows alike refusals of several guests as one.
 	Guest string `json:"-"`
+	// Choices are the alternatives in Fix and Override, if the runbook has arguments. The pointer keeps a Refusal comparable.
+	Choices *[]Choice `json:"-"`
+}
+
+// Choice is one way to go on after a refusal.
+type Choice struct {
+	Text     string
+	Override bool
+	// Arguments has a line NAME=VALUE for each argument of the runbook that it sets; "" if arguments do not suffice.
+	Arguments string
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.

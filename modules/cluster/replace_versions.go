@@ -89,7 +89,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 		Host: node, Gate: "return " + node + " to service", Saw: "it has " + strings.Join(saw, ", "),
 		Want: "the versions of the other nodes, or guests may not return", Look: "pveversion -v",
 		Fix:      "upgrade and reboot it, by hand or with upgrade and reboot tasks before node_join; then resume",
-		Override: fmt.Sprintf(`run replace_node with --arg allow_older='["%s"]'`, strings.Join(slices.Concat(allowed, names), `","`)),
+		Override: fmt.Sprintf(`run replace_node with allow_older = ["%s"]`, strings.Join(slices.Concat(allowed, names), `","`)),
 	}}
 }
 

@@ -14,9 +14,10 @@ import (
 
 // PlanPage is what Plan shows, laid out for PageTemplates.
 type PlanPage struct {
-	Total, Problems string
-	Lists           PlanLists
-	Findings        []finding.Finding
+	Total    string
+	Problems []problemGroup
+	Lists    PlanLists
+	Findings []finding.Finding
 	// Rollouts have the order of the nodes and their evacuation.
 	Rollouts []pageSection
 	Tasks    []pagePlanTask
@@ -42,13 +43,15 @@ type PlanOutlook struct {
 	// Rows say what happens, how long it takes, what stops, and what cannot be undone.
 	Rows     []outlookRow
 	Warnings []string
+	// Problems have the choices of refusals.
+	Problems []problemGroup
 }
 
 type outlookRow struct{ Label, Text, Mark string }
 
 // NewPlanOutlook needs the plan as it was made. The texts may hold secrets.
 func NewPlanOutlook(p *engine.Plan) PlanOutlook {
-	var o PlanOutlook
+	o := PlanOutlook{Problems: groupProblems(problemsOf(p, true))}
 	for line := range strings.Lines(planText(p, (*planView).warnings)) {
 		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
 	}
@@ -62,7 +65,7 @@ func NewPlanOutlook(p *engine.Plan) PlanOutlook {
 
 // NewPlanPage lays out a plan that may have been saved.
 func NewPlanPage(p *engine.Plan) PlanPage {
-	page := PlanPage{Total: planText(p, (*planView).total), Problems: planText(p, (*planView).problems), Lists: ListsOf(p)}
+	page := PlanPage{Total: planText(p, (*planView).total), Problems: groupProblems(problemsOf(p, true)), Lists: ListsOf(p)}
 	page.Findings = p.Findings
 	for _, t := range p.Tasks {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))

@@ -383,49 +383,52 @@ func (v *planView) deferred(t engine.TaskPlan) {
 }
 
 // problems lists what kept hosts from being planned, once for each kind of problem.
-func (v *planView) problems() {
-	var problems []Problem
-	add := func(p Problem) {
-		if !slices.Contains(problems, p) { // a host that cannot be reached fails every task in the same way
-			problems = append(problems, p)
+// problemsOf lists the errors and refusals of a plan. With merge, alike refusals of several guests are one.
+func problemsOf(plan *engine.Plan, merge bool) (problems []Problem) {
+	add := func(host, text string, r *module.Refusal) {
+		// A host that cannot be reached fails every task in the same way.
+		if !slices.ContainsFunc(problems, func(p Problem) bool { return p.Host == host && p.Text == text }) {
+			problems = append(problems, Problem{host, text, r})
 		}
 	}
-	for _, t := range v.plan.Tasks {
+	for _, t := range plan.Tasks {
 		for _, h := range t.Hosts {
 			switch {
 			case h.Follows != "": // told with the task that it follows
 			case len(h.Refused) > 0:
 				for _, r := range h.Refused {
-					if r.Decision == "" { // decisions have their own list
-						add(Problem{cmp.Or(r.Host, h.Host), r.Error()})
-					}
+					add(cmp.Or(r.Host, h.Host), r.Error(), r)
 				}
 			case len(h.Away) > 0:
 				for _, away := range h.Away {
-					add(Problem{Host: away.Host, Text: away.Error})
+					add(away.Host, away.Error, nil)
 				}
 			case h.Error != "":
-				add(Problem{h.Host, h.Error})
+				add(h.Host, h.Error, nil)
 			}
 		}
 	}
-	for _, b := range v.plan.Blocks {
+	for _, b := range plan.Blocks {
 		refused := b.Refused
-		if v.short {
+		if merge {
 			refused = mergeGuests(refused)
 		}
 		for _, r := range refused {
-			add(Problem{r.Host, r.Error()})
+			add(r.Host, r.Error(), r)
 		}
 		if b.Error != "" && len(b.Refused) == 0 {
-			add(Problem{Text: b.Error})
+			add("", b.Error, nil)
 		}
 	}
-	if len(problems) == 0 {
-		return
+	return problems
+}
+
+func (v *planView) problems() {
+	listed := func(p Problem) bool { return p.refusal != nil && p.refusal.Decision != "" } // under "You decide"
+	if problems := slices.DeleteFunc(problemsOf(v.plan, v.short), listed); len(problems) > 0 {
+		v.paragraph()
+		v.WriteString(v.Problems(problems))
 	}
-	v.paragraph()
-	v.WriteString(v.Problems(problems))
 }
 
 func (v *planView) total() {

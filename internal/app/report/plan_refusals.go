@@ -1,18 +1,15 @@
 package report
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // guestMark stands for a guest's ID in a refusal.
 const guestMark = "\x00"
-
-// guestEntry is a guest's entry in an override's map.
-var guestEntry = lazy.Compile(`"` + guestMark + `" = "\w+"`)
 
 // mergeGuests makes one refusal of those that differ only in their guest and its node. Its override covers all of them.
 func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
@@ -36,17 +33,27 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 		one, common := *group[0], withoutGuest(group[0])
 		one.Host = ""
 		one.Saw = Count(len(guests), "guest") + " on " + hostList(hosts, 3) + ": " + strings.Join(guests, ", ") + eachOf(common.Saw)
-		one.Override = guestEntry.ReplaceAllStringFunc(common.Override, func(entry string) string {
-			entries := make([]string, len(group))
-			for k, r := range group {
-				entries[k] = strings.Replace(entry, guestMark, refusedGuestID(r), 1)
+		one.Override = forAllGuests(one.Override, group)
+		if one.Choices != nil {
+			one.Choices = new(slices.Clone(*one.Choices))
+			for k, c := range *one.Choices {
+				c.Text, c.Arguments = forAllGuests(c.Text, group), forAllGuests(c.Arguments, group)
+				(*one.Choices)[k] = c
 			}
-			return strings.Join(entries, ", ")
-		})
-		one.Override = strings.ReplaceAll(one.Override, guestMark, refusedGuestID(group[0]))
+		}
 		merged[i] = &one
 	}
 	return merged
+}
+
+// forAllGuests extends the map entries for the first guest of a group to all of them.
+func forAllGuests(text string, group []*module.Refusal) string {
+	entry := regexp.MustCompile(`"` + regexp.QuoteMeta(refusedGuestID(group[0])) + `"( = "\w+")`)
+	entries := make([]string, len(group))
+	for i, r := range group {
+		entries[i] = `"` + refusedGuestID(r) + `"$1`
+	}
+	return entry.ReplaceAllString(text, strings.Join(entries, ", "))
 }
 
 // withoutGuest is what a refusal would say of any guest.

@@ -4,18 +4,22 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // Problem is something that went wrong, on one host or on none in particular.
 type Problem struct {
 	Host, Text string
+	refusal    *module.Refusal // of which Text is the wording; may be nil
 }
 
 // problemGroup is one thing that went wrong alike on several hosts. Text is that of the first.
 type problemGroup struct {
 	Hosts []string
 	Text  string
+	// Refusal is nil for an error.
+	Refusal *module.Refusal
 }
 
 // groupProblems puts problems together whose texts differ in nothing but the host's own name and addresses: thirty
@@ -30,7 +34,7 @@ func groupProblems(problems []Problem) []problemGroup {
 			continue
 		}
 		at[key] = len(groups)
-		groups = append(groups, problemGroup{[]string{p.Host}, strings.TrimPrefix(p.Text, p.Host+": ")})
+		groups = append(groups, problemGroup{[]string{p.Host}, strings.TrimPrefix(p.Text, p.Host+": "), p.refusal})
 	}
 	return groups
 }

@@ -204,7 +204,7 @@ func (s *stepState) hostDone(e event.Event, b event.HostDone) {
 	h.done, h.doing = true, ""
 	s.outcome[b.Status]++
 	if b.Error != "" && b.Status != event.Cancelled {
-		s.problems = append(s.problems, Problem{e.Host, b.Error})
+		s.problems = append(s.problems, Problem{Host: e.Host, Text: b.Error})
 	}
 }
 

@@ -34,24 +34,38 @@ func TestApproveByKeyboardOnAPhone(t *testing.T) {
 	run.Emit("greeting", "pve1", module.Moved{Guest: guest, From: "pve1", To: "pve2", Way: "live", Why: "drain"})
 	run.Emit("greeting", "pve1", event.Output{Stream: "stdout", Line: guest})
 	run.Emit("greeting", "pve1", event.Waiting{For: "it has moved", Saw: guest, Duration: time.Minute, Limit: time.Hour})
+	run.Emit("greeting", "pve1", event.Warning{Text: guest})
+	failed := w.Begin()
+	failed.Emit("greeting", "pve1", event.HostDone{Status: event.Failed, Error: guest})
+	failed.End(event.Failed)
+	plan, err := w.Fleet.StartPlan("ada", fleet.PlanRequest{Site: "north", Runbook: "hello"})
+	require.NoError(t, err)
+	_, err = w.Fleet.AwaitPlan(t.Context(), plan.ID)
+	require.NoError(t, err)
 	base, link := serve(t, w.Fleet)
 	b := openBrowser(t)
 	b.do(chromedp.EmulateViewport(390, 600), chromedp.Navigate(link), chromedp.WaitReady("#clusters"))
 
 	path := "/runs/" + run.ID()
-	for _, path := range []string{"/", "/clusters/north/prod", "/runs", "/plans", "/schedules/north/weekly", "/audit", "/missing", path + "/logs/pve1", path} {
+	for _, path := range []string{
+		"/", "/clusters/north/prod", "/runs", "/plans", "/plans/" + plan.ID, "/runbooks/north/rolling_upgrade", "/schedules",
+		"/schedules/north/weekly", "/audit", "/missing", "/runs/" + failed.ID(), path + "/logs/pve1", path,
+	} {
 		b.do(chromedp.Navigate(base + path))
-		assert.True(t, b.holds("document.documentElement.scrollWidth <= 390"), "%s scrolls sideways", path)
+		for _, width := range []int64{1280, 390} {
+			b.do(chromedp.EmulateViewport(width, 600))
+			assert.Empty(t, b.clipped(), "%s at %d points", path, width)
+		}
 	}
 
 	b.tabTo("Cancel…")
 	b.do(chromedp.KeyEvent(kb.Enter), chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(" "))
-	const timeline = `document.querySelector("#timeline .wide").scrollLeft`
-	require.True(t, b.holds("("+timeline+" = 120) > 0"))
+	const log = `document.getElementById("transcript").scrollTop`
+	require.True(t, b.holds("("+log+" = -20, "+log+" < 0)"))
 	answer := run.Ask("pve2")
 	b.do(chromedp.WaitReady("section.ask"))
 	assert.True(t, b.holds(`document.activeElement.matches("#cancel[open] :checked")`), "an update keeps focus, input and open details")
-	assert.True(t, b.holds(timeline+" === 120"), "an update keeps the scroll position")
+	assert.True(t, b.holds(log+" <= -20"), "an update keeps the scroll position")
 
 	b.do(chromedp.KeyEvent(kb.Escape))
 	b.tabTo("Approve pve2")
@@ -61,7 +75,7 @@ func TestApproveByKeyboardOnAPhone(t *testing.T) {
 	assert.Contains(t, given.By, "ada")
 
 	assert.False(t, b.holds(`"violation" in sessionStorage`), "the content policy has blocked something")
-	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](`(document.body.setAttribute("style", "top:" + Date.now()), "violation" in sessionStorage)`))
+	_, err = chromedp.Run(b.ctx, chromedp.Poll[bool](`(document.body.setAttribute("style", "top:" + Date.now()), "violation" in sessionStorage)`))
 	require.NoError(t, err, "an inline style would have been noticed")
 }
 
@@ -117,6 +131,16 @@ func (b browser) holds(condition string) bool {
 	result, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](condition))
 	require.NoError(b.t, err)
 	return result
+}
+
+// clipped names the elements whose content is wider than they are. The value of a field may be.
+func (b browser) clipped() []string {
+	b.t.Helper()
+	names, err := chromedp.Run(b.ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll(":not(input, select, svg *)")]
+		.filter((e) => e.checkVisibility() && e.clientWidth && e.scrollWidth > e.clientWidth + 1)
+		.map((e) => e.tagName + " in #" + e.closest("[id]")?.id)`))
+	require.NoError(b.t, err)
+	return names
 }
 
 func (b browser) tabTo(label string) {

@@ -1,14 +1,17 @@
 package fleet
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/report"
 )
 
-// maxPrinted is how many bytes of a run's prints are shown, from their end.
-const maxPrinted = 256 << 10
+// maxPrinted is how many bytes of a run's prints are shown, from their end, and maxLogEntries how much of its log.
+const maxPrinted, maxLogEntries = 256 << 10, 500
 
 // Output is what the scripts and commands of a run have written.
 type Output struct {
@@ -16,6 +19,28 @@ type Output struct {
 	Printed  []Printed
 	Omitted  int
 	Commands []HostOutput
+	// Log is the end of what the run prints without a terminal.
+	Log []LogEntry
+}
+
+// LogEntry is the first 2,000 characters of the lines of one event. Number counts the events.
+type LogEntry struct {
+	Number int
+	Time   time.Time
+	Text   string
+}
+
+func (f *Fleet) logOf(events []event.Event) (log []LogEntry) {
+	var lines strings.Builder
+	sink := report.NewPlain(&lines, report.Options{Now: f.now, Replay: true})
+	for i, e := range events {
+		lines.Reset()
+		_ = sink.Handle(f.ctx, e) // a Builder takes every write
+		if text := strings.Trim(lines.String(), "\n"); text != "" {
+			log = append(log, LogEntry{i, e.Time, fmt.Sprintf("%.2000s", text)})
+		}
+	}
+	return log[max(0, len(log)-maxLogEntries):]
 }
 
 // Printed is consecutive lines of one task on one host, or of a Lua runbook.
@@ -29,6 +54,7 @@ func (f *Fleet) Output(id string) (Output, error) {
 	}
 	run := w.snapshot()
 	out := printed(run.Events, run.Run.Runbook)
+	out.Log = f.logOf(run.Events)
 	logs, err := f.Logs(id)
 	if err != nil {
 		return Output{}, err

@@ -36,6 +36,7 @@ func TestScenarioClusterPage(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(cfg.Sites.Files[0], "north", "site.hcl"), []byte(site), 0o600))
 		})
 		assert.Contains(t, w.get("/"), "pve2 not joined")
+		assert.NotContains(t, w.get("/clusters/north/lab"), "Plan maintenance", "no node is online")
 		cluster.Form()
 		sh("qm create 100 --name web01 --memory 1024 && ha-manager add vm:100")
 		pass(2 * time.Minute)

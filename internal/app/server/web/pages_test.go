@@ -52,7 +52,7 @@ func TestLookingOnlyReads(t *testing.T) {
 			administer = append(administer, route.Pattern)
 		}
 	}
-	assert.Equal(t, []string{"GET /audit", "POST /plans/{plan}/apply", "POST /schedules/{site}/{name}/force"}, administer)
+	assert.Equal(t, []string{"GET /audit", "POST /plans/{plan}", "POST /plans/{plan}/apply", "POST /schedules/{site}/{name}/force"}, administer)
 }
 
 func TestAnswerNamesItsQuestion(t *testing.T) {
@@ -61,7 +61,7 @@ func TestAnswerNamesItsQuestion(t *testing.T) {
 		path, first := pathOf("runs", run.ID()), run.Ask("pve2")
 		action, stale := path+"/answer", w.get(path)
 		assert.Contains(t, stale, "no route to host", "the cluster's health stands beside the question")
-		assert.Regexp(t, `(?s)\(1\) Overview.*Waiting for a person.*pve2.*id="clusters"`, w.get("/"))
+		assert.Regexp(t, `(?s)\(1\) Overview.*Waiting for you.*pve2.*id="clusters"`, w.get("/"))
 		assert.Equal(t, http.StatusBadRequest, w.do(http.MethodPost, action, w.formOn(stale, action, "")).Code)
 		assert.Contains(t, w.get(w.submit(path, action, "answer=approve")), "Your approval was recorded")
 		assert.True(t, (<-first).Yes)
@@ -72,7 +72,7 @@ func TestAnswerNamesItsQuestion(t *testing.T) {
 		assert.False(t, (<-second).Yes)
 
 		run.Kill()
-		assert.Contains(t, w.get("/"), "lost its process")
+		assert.Contains(t, w.get("/"), "its process is gone")
 		assert.Equal(t, path, w.submit(path, path+"/resume", ""))
 		assert.True(t, w.Orders()[0].Resume)
 	})
@@ -175,9 +175,11 @@ func upgradePlan(guest string) *engine.Plan {
 }
 
 func TestBlockedPlanShowsAllAndOffersNoApply(t *testing.T) {
-	page, err := New(nil, nil).render(view{Administer: true, Data: fleet.Plan{State: fleet.PlanBlocked, Plan: upgradePlan("vm 100")}}, "plan")
+	plan := upgradePlan("vm 100")
+	blocked := fleet.Plan{State: fleet.PlanBlocked, Plan: plan, Outlook: report.NewPlanOutlook(plan)}
+	page, err := New(nil, nil).render(view{Administer: true, Data: blocked}, "plan")
 	require.NoError(t, err)
-	assert.Regexp(t, "(?s)osd.3 is down.*will fix.*qm shutdown.*You decide.*old-machine.*Final.*no downgrade.*cannot be applied"+
+	assert.Regexp(t, "(?s)You decide: old-machine.*osd.3 is down.*will fix.*qm shutdown.*Final.*no downgrade.*cannot be applied"+
 		".*interrupts service.*Evacuation.*vm 100.*pve3: up to date", page)
 	assert.NotContains(t, page, "<form")
 }

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 func (p *Pages) plans(r *http.Request) (view, error) {
@@ -26,9 +29,43 @@ func (p *Pages) plan(r *http.Request) (view, error) {
 	return view{template: "plan", Tab: "plans", Title: fmt.Sprintf("%s: plan of %s", plan.State, plan.Runbook), Data: plan, Busy: plan.State.Busy()}, err
 }
 
+// blank is the part of a choice's arguments that a person has to fill in.
+var blank = lazy.Compile(`(?m)"your \w+"|"ADDRESS"|=$`)
+
+// planAgain plans with the arguments of an earlier plan, and those of a refusal's choice.
+func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
+	from, err := p.fleet.Plan(r.PathValue("plan"))
+	if err != nil {
+		return destination{path: "/plans"}, err
+	}
+	form := url.Values{
+		"site": {from.Site}, "runbook": {from.Runbook}, "cluster": {from.Cluster}, "schedule": {from.Schedule},
+	}
+	for name, value := range from.Values {
+		form.Set(argumentPrefix+name, value)
+	}
+	chosen := strings.ReplaceAll(r.PostForm.Get("choice"), "\r", "")
+	chosen = blank.ReplaceAllStringFunc(chosen, func(placeholder string) string {
+		if placeholder == "=" {
+			return "=" + r.PostForm.Get("words")
+		}
+		return strconv.Quote(r.PostForm.Get("words"))
+	})
+	for line := range strings.SplitSeq(chosen, "\n") {
+		name, value, _ := strings.Cut(line, "=")
+		form.Set(argumentPrefix+name, value)
+	}
+	return p.startPlan(r, person, form, withheld(from))
+}
+
 func (p *Pages) createPlan(r *http.Request, person string) (destination, error) {
+	return p.startPlan(r, person, r.PostForm, nil)
+}
+
+// startPlan shows the form again if an argument is wrong, or is among the missing ones.
+func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missing map[string]string) (destination, error) {
 	noted := func(field string) string {
-		value := r.PostForm.Get(field)
+		value := form.Get(field)
 		if value != "" {
 			access.Note(r.Context(), field, value)
 		}
@@ -37,7 +74,7 @@ func (p *Pages) createPlan(r *http.Request, person string) (destination, error) 
 	wanted := fleet.PlanRequest{Site: noted("site"), Runbook: noted("runbook"), Cluster: noted("cluster"), Schedule: noted("schedule")}
 	site, _ := p.fleet.Site(wanted.Site) // the fleet refuses what does not exist
 	book, _ := site.Runbook(wanted.Runbook)
-	values := postedValues(r.PostForm, book.Arguments)
+	values := postedValues(form, book.Arguments)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
 	}
@@ -51,6 +88,9 @@ func (p *Pages) createPlan(r *http.Request, person string) (destination, error) 
 		return destination{form: new(launchView(site, book, wanted.Cluster, values, problems))}, err
 	}
 	problems, err := p.fleet.CheckArguments(r.Context(), wanted)
+	if len(missing) > 0 {
+		problems = missing
+	}
 	if err == nil && len(problems) > 0 {
 		err = requestError{http.StatusBadRequest, "Nothing was planned. Correct " + strings.Join(slices.Sorted(maps.Keys(problems)), ", ") + "."}
 	}

@@ -95,7 +95,7 @@ func TestRunPageClaimsNoEndThatIsNotKnown(t *testing.T) {
 		run.Emit("greeting", "pve1", event.Waiting{For: "the new machine answers"})
 		page := w.get("/runs/" + run.ID())
 		assert.Contains(t, page, "waits until the new machine answers")
-		assert.NotContains(t, page, "gives up")
+		assert.NotContains(t, page, "at the latest")
 		assert.Contains(t, page, `class="sub">since `)
 
 		run.Emit("greeting", "pve1", event.ChangeDone{ID: "a", Error: "exit 2"})
@@ -109,4 +109,27 @@ func TestPlanHasNoRolloutOfABlockWithoutHosts(t *testing.T) {
 	page := report.NewPlanPage(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "living"}, {Name: "nodes", Order: []string{"pve1"}}}})
 	require.Len(t, page.Rollouts, 1)
 	assert.Equal(t, "nodes", page.Rollouts[0].Title)
+}
+
+func TestALiveRunShowsTheEndOfItsLog(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		run := w.Begin()
+		log := func() string {
+			_, log, _ := strings.Cut(w.get("/runs/"+run.ID()), `id="transcript"`)
+			log, _, _ = strings.Cut(log, "</section>")
+			return log
+		}
+		change := func(text string) {
+			run.Emit("greeting", "pve1", event.ChangeStarted{Change: module.Change{ID: text, Host: "pve1", Summary: text}})
+		}
+		change("write first")
+		assert.Contains(t, log(), "greeting: pve1: write first")
+		change("write second")
+		assert.Regexp(t, "write first.*write second", log())
+		for i := range 500 {
+			run.Emit("greeting", "pve1", event.Warning{Text: fmt.Sprint("number ", i)})
+		}
+		assert.Contains(t, log(), "number 499")
+		assert.NotContains(t, log(), "write second")
+	})
 }

@@ -127,7 +127,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		require.Regexp(t, `^pending berlin .* 9\.1\.8 `, w.member("berlin"))
 		require.Contains(t, w.member("berlin"), night(3), "the first firing after the soak")
 		require.Contains(t, w.member("tokyo"), "wave second comes first")
-		require.Contains(t, w.get("/"), "Nothing waits for a person")
+		require.Contains(t, w.get("/"), "No run or plan is waiting")
 
 		act("berlin", "pause")
 		require.Regexp(t, `schedule paused .* none$`, w.member("berlin"))
@@ -140,7 +140,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		for _, page := range []string{"/", "/schedules", "/schedules/north/weekly.tokyo"} {
 			require.Contains(t, w.get(page), "held:</b> the packages or running kernels of cluster staging have changed")
 		}
-		require.Contains(t, w.get("/"), "Waiting for a person")
+		require.Contains(t, w.get("/"), "Waiting for you")
 	})
 }
 
