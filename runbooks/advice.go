@@ -93,7 +93,11 @@ var alternative = lazy.Compile(`[,;] or `)
 func (a advice) choices(r *module.Refusal) (all []module.Choice) {
 	a.flags = false
 	for i, ways := range []string{r.Fix, r.Override} {
-		for _, way := range alternative.Compiled().Split(ways, -1) {
+		parts := alternative.Compiled().Split(ways, -1)
+		if _, arguments := a.rewrite(ways); i == 0 && arguments == "" { // a fix by hand is one sentence
+			parts = []string{ways}
+		}
+		for _, way := range parts {
 			if text, arguments := a.rewrite(way); text != "" {
 				all = append(all, module.Choice{Text: text, Override: i == 1, Arguments: arguments})
 			}

@@ -64,4 +64,6 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 	}, a.choices(&module.Refusal{
 		Fix: "repair it, or a longer wait", Override: `mode = "never", ignore = ["pgs"]; or mode = "never", hold = ["a"]`,
 	}))
+	const byHand = "look at its console, or through its controller"
+	require.Equal(t, []module.Choice{{Text: byHand}}, a.choices(&module.Refusal{Fix: byHand}))
 }
