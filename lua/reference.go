@@ -42,22 +42,22 @@ func (a *API) Reference() string {
 
 const introduction = `# Lua
 
-Scripts are Lua 5.1. They run inside pxrun, each in an interpreter of its own that is gone when it ends. They run
+Scripts are Lua 5.1. They run inside pxrun, each in a new interpreter. They run
 
 - as gates, which say whether the run may continue: tasks of the module [` + "`gate`" + `](modules/gate.md), and ` + "`check`" + ` and ` + "`gate`" + ` blocks. A gate is read-only. [Some are built in](scripts.md);
 - as hooks, ` + "`before` and `after`" + ` the changes of a task, and as tasks of the module [` + "`lua`" + `](modules/lua.md). They may change hosts;
 - as [modules](lua-modules.md), which tasks use like the built-in ones;
 - as [runbooks](lua-runbooks.md) that perform tasks themselves, by ` + "`pxrun run`" + `.
 
-[The language](language.md#scripts-around-tasks-and-nodes) says when. A script finds the host that it runs for as ` + "`self`" + `, its arguments as ` + "`args`" + `, and a gate for certain guests finds them as ` + "`guests`" + `.
+[The language](language.md#scripts-around-tasks-and-nodes) says when each runs. A script gets its host as ` + "`self`" + `, its arguments as ` + "`args`" + `, and a gate for certain guests gets those as ` + "`guests`" + `.
 ` + "`pxrun lua types > pxrun.d.lua`" + ` writes the functions for editors.
 
 ## What a script has
 
-Of Lua itself: all of the language, and ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
+A script has the whole language, the functions ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
 the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`, `gmatch`, `gsub`, `format`, `rep`" + ` …), and the functions below. There are no ` + "`os`, `io`, `debug`, `load`" + ` and coroutines.
 
-` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and nothing outside the folder ` + "`lua`" + `, links included. That folder is beside the script's folder, or else beside the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows; that of a runbook is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
+` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and never leaves the folder ` + "`lua`" + `, even through a link. That folder is beside the script's folder, or else beside the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. What a runbook prints is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
 
 ## Undefined globals
 
@@ -71,8 +71,8 @@ missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only 
 | | |
 |---|---|
 %LIMITS%
-A script that reaches a limit is stopped, whatever it catches with ` + "`pcall`" + `. Memory is all that the script allocates from beginning to end. Strings, tables and functions are charged by the most
-that they can take, so about half of it is in use when the limit is reached.
+A script that reaches a limit is stopped, whatever it catches with ` + "`pcall`" + `. The memory limit counts all that the script ever allocates, even if it is freed.
+Each value counts with the largest size that it can have, so the script really uses about half of the limit.
 
 Numbers become strings as in Lua 5.1 (%.14g), except that integers keep all their digits.
 

@@ -9,7 +9,8 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 # Built-in scripts
 
-These scripts check the preconditions of an upgrade or a change. They are in the program: a task of the module [` + "`gate`" + `](modules/gate.md) names one, and gives it what it needs in ` + "`args`" + `.
+These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and they only read.
+To use one, name it in a [` + "`gate`" + `](modules/gate.md) task, and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `
 task "gate" "replicas" {
@@ -19,14 +20,15 @@ task "gate" "replicas" {
 }
 ` + "```" + `
 
-A gate says pass, retry or fail, and what it read. A script that cannot read what it judges does not say pass, so the gate stays closed. While it says retry, the run asks again until ` + "`within`" + ` is over.
-None of them changes anything.
+A script answers pass, retry or fail, and says what it found. After retry, pxrun runs it again until ` + "`within`" + ` is over.
+A script that cannot read what it checks never passes.
 
-Where to put them:
+You can use a script in three places:
 
-- As a task of a runbook. Those about one host look at each of the task's ` + "`hosts`" + `; for those about the cluster one host is enough: ` + "`run_once = true`" + `.
-- In a ` + "`rolling`" + ` block, before what may only be done when all is well. They are asked for each host.
-- At the points of the [rolling upgrade](rolling-upgrade.md), in a hook:
+- As a task of a runbook. A script that checks a host runs on each of the task's ` + "`hosts`" + `.
+  For one that checks the cluster, set ` + "`run_once = true`" + `.
+- In a ` + "`rolling`" + ` block, before the tasks that it protects. It then runs for each host.
+- In a hook of the [rolling upgrade](rolling-upgrade.md):
 
 ` + "```hcl" + `
 hook "rolling_upgrade" "before_drain" {
@@ -34,17 +36,18 @@ hook "rolling_upgrade" "before_drain" {
 }
 ` + "```" + `
 
-To change one, print it into your site: ` + "`pxrun lua show zfs_health > gates/zfs.lua`" + `.
+To adapt a script, copy it into your site: ` + "`pxrun lua show zfs_health > gates/zfs.lua`" + `.
 
 ## Databases in guests
 
-The three about databases ask the servers themselves. In most sites those are guests of the cluster and need no entry in the inventory: give them a tag in Proxmox VE, and the script finds
-them wherever they are, and runs its command inside through their node. In a [` + "`gate`" + ` block](language.md#scripts-around-tasks-and-nodes) it asks the guests that the block names.
+The scripts for etcd, Galera and PostgreSQL query the database servers. If those are guests of the cluster, give them a
+tag in Proxmox VE; they need no entry in your site. The script finds each guest, and runs its command in it through the node.
+In a [` + "`gate`" + ` block](language.md#scripts-around-tasks-and-nodes) it queries the guests that the block names.
 
-- In virtual machines that takes the QEMU guest agent: installed, and switched on in the guest's options. Systems of the Red Hat family forbid it to run commands until its configuration allows guest-exec.
-- In containers it takes nothing.
+A VM needs the QEMU guest agent, installed and enabled in its options. On Red Hat and related systems, you must also allow
+guest-exec in the agent's configuration. Containers need no preparation.
 
-Servers that are hosts of the site (` + "`host \"db1\"`" + `) in a group are asked by SSH instead.
+If the servers are hosts of the site (` + "`host \"db1\"`" + `) and form a group, the script uses SSH instead.
 `
 
 // Markdown is the page about the built-in scripts.
@@ -60,7 +63,7 @@ func Markdown() string {
 			fmt.Fprintf(&b, "| `%s` | %s |\n", arg.Name, arg.Doc)
 		}
 	}
-	b.WriteString("\n## Modules for your own scripts\n\nWhat the built-in scripts share can be required by every script, under names that begin with `pxrun.`: `require(\"pxrun.members\")`.\n")
+	b.WriteString("\n## Modules for your own scripts\n\nYour scripts can load the helpers of the built-in ones, as in `require(\"pxrun.members\")`.\n")
 	for _, m := range Modules() {
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n%s\n", m.Name, m.Summary, m.Doc)
 	}

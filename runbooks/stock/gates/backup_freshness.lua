@@ -1,7 +1,7 @@
--- Every guest of the cluster has a backup that is new enough.
+-- Every guest of the cluster has a recent backup.
 --
--- It looks at the backups on all storages of the cluster, Proxmox Backup Server among them. Templates need none. While a guest is being backed up it is waited for.
--- Where storages are slow to list, give the task a longer `limit`.
+-- The script searches all storages of the cluster, including Proxmox Backup Server. Templates need no backup. If a guest
+-- is being backed up, the script waits for that. If your storages are slow to list, give the task a longer `limit`.
 --
 -- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
 -- @arg tag       only guests with this tag

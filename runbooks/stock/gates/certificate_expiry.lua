@@ -1,6 +1,6 @@
--- The host's certificates stay valid for a while.
+-- The host's certificates do not expire soon.
 --
--- Without `files` it looks at those of Proxmox VE: the node's own, the one that was uploaded or ordered by ACME, and that of the cluster's authority.
+-- Without `files`, the script checks the node's own certificate, any uploaded or ACME certificate, and the cluster's CA.
 --
 -- @arg days  how many days they must still be valid; default: 14
 -- @arg files PEM files on the host, comma-separated; patterns with * are fine

@@ -1,9 +1,9 @@
--- Nothing is wrong with the cluster: quorum, links, HA, Ceph, storages, time, guests.
+-- The cluster is healthy: quorum, links, HA, Ceph, storages, time and guests.
 --
--- It judges as `pxrun status` does, logs every finding with its remedy, and waits for those that count to go away.
+-- The script runs the checks of `pxrun status`, and logs each problem with its fix. It waits until the problems are gone.
 --
--- @arg severity the least severity that counts: critical, warning or info; default: warning
--- @arg ignore   checks that do not count, by the names that the log shows, comma-separated; default: release: that nodes have different versions is what an upgrade is for
+-- @arg severity the lowest severity that closes the gate: critical, warning or info; default: warning
+-- @arg ignore   checks to ignore, as the log names them, comma-separated; default: release, because versions differ during an upgrade
 local words = require("pxrun.words")
 
 local rank = {info = 1, warning = 2, critical = 3}

@@ -1,15 +1,15 @@
 -- All members of an etcd cluster are healthy, follow one leader and have applied its log.
 --
--- It asks every member with `etcdctl` about itself. With `urls` it asks them by HTTP instead, from the machine that pxrun runs on: the task then needs `http = true`, and a member is
--- healthy when its `/health` says so, which takes a leader and an up-to-date log.
+-- The script runs `etcdctl` on every member. With `urls`, it queries the members by HTTP from the controller instead, and
+-- the task needs `http = true`. A member is then healthy if its `/health` says so, which needs a leader and a current log.
 --
--- @arg group   the group of hosts that the members are, reached by SSH; default: the group etcd, if there is one
--- @arg tag     the tag of the guests that they run in, asked through the guest agent or pct; default: that of the gate's guests, or etcd
+-- @arg group   the group of hosts to query by SSH; default: the group etcd, if there is one
+-- @arg tag     the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or etcd
 -- @arg urls    the members' client URLs, comma-separated: http://10.0.0.1:2379,http://10.0.0.2:2379
 -- @arg size    how many members must be healthy; default: all that are found
 -- @arg max_lag how many entries of the log a member may still have to apply; default: 1000
 -- @arg certs   a folder on the members with ca.crt, server.crt and server.key, as /etc/kubernetes/pki/etcd; default: no TLS
--- @arg options a file on the members with variables for etcdctl, as a shell reads them: ETCDCTL_USER='reader:password', or ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 where a member does not listen on 127.0.0.1
+-- @arg options a shell file on the members that sets variables such as ETCDCTL_USER, or ETCDCTL_ENDPOINTS if a member does not listen on 127.0.0.1
 local members, words = require("pxrun.members"), require("pxrun.words")
 
 local function by_http(urls)

@@ -1,11 +1,12 @@
 -- The servers of a Galera cluster (MariaDB, MySQL, Percona XtraDB) are in its primary component and synced.
 --
--- It asks every server for its `wsrep_` status with `mariadb` or `mysql`, as root through the local socket. A server that is a donor, joins or lags is waited for.
+-- The script reads each server's `wsrep_` status with `mariadb` or `mysql`, as root through the local socket. It waits
+-- while a server is a donor, is joining or lags.
 --
--- @arg group   the group of hosts that the servers are, reached by SSH; default: the group galera, if there is one
--- @arg tag     the tag of the guests that they run in, asked through the guest agent or pct; default: that of the gate's guests, or galera
--- @arg size    how many servers must be synced; default: all that are found, and two at least
--- @arg options a file on the servers with the client's options, such as a user and its password; default: the client's own files, /root/.my.cnf among them
+-- @arg group   the group of hosts to query by SSH; default: the group galera, if there is one
+-- @arg tag     the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or galera
+-- @arg size    how many servers must be synced; default: all that are found, and at least two
+-- @arg options a file on the servers with the client's options, such as a user and its password; default: the client's own files, such as /root/.my.cnf
 local members, words = require("pxrun.members"), require("pxrun.words")
 
 -- A guest agent gives no HOME, without which the client does not find root's file.

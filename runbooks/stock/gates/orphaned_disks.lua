@@ -1,8 +1,9 @@
 -- No storage holds disks that belong to no guest.
 --
--- A disk counts as orphaned when no config of a guest names it, snapshots and unused disks included, and on a node's own storage also when its guest is on another node and not replicated.
--- Such disks are left by migrations, moves and removals that were aborted. Look before you delete one
--- with `pvesm free`: another cluster may use the same storage. Where storages are slow to list, give the task a longer `limit`.
+-- A disk is orphaned if no guest's configuration names it, not even in a snapshot or as an unused disk. A disk on a node's
+-- local storage is also orphaned if its guest is on another node and is not replicated. Aborted migrations, moves and
+-- removals leave such disks behind. Check before you delete one with `pvesm free`, because another cluster may use the
+-- same storage. If your storages are slow to list, give the task a longer `limit`.
 --
 -- @arg except storages to ignore, comma-separated
 -- @arg allow  how many orphaned disks are tolerated; default: 0

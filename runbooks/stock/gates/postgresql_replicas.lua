@@ -1,14 +1,15 @@
 -- The replicas of a PostgreSQL cluster stream from their primary and have caught up with it.
 --
--- It asks every server with `psql`, as the system user postgres, so there is no password. Exactly one server must be the primary. Each of the others must receive its stream
--- and have replayed all but `max_lag` of it. Where some are late on purpose, or are fed from an archive, `replicas` says how many others there are.
+-- The script runs `psql` on every server as the system user postgres, so it needs no password. Exactly one server must be
+-- the primary. Each other server must stream from it, and be at most `max_lag` behind. If some replicas are delayed on
+-- purpose or fed from an archive, set `replicas` to the number of the remaining ones.
 --
--- @arg group    the group of hosts that the servers are, reached by SSH; default: the group postgresql, if there is one
--- @arg tag      the tag of the guests that they run in, asked through the guest agent or pct; default: that of the gate's guests, or postgresql
--- @arg replicas how many replicas must have caught up; default: all servers that are found but the primary, and one at least
+-- @arg group    the group of hosts to query by SSH; default: the group postgresql, if there is one
+-- @arg tag      the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or postgresql
+-- @arg replicas how many replicas must have caught up; default: all servers but the primary, and at least one
 -- @arg max_lag  how many MiB of the log a replica may be behind; default: 16
 -- @arg port     the port of the servers; default: psql's
--- @arg user     the system user that psql runs as; default: postgres. Its role must be allowed to read statistics, as pg_monitor is
+-- @arg user     the system user that psql runs as; default: postgres. Its role needs the right to read statistics, such as pg_monitor
 local members, words = require("pxrun.members"), require("pxrun.words")
 
 -- What the server is, of which cluster, how far the log is written or replayed, in bytes from its beginning, and how a replica gets it.

@@ -1,6 +1,7 @@
 -- The disks of the host are healthy according to SMART.
 --
--- It asks `smartctl` for every disk. Disks without SMART data, such as virtual ones, are skipped; if no disk has any, the gate is closed.
+-- The script runs `smartctl` for every disk. It skips disks without SMART data, such as virtual ones. If no disk has
+-- SMART data, the gate is closed.
 --
 -- @arg max_wear how much of its life an SSD may have used, in percent; default: 90
 -- @arg max_bad  how many sectors may be pending, uncorrectable or have had errors; default: 0

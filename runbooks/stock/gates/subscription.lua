@@ -1,6 +1,6 @@
--- The node has a subscription of Proxmox VE that is active for a while.
+-- The node has an active Proxmox VE subscription that does not expire soon.
 --
--- Without one the enterprise repository refuses the node, and an upgrade ends before it begins.
+-- Without one, the enterprise repository refuses the node, so an upgrade cannot download its packages.
 --
 -- @arg days how many days it must still last; default: 14
 local words = require("pxrun.words")

@@ -1,6 +1,6 @@
 -- The ZFS pools of the host are online, without errors, and have free space.
 --
--- A pool that is being resilvered is waited for. A host without any pool passes, unless `pools` names one.
+-- The script waits while a pool is being resilvered. A host without any pool passes, unless `pools` names one.
 --
 -- @arg pools    pools that must be there, comma-separated
 -- @arg max_used how full a pool may be, in percent; default: 85

@@ -1,8 +1,8 @@
--- The servers of a database, wherever they run: hosts of the site, or guests that are asked through their node.
+-- Finds the servers of a database, whether they are hosts of the site or guests.
 --
--- `members.find("postgresql")` returns them as a list. It looks at the script's `args`: `group` is a group of hosts, `tag` a tag of guests. Without either it takes the
--- guests that the gate is for (`guests = tag("…")`), the group of the given name, or else the running and stopped guests with that tag. Each member has a `name` and is asked with
--- `members.ask`.
+-- `members.find("postgresql")` returns them as a list. The script's `args` may choose them: `group` names a group of hosts,
+-- and `tag` a tag of guests. Otherwise it takes the gate's guests (`guests = tag("…")`), or the group of the given name, or
+-- all guests with that tag, even stopped ones. Each member has a `name`, and `members.ask` runs a command on it.
 local members = {}
 
 -- inside runs a command in a guest. Without an answer the second result says why.

@@ -1,7 +1,8 @@
--- What the storages of the cluster hold.
+-- Lists the volumes on the cluster's storages.
 --
--- `volumes.list({"backup"})` returns the volumes of those kinds of content: `volid`, `storage`, `content`, `size`, `node` where the storage is not shared, and where Proxmox VE knows them `vmid` and `ctime`. The second result lists
--- the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
+-- `volumes.list({"backup"})` returns the volumes with those types of content. Each has `volid`, `storage`, `content` and
+-- `size`. It has `node` if the storage is not shared, and `vmid` and `ctime` if Proxmox VE knows them. The second result
+-- lists the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
 local volumes = {}
 
 local function get(node, path)

@@ -1,7 +1,7 @@
 -- Parses the values of `args`, which are strings.
 --
--- `words.number("max_lag", 16)` is the number of that name, or 16 when there is none. `words.set("100, 101")` is a table with the keys 100 and 101, as texts. `words.some(list)` writes a list for a
--- reading, shortened after ten.
+-- `words.number("max_lag", 16)` returns that argument as a number, or 16 if it is not given. `words.set("100, 101")` returns
+-- a table with the keys "100" and "101". `words.some(list)` formats a list for a message, and shortens it after ten items.
 local words = {}
 
 function words.number(name, otherwise)
