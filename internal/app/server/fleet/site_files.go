@@ -89,7 +89,7 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 	}
 	for _, name := range stock.Names() {
 		if len(s.clusters) > 0 && !slices.ContainsFunc(s.info.Runbooks, func(r Runbook) bool { return r.Name == name }) {
-			s.info.Runbooks = append(s.info.Runbooks, f.builtIn(ctx, s, name))
+			s.info.Runbooks = append(s.info.Runbooks, f.builtIn(name))
 		}
 	}
 	return s
@@ -121,21 +121,15 @@ var errNotRead = errors.New("not read yet")
 // builtIns maps the names of built-in runbooks to their Runbook.
 var builtIns sync.Map
 
-// builtIn describes a built-in runbook. Its arguments are known only once it is loaded with a site, and are the same for all.
-func (f *Fleet) builtIn(ctx context.Context, s *site, name string) Runbook {
+// builtIn describes a built-in runbook, which is the same for all sites.
+func (f *Fleet) builtIn(name string) Runbook {
 	cached, _ := builtIns.Load(name)
-	if known, ok := cached.(Runbook); ok {
-		return known
-	}
-	book, r := Runbook{Name: name, Description: stock.Description(name), BuiltIn: true}, s.request
-	r.Runbook, r.Cluster = name, s.info.Clusters[0]
-	if doc, _, err := f.controller().Read(ctx, r, false); err == nil && doc != nil {
-		for _, info := range doc.Runbooks {
-			if info.Name == name {
-				book.Arguments = f.runbookOf(info).Arguments
-				builtIns.Store(name, book)
-			}
-		}
+	book, ok := cached.(Runbook)
+	if !ok {
+		book = f.runbookOf(runbooks.RunbookInfo{
+			Name: name, Description: stock.Description(name), Arguments: runbooks.BuiltInArguments(name), BuiltIn: true,
+		})
+		builtIns.Store(name, book)
 	}
 	return book
 }
