@@ -17,7 +17,7 @@ type Impact struct {
 	Moves int
 	// Migrations say which guests move, from where to where.
 	Migrations []Moved
-	// Disks are the disks of the change's host that are taken, each with its use: "sdb as OSD".
+	// Disks are the disks of the change's host that are taken, each with its use: "OSD: sdb".
 	Disks []string
 	// On and Off name what is switched on or off: "the firewall of the cluster".
 	On, Off string

@@ -224,7 +224,7 @@ func (v *manyView) step(step string) {
 		v.line("%s %s%s", v.paint(r, mark), pad(title, v.column), v.paint(dim, Count(len(changes), "change")))
 	}
 	for _, s := range pieces.sections(len(v.all)) {
-		if !v.folded || len(s.clusters) < len(v.all) {
+		if !v.folded || len(s.clusters) < len(v.all) || len(s.keys) < len(pieces.keys) {
 			v.hanging("  ", accent, "on "+s.names)
 		}
 		if t := v.shared(s, tasks); v.short || v.folded {
